@@ -1,11 +1,8 @@
-import {
-  type Client,
-  type ClientDuplexStream,
-  connectivityState,
-  credentials,
-  Metadata,
-} from "@grpc/grpc-js";
-import type { ChannelCredentials, ClientReadableStream, ServiceError, VerifyOptions } from "@grpc/grpc-js";
+import { type EventEmitter, setMaxListeners } from "node:events";
+import { createSecureContext } from "node:tls";
+import { type Client, connectivityState, credentials, Metadata } from "@grpc/grpc-js";
+import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
+import { dialDirect, type TwoWayCall, type TwoWayMethod } from "../runtime/direct-dial.js";
 import type { Clock } from "../runtime/api.js";
 import { type ChannelSecurity, noSecurity, openChannel, whenConnected } from "../wire/channels.js";
 import { HoldfastError } from "../wire/errors.js";
@@ -25,7 +22,15 @@ export function clientCredentials(tls: ClientTls | undefined, verify?: VerifyOpt
 
 /** The same for channels that are made here: each has credentials of its own. */
 export function clientSecurity(tls: ClientTls | undefined): ChannelSecurity {
-  return (verify) => clientCredentials(tls, verify);
+  if (tls === undefined) return noSecurity;
+  const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map((pem) =>
+    pem === undefined ? pem : Buffer.from(pem),
+  );
+  const forGrpc = (verify: VerifyOptions) => clientCredentials(tls, verify);
+  // Without an authority, grpc-js knows whom this host trusts.
+  return ca === undefined
+    ? forGrpc
+    : Object.assign(forGrpc, { context: () => createSecureContext({ ca, cert, key }) });
 }
 
 /** Frame and headers around the largest message. */
@@ -37,22 +42,27 @@ const FRAMING_BYTES = 1024;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
 /**
- * One channel per node, made and thrown away by us. grpc-js's own balancing and waiting are left out: a channel that once
+ * Streams for files go on direct lines where nodes take them. For all else there is one channel per node,
+ * made and thrown away by us. grpc-js's own balancing and waiting are left out: a channel that once
  * failed backs off for longer than a failover takes, and one that hangs in a connect hangs for 20 s.
  */
 export class GrpcClientNetwork implements ClientNetwork {
   /** By address, those that serve one stream alone by address and a number. */
   readonly #clients = new Map<string, Client>();
+  readonly #lines = new Set<TwoWayCall<unknown>>();
   #lastOwn = 0;
   readonly #clock: Clock;
   readonly #security: ChannelSecurity;
-  readonly #metadata: Metadata;
+  readonly #metadata: Metadata | undefined;
+  readonly #closing = new AbortController();
 
-  /** `metadata` goes with each stream for calls. */
-  constructor(clock: Clock, security: ChannelSecurity = noSecurity, metadata = new Metadata()) {
+  /** `metadata` goes with each stream for calls, and only gRPC carries it. */
+  constructor(clock: Clock, security: ChannelSecurity = noSecurity, metadata?: Metadata) {
     this.#clock = clock;
     this.#security = security;
     this.#metadata = metadata;
+    // One for each dial under way.
+    setMaxListeners(0, this.#closing.signal);
   }
 
   async openFileStream(
@@ -62,6 +72,11 @@ export class GrpcClientNetwork implements ClientNetwork {
     ownConnection = false,
   ): Promise<ClientStream<v1.IFileRequest>> {
     const method = services.FileService["Session"] as Method;
+    const direct = this.#metadata === undefined ? await this.#direct(address, timeoutMs, method) : null;
+    if (direct !== null) {
+      forward(direct, address, events);
+      return new GrpcStream(direct, () => direct.cancel());
+    }
     if (!ownConnection) return this.#duplex(await this.#ready(address, timeoutMs), address, method, events);
     const key = `${address}#${++this.#lastOwn}`;
     const client = await this.#ready(address, timeoutMs, key);
@@ -116,8 +131,21 @@ export class GrpcClientNetwork implements ClientNetwork {
 
   /** Closes all channels; open streams end. */
   close(): void {
+    this.#closing.abort();
+    for (const line of this.#lines) line.cancel();
     for (const client of this.#clients.values()) client.close();
     this.#clients.clear();
+  }
+
+  async #direct(address: string, connectMs: number, method: Method): Promise<TwoWayCall<unknown> | null> {
+    const target = { address, connectMs, security: this.#security, signal: this.#closing.signal };
+    const line = await dialDirect(target, method).catch((thrown: unknown) => {
+      throw failedAt(address, thrown);
+    });
+    if (line === null) return null;
+    this.#lines.add(line);
+    const forget = () => this.#lines.delete(line);
+    return line.on("end", forget).on("error", forget);
   }
 
   #client(address: string, key = address): Client {
@@ -150,8 +178,7 @@ export class GrpcClientNetwork implements ClientNetwork {
       return client;
     } catch (thrown) {
       if (this.#clients.get(key) === client) this.#forget(key);
-      const { code, message } = HoldfastError.from(thrown);
-      throw new HoldfastError(code, `${address}: ${message}`);
+      throw failedAt(address, thrown);
     }
   }
 
@@ -165,7 +192,7 @@ export class GrpcClientNetwork implements ClientNetwork {
       method.path,
       method.requestSerialize,
       method.responseDeserialize,
-      this.#metadata,
+      this.#metadata ?? new Metadata(),
     );
     forward(call, address, events);
     return new GrpcStream<Out>(call, (silent) => this.#end(address, call, silent));
@@ -177,18 +204,19 @@ export class GrpcClientNetwork implements ClientNetwork {
   }
 }
 
-interface Method {
-  readonly path: string;
-  readonly requestSerialize: (message: unknown) => Buffer;
-  readonly responseDeserialize: (bytes: Buffer) => unknown;
+type Method = TwoWayMethod<unknown>;
+
+function failedAt(address: string, thrown: unknown): HoldfastError {
+  const { code, message } = HoldfastError.from(thrown);
+  return new HoldfastError(code, `${address}: ${message}`);
 }
 
 class GrpcStream<Out> implements ClientStream<Out> {
-  readonly #call: ClientDuplexStream<unknown, unknown>;
+  readonly #call: TwoWayCall<unknown>;
   readonly #end: (silent?: boolean) => void;
   #congested = false;
 
-  constructor(call: ClientDuplexStream<unknown, unknown>, end: (silent?: boolean) => void) {
+  constructor(call: TwoWayCall<unknown>, end: (silent?: boolean) => void) {
     this.#call = call;
     this.#end = end;
     call.on("drain", () => (this.#congested = false));
@@ -208,11 +236,7 @@ class GrpcStream<Out> implements ClientStream<Out> {
 }
 
 /** Messages and exactly one end, whichever of grpc-js's events comes first. */
-function forward<In>(
-  call: ClientReadableStream<unknown> | ClientDuplexStream<unknown, unknown>,
-  address: string,
-  events: StreamEvents<In>,
-): void {
+function forward<In>(call: EventEmitter, address: string, events: StreamEvents<In>): void {
   let ended = false;
   const end = (reason: string) => {
     if (ended) return;

@@ -1,6 +1,7 @@
-import type { Client, ClientDuplexStream, MethodDefinition } from "@grpc/grpc-js";
+import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Runtime, Timer } from "../runtime/api.js";
-import { dial } from "../runtime/dial.js";
+import { callNode, CONNECT_MS, SILENCE } from "../runtime/dial.js";
+import type { TwoWayCall } from "../runtime/direct-dial.js";
 import { HostAddress } from "../runtime/host-address.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import type { v1 } from "../wire/index.js";
@@ -8,8 +9,10 @@ import { services } from "../wire/services.js";
 import type { HeartbeatNetwork, HeartbeatTarget } from "./lease-keeper.js";
 
 const REDIAL_MS = 100;
-/** Heartbeats that may wait on a stream: an old one is useless. */
-const UNSENT_MAX = 4;
+const HEARTBEAT = services.Coordinator["Heartbeat"] as MethodDefinition<
+  v1.IHeartbeatRequest,
+  v1.IHeartbeatResponse
+>;
 
 /** The coordinator in this very process: it is asked without a wire. */
 export interface OwnCoordinator {
@@ -63,10 +66,11 @@ export class GrpcHeartbeats implements HeartbeatNetwork {
 /** The stream to one coordinator. Each has a connection of its own: one that broke says nothing of the next. */
 class Link {
   private readonly host: HostAddress;
-  private client: Client | null = null;
-  private stream: ClientDuplexStream<v1.IHeartbeatRequest, v1.IHeartbeatResponse> | null = null;
+  private readonly closing = new AbortController();
+  private stream: TwoWayCall<v1.IHeartbeatRequest> | null = null;
   private redial: Timer | null = null;
-  private closed = false;
+  /** Nothing joins heartbeats that wait: an old one is useless. */
+  private congested = false;
 
   constructor(
     readonly address: string,
@@ -79,52 +83,46 @@ class Link {
   }
 
   send(request: v1.IHeartbeatRequest): void {
-    const stream = this.stream;
-    if (stream === null || stream.writableLength >= UNSENT_MAX) return;
-    stream.write(request);
+    if (this.stream !== null && !this.congested) this.congested = !this.stream.write(request);
   }
 
   close(): void {
-    this.closed = true;
+    this.closing.abort();
     this.redial?.cancel();
     this.stream?.cancel();
-    this.client?.close();
   }
 
   private dial(): void {
-    dial(this.host, this.security).then(
-      (client) => this.open(client),
-      () => this.dialLater(),
-    );
+    const { address, security, closing } = this;
+    const target = { address, security, signal: closing.signal, connectMs: CONNECT_MS, silence: SILENCE };
+    this.host
+      .forDial()
+      .then((dialled) => callNode({ ...target, dialled }, HEARTBEAT))
+      .then(
+        (stream) => this.open(stream),
+        () => this.dialLater(false),
+      );
   }
 
-  private open(client: Client): void {
-    if (this.closed) return client.close();
-    const method = services.Coordinator["Heartbeat"] as MethodDefinition<
-      v1.IHeartbeatRequest,
-      v1.IHeartbeatResponse
-    >;
-    const stream = client.makeBidiStreamRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
-    );
-    this.client = client;
+  private open(stream: TwoWayCall<v1.IHeartbeatRequest>): void {
+    let found = false;
+    const lost = () => {
+      if (this.stream !== stream) return;
+      this.stream = null;
+      this.dialLater(found);
+    };
     this.stream = stream;
-    stream.on("data", this.onResponse);
-    stream.on("error", () => this.lost(stream));
-    stream.on("end", () => this.lost(stream));
+    this.congested = false;
+    stream.once("data", () => (found = true));
+    stream.on("data", this.onResponse).on("error", lost).on("end", lost);
+    stream.on("drain", () => (this.congested = false));
+    if (this.closing.signal.aborted) stream.cancel();
   }
 
-  private lost(stream: ClientDuplexStream<v1.IHeartbeatRequest, v1.IHeartbeatResponse>): void {
-    if (this.stream !== stream || this.closed) return;
-    this.stream = null;
-    this.client?.close();
-    this.client = null;
-    this.dialLater();
-  }
-
-  private dialLater(): void {
-    if (!this.closed) this.redial = this.runtime.scheduler.after(REDIAL_MS, () => this.dial());
+  /** Where no coordinator was `found`, the next address of its name has its turn. */
+  private dialLater(found: boolean): void {
+    if (this.closing.signal.aborted) return;
+    if (!found) this.host.failed();
+    this.redial = this.runtime.scheduler.after(REDIAL_MS, () => this.dial());
   }
 }

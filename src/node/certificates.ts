@@ -1,15 +1,13 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { createSecureServer } from "node:http2";
-import { createSecureContext, type SecureContext, type Server } from "node:tls";
-import { credentials } from "@grpc/grpc-js";
+import { createSecureContext, createServer, type SecureContext, type Server } from "node:tls";
 import type { Log, Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
-import type { ChannelSecurity } from "../wire/channels.js";
+import { type ChannelSecurity, securityOf } from "../wire/channels.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
-import type { MakeServer } from "./grpc/connections.js";
+import type { MakeTlsServer } from "./grpc/connections.js";
 
 type Tls = NonNullable<NodeConfig["tls"]>;
 
@@ -58,8 +56,8 @@ export class Certificates {
   }
 
   /** The node's server, which asks clients for a certificate of the cluster's authority. */
-  readonly server = (): MakeServer => (options) => {
-    const server = createSecureServer({
+  readonly server = (): MakeTlsServer => (options) => {
+    const server = createServer({
       ...options,
       ...this.pems,
       requestCert: true,
@@ -70,7 +68,7 @@ export class Certificates {
   };
 
   /** What the node shows when it dials others. */
-  readonly channel: ChannelSecurity = (verify) => credentials.createFromSecureContext(this.context, verify);
+  readonly channel: ChannelSecurity = securityOf(() => this.context);
 
   /** Gives a server for browsers this node's certificate, and each renewed one. */
   serve<Https extends Server>(server: Https): Https {

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
+import type { Socket } from "node:net";
 import { fileURLToPath } from "node:url";
 import type { Server, ServiceDefinition, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
@@ -10,7 +11,8 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { NodeConfig } from "./config.js";
 import { SingleCall, StreamedCall } from "./grpc/calls.js";
-import { Connections, type MakeServer, withoutTls } from "./grpc/connections.js";
+import { Connections, type MakeTlsServer } from "./grpc/connections.js";
+import { DirectCall } from "./grpc/direct-call.js";
 import { type Caller, type Method, refuseCall } from "./grpc/exchange.js";
 import { Listeners } from "./listeners.js";
 
@@ -31,6 +33,8 @@ export interface HostedService {
 export class GrpcServer {
   private readonly methods = new Map<string, Method>();
   private readonly streams = new Set<StreamedCall>();
+  /** Each with the promise that its socket closes. */
+  private readonly direct = new Map<DirectCall, Promise<void>>();
   private singleCalls = 0;
   /** The last call with a single answer is answered. */
   private quiet: () => void = () => {};
@@ -41,10 +45,13 @@ export class GrpcServer {
 
   constructor(
     private readonly config: NodeConfig,
-    makeServer: MakeServer = withoutTls,
+    makeTlsServer?: MakeTlsServer,
   ) {
-    this.connections = new Connections(makeServer, config.options, (stream, headers, caller) =>
-      this.call(stream, headers, caller),
+    this.connections = new Connections(
+      makeTlsServer,
+      config.options,
+      (stream, headers, caller) => this.call(stream, headers, caller),
+      (socket, caller) => this.directCall(socket, caller),
     );
     // All that these ask of a server of grpc-js is to take a service.
     const taking = {
@@ -81,7 +88,7 @@ export class GrpcServer {
     this.listeners.close();
     await within(realScheduler, graceMs, this.answered());
     this.endStreams(() => true);
-    const closed = this.connections.close();
+    const closed = Promise.all([this.connections.close(), ...this.direct.values()]);
     await within(realScheduler, LAST_WORDS_MS, closed);
     this.listeners.cut();
     await closed;
@@ -114,13 +121,20 @@ export class GrpcServer {
     }
   }
 
+  private directCall(socket: Socket, caller: Caller): void {
+    const call = new DirectCall(socket, caller, this.methods, this.config.options.connectionSilenceMsMax);
+    this.direct.set(call, new Promise((resolve) => socket.on("close", () => resolve())));
+    socket.on("close", () => this.direct.delete(call));
+  }
+
   private async answered(): Promise<void> {
     if (this.singleCalls > 0) await new Promise<void>((resolve) => (this.quiet = resolve));
   }
 
   private endStreams(chosen: (path: string) => boolean): void {
     const reason = new HoldfastError(ErrorCode.STOPPING, `${this.config.name} is stopping`);
-    for (const call of this.streams) if (chosen(call.method.path)) call.finish(toServiceError(reason));
+    for (const call of [...this.streams, ...this.direct.keys()])
+      if (chosen(call.method?.path ?? "")) call.finish(toServiceError(reason));
   }
 }
 

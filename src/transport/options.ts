@@ -11,8 +11,6 @@ export const APPEND_BYTES_MAX = limits.messageBytesMax - 1024 * 1024;
 export interface TransportOptions {
   /** A frame is closed at about this size: larger ones cost latency, smaller ones CPU. */
   readonly frameBytes: number;
-  /** Bytes handed to the stream and not yet taken by the socket; the rest waits in our queue, where it can be dropped. */
-  readonly streamBytesMax: number;
   /** Bytes that wait for one peer; beyond, new frames are dropped. */
   readonly queueBytesMax: number;
   /** Pause before the next dial: doubles from the first to the second. Far below an election timeout (lesson L8). */
@@ -32,7 +30,6 @@ export interface TransportOptions {
 /** What a node uses; tests make some of it smaller. */
 export const defaultTransportOptions: TransportOptions = {
   frameBytes: 16 * 1024,
-  streamBytesMax: 256 * 1024,
   queueBytesMax: 16 * 1024 * 1024,
   backoffMinMs: 100,
   backoffMaxMs: 100,

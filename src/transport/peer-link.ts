@@ -1,8 +1,10 @@
-import type { Client, ClientDuplexStream, MethodDefinition, ServiceError } from "@grpc/grpc-js";
+import type { MethodDefinition, ServiceError } from "@grpc/grpc-js";
 import type { Log, Meter, Scheduler, Timer } from "../runtime/api.js";
+import { callNode } from "../runtime/dial.js";
+import type { TwoWayCall } from "../runtime/direct-dial.js";
 import { HostAddress, type ResolveHost } from "../runtime/host-address.js";
-import { type ChannelSecurity, openChannel } from "../wire/channels.js";
-import { ErrorCode, type HoldfastError } from "../wire/errors.js";
+import type { ChannelSecurity } from "../wire/channels.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { services } from "../wire/services.js";
@@ -15,10 +17,10 @@ import {
   RIVAL_REFUSED,
   type SelfIdentity,
 } from "./handshake.js";
-import { channelOptions, type TransportOptions } from "./options.js";
+import type { TransportOptions } from "./options.js";
 import { SendQueue } from "./send-queue.js";
 
-type LinkStream = ClientDuplexStream<v1.IPeerFrame, v1.IPeerWelcome>;
+type LinkStream = TwoWayCall<v1.IPeerFrame>;
 
 /** What every part of the transport needs. */
 export interface LinkContext {
@@ -53,7 +55,7 @@ const REFUSALS = new Set<ErrorCode>([
 ]);
 
 /**
- * The outgoing link to one peer: dials, introduces itself, sends frames, dials again. Every dial is a new channel with
+ * The outgoing link to one peer: dials, introduces itself, sends frames, dials again. Every dial has
  * a connection of its own, so that a connect that hangs is given up with it.
  */
 export class PeerLink {
@@ -63,14 +65,15 @@ export class PeerLink {
   readonly #events: LinkEvents;
   readonly #queue: SendQueue;
   readonly #labels: { peer: string };
-  #client: Client | null = null;
+  readonly #closing = new AbortController();
   #stream: LinkStream | null = null;
   #connected = false;
   #closed = false;
   #timer: Timer | null = null;
   #dialling = false;
   #backoffMs: number;
-  #inStream = 0;
+  /** The stream wants no more for now; the rest waits in the queue, where it can be dropped. */
+  #congested = false;
   #toIncarnation = 0;
   #lastReason = "";
   #process = 0;
@@ -109,14 +112,9 @@ export class PeerLink {
 
   /** Writes what waits, as far as the stream takes it. */
   flush(): void {
-    const { streamBytesMax } = this.#context.options;
     const stream = this.#stream;
     if (stream === null || !this.#connected) return;
-    while (!this.#queue.empty && this.#inStream < streamBytesMax) {
-      const { frame, bytes } = this.#queue.take();
-      this.#inStream += bytes;
-      stream.write(frame, () => this.#written(stream, bytes));
-    }
+    while (!this.#queue.empty && !this.#congested) this.#congested = !stream.write(this.#queue.take().frame);
   }
 
   /** The peer has been heard from: it is worth dialling now (lesson L8). */
@@ -131,6 +129,7 @@ export class PeerLink {
   close(reason = "closed"): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#closing.abort();
     this.#timer?.cancel();
     this.flush();
     this.#drop(reason, true);
@@ -148,18 +147,31 @@ export class PeerLink {
   }
 
   #open(dialled: string): void {
-    const { credentials, options, self, scheduler } = this.#context;
-    this.#client = openChannel(this.address.address, credentials, channelOptions(options), dialled);
-    const stream = this.#client.makeBidiStreamRequest(
-      LINK.path,
-      LINK.requestSerialize,
-      LINK.responseDeserialize,
+    const { credentials: security, options } = this.#context;
+    const silence = { pulseMs: options.keepaliveMs, lateMsMax: options.keepaliveTimeoutMs };
+    const { address } = this.address;
+    const { signal } = this.#closing;
+    callNode(
+      { address, dialled, security, silence, signal, connectMs: options.handshakeTimeoutMs },
+      LINK,
+    ).then(
+      (stream) => this.#introduce(stream),
+      (thrown: unknown) => {
+        const { codeName, message } = HoldfastError.from(thrown);
+        this.#broken(null, `${codeName}: ${message}`);
+      },
     );
-    this.#stream = stream;
-    this.#inStream = 0;
+  }
+
+  #introduce(stream: LinkStream): void {
+    const { options, self, scheduler } = this.#context;
+    stream.on("drain", () => this.#drained(stream));
     stream.on("data", (welcome: v1.IPeerWelcome) => this.#welcomed(stream, welcome));
     stream.on("error", (error: ServiceError) => this.#failed(stream, fromServiceError(error)));
     stream.on("end", () => this.#broken(stream, "the peer ended the link"));
+    if (this.#closed) return stream.cancel();
+    this.#stream = stream;
+    this.#congested = false;
     stream.write({ hello: makeHello(self, this.target.raftId, this.#toIncarnation) });
     this.#timer = scheduler.after(options.handshakeTimeoutMs, () =>
       this.#broken(stream, `no answer within ${options.handshakeTimeoutMs} ms`),
@@ -192,10 +204,10 @@ export class PeerLink {
     if (refused) this.#events.onRefused?.(this.target.raftId, error);
   }
 
-  #written(stream: LinkStream, bytes: number): void {
+  #drained(stream: LinkStream): void {
     if (stream !== this.#stream) return;
-    this.#inStream -= bytes;
-    if (!this.#queue.empty) this.flush();
+    this.#congested = false;
+    this.flush();
   }
 
   /** The link of `stream` is over, or could not be dialled; late news of an earlier stream are nothing. */
@@ -222,8 +234,6 @@ export class PeerLink {
     this.#stream = null;
     if (inGoodOrder && wasConnected) stream?.end();
     else stream?.cancel();
-    this.#client?.close();
-    this.#client = null;
     const dropped = this.#queue.clear();
     if (dropped > 0) meter.count("peer_frames_dropped", dropped, this.#labels);
     meter.gauge("peer_connected", 0, this.#labels);

@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import { checkServerIdentity } from "node:tls";
+import { checkServerIdentity, type SecureContext } from "node:tls";
 import {
   type ChannelCredentials,
   type ChannelOptions,
@@ -14,12 +14,24 @@ import { limits } from "./limits.js";
 
 /**
  * What a channel shows, and what it wants to see. A function makes it for each channel anew: so certificates may change, and
- * `verify` can judge the certificate of the node that answers.
+ * `verify` can judge the certificate of the node that answers. `context` is the same for direct lines, null without TLS; where it is
+ * absent, all calls go by gRPC.
  */
-export type ChannelSecurity = ChannelCredentials | ((verify: VerifyOptions) => ChannelCredentials);
+export type ChannelSecurity =
+  | ChannelCredentials
+  | { (verify: VerifyOptions): ChannelCredentials; readonly context?: () => SecureContext | null };
+
+/** TLS with the certificates that `context` has at each dial; none where it has null. */
+export function securityOf(context: () => SecureContext | null): ChannelSecurity {
+  const forGrpc = (verify: VerifyOptions) => {
+    const now = context();
+    return now === null ? credentials.createInsecure() : credentials.createFromSecureContext(now, verify);
+  };
+  return Object.assign(forGrpc, { context });
+}
 
 /** No TLS. */
-export const noSecurity: ChannelSecurity = () => credentials.createInsecure();
+export const noSecurity: ChannelSecurity = securityOf(() => null);
 
 /** What holds for every channel. */
 const ALWAYS: ChannelOptions = {

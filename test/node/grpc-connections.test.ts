@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { mock } from "node:test";
-import { Connections, withoutTls } from "../../src/node/grpc/connections.js";
+import { Connections } from "../../src/node/grpc/connections.js";
 
 /** What a client of HTTP/2 begins with: its greeting, and settings that change nothing. */
 const GREETING = Buffer.concat([
@@ -16,7 +16,12 @@ describe("connections for gRPC", () => {
   it("are not probed any more while the other end has yet to hang up", async () => {
     mock.timers.enable({ apis: ["setTimeout"] });
     const bounds = { streamsPerConnectionMax: 10, connectionSilenceMsMax: LONG_MS };
-    const connections = new Connections(withoutTls, bounds, () => assert.fail("nobody calls"));
+    const connections = new Connections(
+      undefined,
+      bounds,
+      () => assert.fail("nobody calls"),
+      () => assert.fail("nobody greets"),
+    );
     const listener = createServer({ allowHalfOpen: true }, (socket) => connections.add(socket)).listen(
       0,
       "127.0.0.1",

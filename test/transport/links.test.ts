@@ -214,7 +214,7 @@ describe("peer links", () => {
   });
 
   it("bound what waits for a slow peer by dropping the newest, never by waiting", async () => {
-    const options = { queueBytesMax: 100_000, streamBytesMax: 10_000 };
+    const options = { queueBytesMax: 100_000 };
     const [a, b] = await pair({ options });
     await until("the link", () => a.connected.includes(2));
     const data = Buffer.alloc(5000);

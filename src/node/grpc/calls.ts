@@ -52,24 +52,25 @@ export class StreamedCall extends Exchange {
     else this.method.handle(this.messages);
   }
 
-  /** Handlers hear of it in any case, and later: they may be the ones that end it. */
   protected override onOver(): void {
-    process.nextTick(() => {
-      this.messages.cancelled = true;
-      this.messages.emit("cancelled");
-      this.messages.destroy();
-    });
+    this.messages.over();
   }
 }
 
+/** What carries the messages of a call: a stream of HTTP/2, or a direct line. */
+export type Carrier = Pick<
+  Exchange,
+  "metadata" | "getDeadline" | "getPeer" | "getAuthContext" | "read" | "send" | "finish"
+>;
+
 /** The messages of a call as a stream of objects, as handlers written for grpc-js want them. */
-class MessageStream extends Duplex {
+export class MessageStream extends Duplex {
   request: unknown = undefined;
   cancelled = false;
   private ending: Ending | undefined;
 
   constructor(
-    private readonly call: StreamedCall,
+    private readonly call: Carrier,
     readable: boolean,
   ) {
     super({ objectMode: true });
@@ -98,6 +99,15 @@ class MessageStream extends Duplex {
 
   getAuthContext(): object {
     return this.call.getAuthContext();
+  }
+
+  /** The call is over. Handlers hear of it in any case, and later: they may be the ones that end it. */
+  over(): void {
+    process.nextTick(() => {
+      this.cancelled = true;
+      this.emit("cancelled");
+      this.destroy();
+    });
   }
 
   override _read(): void {

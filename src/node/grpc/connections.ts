@@ -4,16 +4,14 @@ import {
   type IncomingHttpHeaders,
   type ServerHttp2Session,
   type ServerHttp2Stream,
-  type ServerOptions,
 } from "node:http2";
 import type { Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
+import type { Server as TlsServer, TlsOptions, TLSSocket } from "node:tls";
+import { DIRECT_ALPN, GREETING } from "../../runtime/direct-line.js";
 import type { Caller } from "./exchange.js";
 
-/** Makes the server; with TLS it shows a certificate, and asks for one. */
-export type MakeServer = (options: ServerOptions) => Http2Server;
-
-export const withoutTls: MakeServer = (options) => createServer(options);
+/** Makes a server of TLS that shows a certificate, and asks for one. */
+export type MakeTlsServer = (options: TlsOptions) => TlsServer;
 
 /** A connection is probed this long after its last probe was answered. */
 const PROBE_MS = 3_000;
@@ -29,33 +27,60 @@ export interface ConnectionLimits {
   readonly connectionSilenceMsMax: number;
 }
 
-/** HTTP/2 connections, however they come in. */
+/** The connections of the gRPC port: those of HTTP/2 are served here, direct lines are handed on. */
 export class Connections {
   private readonly server: Http2Server;
+  private readonly tls: TlsServer | undefined;
   private readonly open = new Set<ServerHttp2Session>();
   private allClosed: () => void = () => {};
 
   constructor(
-    makeServer: MakeServer,
+    makeTlsServer: MakeTlsServer | undefined,
     private readonly bounds: ConnectionLimits,
     private readonly onCall: (
       stream: ServerHttp2Stream,
       headers: IncomingHttpHeaders,
       caller: Caller,
     ) => void,
+    private readonly onDirect: (socket: Socket, caller: Caller) => void,
   ) {
-    this.server = makeServer({
+    this.server = createServer({
       settings: { maxConcurrentStreams: bounds.streamsPerConnectionMax, initialWindowSize: WINDOW_BYTES },
       // The library refuses new streams beyond it, those of other members too.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     this.server.on("session", (session) => this.serve(session));
-    // A connection that breaks in its handshake is nobody's.
-    this.server.on("secureConnection", (socket: TLSSocket) => socket.on("error", () => undefined));
+    this.tls = makeTlsServer?.({ ALPNProtocols: [DIRECT_ALPN, "h2"] });
+    this.tls?.on("tlsClientError", (_, socket) => socket.destroy());
+    this.tls?.on("secureConnection", (socket) => {
+      socket.on("error", () => undefined);
+      if (socket.alpnProtocol === DIRECT_ALPN) this.sort(socket);
+      else this.server.emit("connection", socket);
+    });
   }
 
   add(socket: Socket): void {
-    this.server.emit("connection", socket);
+    // What breaks a socket also closes it.
+    socket.on("error", () => undefined);
+    if (this.tls === undefined) this.sort(socket);
+    else this.tls.emit("connection", socket);
+  }
+
+  /** The first bytes tell a direct line from HTTP/2. */
+  private sort(socket: Socket): void {
+    const timer = setTimeout(() => socket.destroy(), PROBE_MS + this.bounds.connectionSilenceMsMax);
+    let first = Buffer.alloc(0);
+    const look = (data: Buffer) => {
+      first = Buffer.concat([first, data]);
+      const greets = first.equals(GREETING.subarray(0, first.length));
+      if (greets && first.length < GREETING.length) return;
+      clearTimeout(timer);
+      socket.pause().off("data", look);
+      if (greets) return this.onDirect(socket, callerOf(socket as TLSSocket));
+      socket.unshift(first);
+      this.server.emit("connection", socket);
+    };
+    socket.on("data", look).on("close", () => clearTimeout(timer));
   }
 
   /** Resolves when the last has closed; each closes after its last call. */

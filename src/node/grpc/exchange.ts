@@ -3,9 +3,8 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from
 import { Metadata, type MethodDefinition, type ServiceError, status } from "@grpc/grpc-js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
-import { limits } from "../../wire/limits.js";
 import { shorten } from "../../wire/text.js";
-import { MessageReader, unpack, writeMessage } from "./messages.js";
+import { ANSWER_BYTES_MAX, MessageReader, unpack, writeMessage } from "../../wire/messages.js";
 
 /** How a call ends, as handlers written for grpc-js say it. */
 export type Ending = Partial<Pick<ServiceError, "code" | "details" | "metadata">>;
@@ -37,9 +36,6 @@ const HEAD = {
 };
 const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
 const OK: Ending = { code: status.OK };
-
-/** An answer may be larger than a request, by what stands around the data that a request asked for. */
-const ANSWER_BYTES_MAX = limits.messageBytesMax + 65_536;
 
 const MS_OF: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 /** Timers reach no further; a caller that gives more time is in no hurry. */
@@ -246,13 +242,21 @@ function trailers({ code = status.UNKNOWN, details = "", metadata }: Ending): Ou
   return { "grpc-status": code, "grpc-message": encodeURI(details), ...metadata?.toHttp2Headers() };
 }
 
+/** What a call of a method that is not served here ends with. */
+export function unknownMethod(path: string): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.NOT_SUPPORTED,
+    `this node serves no method ${shorten(path, PATH_SHOWN)}`,
+    {
+      next: CONTRACTS_NEXT,
+    },
+  );
+}
+
 /** Answers a call of a method that is not served here, and what is no gRPC call at all. */
 export function refuseCall(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   stream.on("error", () => undefined);
-  const path = shorten(headers[":path"] ?? "", PATH_SHOWN);
-  const error = new HoldfastError(ErrorCode.NOT_SUPPORTED, `this node serves no method ${path}`, {
-    next: CONTRACTS_NEXT,
-  });
+  const error = unknownMethod(headers[":path"] ?? "");
   const isGrpc = headers["content-type"]?.startsWith("application/grpc");
   stream.respond(isGrpc ? { ...HEAD, ...trailers(toServiceError(error)) } : { ":status": 415 }, {
     endStream: true,

@@ -1,11 +1,14 @@
 import type { Writable } from "node:stream";
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { limits } from "../../wire/limits.js";
+import { ErrorCode, HoldfastError } from "./errors.js";
+import { limits } from "./limits.js";
 
-/** Before each message: whether it is packed, in one byte, and its length in four. */
+/** Before each message: its kind in one byte (for gRPC, 1 means packed), and its length in four. */
 const HEAD_BYTES = 5;
+
+/** An answer may be larger than a request, by what stands around the data that a request asked for. */
+export const ANSWER_BYTES_MAX = limits.messageBytesMax + 65_536;
 
 /** Takes messages out of the bytes of a stream, however those were cut on their way. */
 export class MessageReader {
@@ -16,20 +19,18 @@ export class MessageReader {
 
   /** `refuse` is called at the head of a message that is too large, and nothing should be taken after that. */
   constructor(
-    private readonly onMessage: (bytes: Buffer, packed: boolean) => void,
+    private readonly onMessage: (bytes: Buffer, kind: number) => void,
     private readonly refuse: (why: HoldfastError) => void,
+    private readonly bytesMax: number = limits.messageBytesMax,
   ) {}
 
   take(data: Buffer): void {
     for (let at = 0; at < data.length; ) {
       if (this.body === null) {
-        const taken = data.copy(this.head, this.headed, at);
-        at += taken;
-        this.headed += taken;
+        while (this.headed < HEAD_BYTES && at < data.length) this.head[this.headed++] = data[at++] as number;
         if (this.headed < HEAD_BYTES) return;
         const length = this.head.readUInt32BE(1);
-        if (length > limits.messageBytesMax)
-          return this.refuse(tooLarge(`it brings a message of ${length} bytes`));
+        if (length > this.bytesMax) return this.refuse(tooLarge(`it brings a message of ${length} bytes`));
         this.body = Buffer.allocUnsafe(length);
         this.filled = 0;
       }
@@ -40,7 +41,7 @@ export class MessageReader {
       const message = this.body;
       this.body = null;
       this.headed = 0;
-      this.onMessage(message, this.head[0] !== 0);
+      this.onMessage(message, this.head[0] as number);
     }
   }
 }
@@ -55,10 +56,10 @@ function tooLarge(what: string): HoldfastError {
 const SMALL = 16 * 1024;
 
 /** Writes a message; false when the next had better wait for "drain". */
-export function writeMessage(stream: Writable, bytes: Buffer): boolean {
+export function writeMessage(stream: Writable, bytes: Buffer, kind = 0): boolean {
   const isSmall = bytes.length <= SMALL;
   const head = Buffer.allocUnsafe(isSmall ? HEAD_BYTES + bytes.length : HEAD_BYTES);
-  head[0] = 0;
+  head[0] = kind;
   head.writeUInt32BE(bytes.length, 1);
   if (isSmall) {
     bytes.copy(head, HEAD_BYTES);
