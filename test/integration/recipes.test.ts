@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect } from "../../src/client/index.js";
@@ -12,36 +12,22 @@ const WITHIN_MS = 90_000;
 /** Of each program that appends. */
 const LINES = 200;
 
-/** The programs of the manual, as they stand there, each as a process of its own, while nodes are killed. */
+/** The programs in examples/ that the manual explains, each as a process of its own, while nodes are killed. */
 describe("the recipes of the manual", function () {
   this.timeout(240_000);
   let cluster: TestCluster;
-  let folder = "";
   const running = new Set<ChildProcess>();
 
   before(async () => {
     cluster = await TestCluster.start();
-    // Inside the checkout, so that the programs find the package by its name.
-    folder = mkdtempSync(join(root, "dist", "recipes-"));
-    const manual = ["client.md", "protocol.md"]
-      .map((page) => readFileSync(join(root, "docs", page), "utf8"))
-      .join("\n");
-    for (const name of ["leader", "log", "alone", "calls"]) {
-      const program = new RegExp(`<!-- recipe: ${name} -->\\s*\`\`\`ts\\n([\\s\\S]*?)\`\`\``).exec(
-        manual,
-      )?.[1];
-      assert.ok(program, `the manual has the recipe ${name}`);
-      writeFileSync(join(folder, `${name}.mjs`), program);
-    }
   });
   after(async () => {
     for (const child of running) child.kill("SIGKILL");
-    if (folder !== "") rmSync(folder, { recursive: true });
     await cluster?.destroy();
   });
 
   function start(recipe: string, ...args: string[]): { child: ChildProcess; end: Promise<Ended> } {
-    const child = spawn(process.execPath, [join(folder, `${recipe}.mjs`), ...args], {
+    const child = spawn(process.execPath, [join(root, "examples", `${recipe}.mjs`), ...args], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, NODES: cluster.endpoints },
     });
@@ -73,6 +59,14 @@ describe("the recipes of the manual", function () {
     const dead = cluster.nodes.map((node) => node.name).filter((name) => !cluster.isRunning(name));
     for (const name of dead) cluster.startNode(name);
     await cluster.untilReady(dead);
+  });
+
+  it("the guide quotes them as they are", () => {
+    const guide = readFileSync(join(root, "docs", "client.md"), "utf8");
+    const quotes = [...guide.matchAll(/\(\.\.\/(examples\/\w+\.mjs)\).*?```js\n(.*?)```/gs)];
+    assert.notEqual(quotes.length, 0);
+    for (const [, file = "", quote = ""] of quotes)
+      assert.ok(readFileSync(join(root, file), "utf8").includes(quote), file);
   });
 
   it("leader: one that was stopped and wakes up writes nothing more", async () => {
