@@ -15,7 +15,7 @@ import { answerQuery } from "./state-queries.js";
 import { WatchHub } from "./watch-hub.js";
 
 /** How often nodes that have registered, and departures, are looked at. */
-const LOOK_MS = 250;
+const LOOK_MS = 600;
 /** The same of promises while a node is about to be declared down, and how often a revocation is told to the leader again. */
 const LEASE_TICK_MS = 25;
 const REVOKED_REPEAT_MS = 100;

@@ -6,15 +6,19 @@ import { EFFECTS_FOLDER } from "./paths.js";
 
 /** How often the share is written to. */
 const EVERY_MS = 500;
-/** After this silence of the share no lease is asked for any more. */
-const SILENT_MS_MAX = 1500;
+/** The same while the node has no sessions. */
+const UNUSED_EVERY_MS = 3000;
+/** When a write has been due for so long, no lease is asked for any more. */
+const LATE_MS_MAX = 1000;
 
 /**
  * Writes and syncs a small file on a share again and again. A node whose storage hangs or fails must not renew its
  * lease: it would keep its sessions from a node that can serve them.
  */
 export class Canary {
-  private answeredMs: number;
+  private answeredMs = -Infinity;
+  /** When the last round ended well. */
+  private wellMs: number;
   private timer: Timer | null = null;
   private stopped = false;
   private count = 0;
@@ -24,8 +28,9 @@ export class Canary {
     private readonly node: string,
     private readonly share: string,
     private readonly vfs: Vfs,
+    private readonly inUse: () => boolean = () => true,
   ) {
-    this.answeredMs = runtime.clock.monotonicMs();
+    this.wellMs = runtime.clock.monotonicMs();
   }
 
   start(): void {
@@ -39,20 +44,26 @@ export class Canary {
 
   /** False when the share has not answered for too long. */
   get healthy(): boolean {
-    return this.runtime.clock.monotonicMs() - this.answeredMs <= SILENT_MS_MAX;
+    return this.runtime.clock.monotonicMs() - this.wellMs <= EVERY_MS + LATE_MS_MAX;
   }
 
   private async round(): Promise<void> {
+    const { clock } = this.runtime;
     try {
-      await this.write();
-      this.answeredMs = this.runtime.clock.monotonicMs();
+      if (clock.monotonicMs() - this.answeredMs >= UNUSED_EVERY_MS || this.inUse()) {
+        await this.write();
+        this.answeredMs = clock.monotonicMs();
+      }
+      this.wellMs = clock.monotonicMs();
     } catch (error) {
+      this.answeredMs = -Infinity;
       const text = { share: this.share, error: String(error) };
       // The part that looks for the share says why it is absent.
       const absent = error instanceof HoldfastError && error.code === ErrorCode.SHARE_UNAVAILABLE;
       this.runtime.log[absent ? "debug" : "warn"](text, "the share refused a test write");
     }
-    if (!this.stopped) this.timer = this.runtime.scheduler.after(EVERY_MS, () => void this.round());
+    if (!this.stopped)
+      this.timer = this.runtime.scheduler.after(EVERY_MS, () => void this.round(), "routine");
   }
 
   private async write(): Promise<void> {

@@ -174,10 +174,14 @@ export class FileNodeImpl implements FileNode {
 
   private armRetry(): void {
     this.retry?.cancel();
-    this.retry = this.core.options.runtime.scheduler.after(UNFINISHED_RETRY_MS, () => {
-      endUnfinished(this.core);
-      this.armRetry();
-    });
+    this.retry = this.core.options.runtime.scheduler.after(
+      UNFINISHED_RETRY_MS,
+      () => {
+        endUnfinished(this.core);
+        this.armRetry();
+      },
+      "routine",
+    );
   }
 }
 

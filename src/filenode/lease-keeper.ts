@@ -85,7 +85,9 @@ export class LeaseKeeper implements NodeLease {
   constructor(private readonly env: LeaseKeeperOptions) {
     this.times = env.lease ?? TIMES;
     this.term = new LeaseTerm(this.times.leaseMs, this.times.marginMs);
-    this.canaries = [...env.shares].map(([share, vfs]) => new Canary(env.runtime, env.node.name, share, vfs));
+    this.canaries = [...env.shares].map(
+      ([share, vfs]) => new Canary(env.runtime, env.node.name, share, vfs, env.inUse),
+    );
     env.network.onResponse((coordinator, response) => this.answered(coordinator, response));
   }
 
@@ -172,7 +174,7 @@ export class LeaseKeeper implements NodeLease {
     if (this.present > 0 && !this.renewing && this.withheld === "") this.send(now);
     const pauseMs = this.pauseMs();
     this.plannedMs = now + pauseMs;
-    this.beat = scheduler.after(pauseMs, () => this.tick());
+    this.beat = scheduler.after(pauseMs, () => this.tick(), "routine");
   }
 
   /** A node without sessions asks as rarely as a lease bears: three times in each. It has one when a client comes. */
@@ -242,6 +244,6 @@ export class LeaseKeeper implements NodeLease {
     // The first node of a fresh cluster may register before the members are in the state. It has one lease time to find
     // the coordinators, or it is declared down right after its start.
     const pauseMs = this.coordinators.length === 0 ? RETRY_MS : MEMBERS_EVERY_MS;
-    this.membersTimer = this.env.runtime.scheduler.after(pauseMs, () => void this.loadMembers());
+    this.membersTimer = this.env.runtime.scheduler.after(pauseMs, () => void this.loadMembers(), "routine");
   }
 }

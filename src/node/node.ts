@@ -318,7 +318,7 @@ function reportServing(health: HealthChecks, grpc: GrpcServer, stopping: () => b
       const { ok } = await health.run("ready");
       if (over) return;
       grpc.setServing(ok && !stopping());
-      await sleep(realScheduler, ok ? HEALTH_EVERY_MS : HEALTH_FIRST_MS);
+      await sleep(realScheduler, ok ? HEALTH_EVERY_MS : HEALTH_FIRST_MS, "routine");
     }
   };
   void look();

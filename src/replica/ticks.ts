@@ -38,7 +38,9 @@ export function untilNextTick(member: Member): number {
     waits.handovers.length +
     waits.changes.length +
     waits.spreading.length;
-  const isLed = role.isLeader ? role.ready : role.leaderId !== 0 && rest.heardMs >= rest.lookedMs;
+  const isLed = role.isLeader
+    ? role.ready
+    : role.leaderId !== 0 && rest.heardMs >= rest.lookedMs - config.tickMs;
   const atRest = Math.max(config.heartbeatTicks, Math.floor(config.electionTicks / 3));
   rest.ticks = waiting === 0 && isLed ? atRest : 1;
   rest.lookedMs = member.clock.monotonicMs();
@@ -47,8 +49,10 @@ export function untilNextTick(member: Member): number {
 
 /** Ticks before the leader was heard are forgotten with that. */
 function ticksPassed({ rest, role, config }: Member, nowMs: number): number {
-  if (role.isLeader || rest.ticks === 1) return rest.ticks;
-  return Math.min(rest.ticks, Math.floor((nowMs - rest.heardMs) / config.tickMs));
+  if (rest.ticks === 1) return 1;
+  // A tick may come early.
+  const passed = Math.min(rest.ticks, Math.round((nowMs - rest.lookedMs) / config.tickMs));
+  return role.isLeader ? passed : Math.min(passed, Math.floor((nowMs - rest.heardMs) / config.tickMs));
 }
 
 /** All that a member does because time passes. */
@@ -136,7 +140,11 @@ export class Ticker {
 
   private arm(): void {
     if (this.stopped) return;
-    this.timer = this.scheduler.after(Math.max(0, this.dueMs - this.clock.monotonicMs()), () => this.fire());
+    this.timer = this.scheduler.after(
+      Math.max(0, this.dueMs - this.clock.monotonicMs()),
+      () => this.fire(),
+      "routine",
+    );
   }
 
   private fire(): void {
@@ -156,8 +164,8 @@ export class Ticker {
     const now = this.clock.monotonicMs();
     this.target.tick(lateMs);
     const pauseMs = this.pauseMs();
-    // Timers are a little late each time; a fixed grid keeps the rate, and a stall starts a new grid.
-    this.dueMs = now - this.dueMs > pauseMs ? now + pauseMs : this.dueMs + pauseMs;
+    // Timers are a little late each time; a fixed grid keeps the rate, and a stall or an early tick starts a new grid.
+    this.dueMs = lateMs < 0 || now - this.dueMs > pauseMs ? now + pauseMs : this.dueMs + pauseMs;
     this.arm();
   }
 }

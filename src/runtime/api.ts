@@ -26,8 +26,11 @@ export interface Timer {
 
 /** Runs things later. Callbacks never run inside the call that sets them. */
 export interface Scheduler {
-  /** Once, after at least `delayMs`. The timer does not keep the process alive. */
-  after(delayMs: number, run: () => void): Timer;
+  /**
+   * Once, after at least `delayMs`. The timer does not keep the process alive. A "routine", which is done again and again, may be run
+   * earlier, together with others.
+   */
+  after(delayMs: number, run: () => void, kind?: "routine"): Timer;
   /** In the next phase, after the I/O that is waiting now was looked at. */
   soon(run: () => void): void;
 }

@@ -7,6 +7,8 @@ import type { Socket } from "node:net";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { MessageReader, writeMessage } from "../wire/messages.js";
+import type { Timer } from "./api.js";
+import { realScheduler } from "./scheduler.js";
 
 /** Long enough, and so ended, that any server of HTTP refuses it at once. */
 export const GREETING = Buffer.from("HOLDFAST DIRECT LINE VERSION/1\r\n\r\n");
@@ -31,7 +33,7 @@ export interface LineEvents {
 /** Either side of a direct line, after the greeting. */
 export class DirectLine {
   private readonly reader: MessageReader;
-  private timer: NodeJS.Timeout | undefined;
+  private timer: Timer | undefined;
   private sentMs = 0;
   private silentPulses = 0;
   private deaf = false;
@@ -45,7 +47,7 @@ export class DirectLine {
     this.reader = new MessageReader(onFrame, (why) => this.malformed(why), bytesMax);
     socket.setNoDelay(true);
     socket.on("drain", () => (this.silentPulses = 0));
-    socket.on("close", () => clearInterval(this.timer));
+    socket.on("close", () => this.timer?.cancel());
   }
 
   /** Bytes from the socket; they are not kept. */
@@ -81,14 +83,17 @@ export class DirectLine {
    */
   keepAlive(pulseMs: number, lateMsMax: number): void {
     const { socket } = this;
-    clearInterval(this.timer);
-    this.timer = setInterval(() => {
+    this.timer?.cancel();
+    const pulse = () => {
+      this.keepAlive(pulseMs, lateMsMax);
       // A side that does not read cannot hear; it still sees whether its own bytes are taken.
       if (socket.isPaused() && !socket.writableNeedDrain) this.silentPulses = 0;
       const lateMs = (this.silentPulses++ - 1) * pulseMs;
       if (lateMs >= lateMsMax) socket.destroy(new Error("the other side is silent"));
       else if (performance.now() - this.sentMs > pulseMs / 2) this.send(NOTHING, KIND.pulse);
-    }, pulseMs).unref();
+    };
+    // The quick ones are those of members. Clients may be thousands, whose pulses must not come in one moment.
+    this.timer = realScheduler.after(pulseMs, pulse, pulseMs < PULSE_MS ? "routine" : undefined);
   }
 
   private frame(bytes: Buffer, kind: number): void {

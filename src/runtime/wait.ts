@@ -1,21 +1,22 @@
 import type { Scheduler, Timer } from "./api.js";
 
-/** Resolves after at least `ms`. */
-export function sleep(scheduler: Scheduler, ms: number): Promise<void> {
-  return new Promise((resolve) => scheduler.after(ms, resolve));
+/** Resolves when `scheduler.after` would run something. */
+export function sleep(scheduler: Scheduler, ms: number, kind?: "routine"): Promise<void> {
+  return new Promise((resolve) => scheduler.after(ms, resolve, kind));
 }
 
-/** Does `work` again and again, each time `ms` after it has ended. The returned function ends that. */
+/** Does `work` again and again, each time up to `ms` after it has ended. The returned function ends that. */
 export function every(scheduler: Scheduler, ms: number, work: () => Promise<void> | void): () => void {
   let timer: Timer;
   let over = false;
   const next = (): void => {
     if (over) return;
-    timer = scheduler.after(ms, () => {
-      const working = work();
-      if (working) void working.then(next);
-      else next();
-    });
+    timer = scheduler.after(ms, run, "routine");
+  };
+  const run = (): void => {
+    const working = work();
+    if (working) void working.then(next);
+    else next();
   };
   next();
   return () => {

@@ -96,7 +96,7 @@ export class GrpcTransport implements Transport {
     this.#links.get(to)?.send(frame);
     if (this.#flushDue) return;
     this.#flushDue = true;
-    this.#context.scheduler.soon(() => {
+    queueMicrotask(() => {
       if (this.#flushDue) this.flush();
     });
   }

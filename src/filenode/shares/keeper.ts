@@ -121,7 +121,11 @@ export class ShareKeeper {
     if (this.stopped) return;
     const isWell = this.told === "" && this.env.belonging.accepted !== "";
     const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : LOOK_MS;
-    this.timer = this.env.runtime.scheduler.after(pauseMs, () => void this.look().then(() => this.next()));
+    this.timer = this.env.runtime.scheduler.after(
+      pauseMs,
+      () => void this.look().then(() => this.next()),
+      isWell && !this.sight.curious ? "routine" : undefined,
+    );
   }
 
   private async look(): Promise<void> {

@@ -1,5 +1,7 @@
 import { rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
+import { realScheduler } from "../../runtime/scheduler.js";
+import { every } from "../../runtime/wait.js";
 import { companionSocket, endedFile, type NodeWord } from "./word.js";
 
 /** How often a node looks for a companion that is not there, and whether what it knows has changed. */
@@ -13,7 +15,7 @@ const MISSED_AFTER_MS = 3 * LOOK_MS;
  */
 export class CompanionLink {
   private readonly path: string;
-  private readonly timer: NodeJS.Timeout;
+  private readonly endLooks: () => void;
   private socket: Socket | null = null;
   private said = "";
   /** When it was there last; null: never. */
@@ -25,8 +27,7 @@ export class CompanionLink {
   ) {
     rmSync(endedFile(folder), { force: true });
     this.path = companionSocket(folder);
-    this.timer = setInterval(() => this.look(), LOOK_MS);
-    this.timer.unref();
+    this.endLooks = every(realScheduler, LOOK_MS, () => this.look());
     this.look();
   }
 
@@ -63,7 +64,7 @@ export class CompanionLink {
 
   /** The node has given its sessions away in order: there is no end to report. */
   leave(): void {
-    clearInterval(this.timer);
+    this.endLooks();
     this.socket?.end("null\n");
   }
 }
