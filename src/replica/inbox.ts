@@ -9,7 +9,7 @@ import { muted, peerAccepted, peerRefused } from "./meetings.js";
 import type { Member } from "./member.js";
 import { receiveSnapshot, type StagedSnapshot } from "./snapshot-receiver.js";
 import { digestReceived, ignores } from "./state-comparison.js";
-import { drain } from "./turn.js";
+import { drain, hasWork } from "./turn.js";
 
 /** What becomes of all that the links bring. */
 export function peerEvents(member: Member): PeerEvents {
@@ -19,7 +19,7 @@ export function peerEvents(member: Member): PeerEvents {
       if (from === member.role.leaderId) member.rest.heardMs = member.clock.monotonicMs();
       for (const frame of frames) takeFrame(member, from, frame);
       // A frame is all that its sender had; the leader waits for what becomes of it, or callers for what it commits.
-      member.scheduleNow();
+      if (hasWork(member)) member.scheduleNow();
     },
     onConnected: (peer) => {
       member.connected.add(peer);

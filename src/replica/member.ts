@@ -1,5 +1,6 @@
 import type { ConfState, Index, RaftId, RaftMember, Term } from "../raft/index.js";
 import type { Clock, Log, Meter, Random, Scheduler } from "../runtime/api.js";
+import { afterThis } from "../runtime/wait.js";
 import type { StateMachine } from "../state/index.js";
 import type { Transport } from "../transport/api.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
@@ -22,7 +23,7 @@ import { Arrivals } from "./snapshot-receiver.js";
 import type { Transfer } from "./snapshot-sender.js";
 import { Comparison } from "./state-comparison.js";
 import { Rest, stalled, tick, Ticker, untilNextTick } from "./ticks.js";
-import { BatchOrder, turn } from "./turn.js";
+import { type Outstanding, turn } from "./turn.js";
 import { StateWrites, type TermStarts } from "./writing.js";
 
 /** Up to where the state in memory has applied, and the configuration there. */
@@ -85,7 +86,8 @@ export class Member {
   passed = new Passed();
   readonly reads: ReadBarriers;
   readonly sending = new Sending();
-  readonly batches = new BatchOrder();
+  /** In the order of the core. */
+  readonly outstanding: Outstanding[] = [];
   /** Committed entries that wait to be applied. */
   readonly queue = new ApplyQueue();
   readonly stateWrites: StateWrites;
@@ -170,7 +172,7 @@ export class Member {
   scheduleNow(): void {
     if (this.turnDueNow || this.dead !== null) return;
     this.turnDueNow = true;
-    queueMicrotask(() => {
+    afterThis(() => {
       this.turnDueNow = false;
       if (this.dead === null) turn(this);
     });

@@ -77,7 +77,7 @@ export function tick(member: Member): void {
   }
   doDuties(member);
   if (++member.ticks % TICKS_PER_MEASURE === 0) measure(member);
-  if (hasWork(member)) member.schedule();
+  if (hasWork(member)) member.scheduleNow();
 }
 
 function measure({ meter, raft, stateWrites, reads }: Member): void {

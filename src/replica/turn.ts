@@ -52,7 +52,9 @@ function carryOut(member: Member, effects: Effects): boolean {
   if (effects.role !== null) roleChanged(member, effects.role);
   const sent = sendMessages(member, effects.messages);
   member.queue.push(effects.committed);
-  if (effects.persist !== null) persist(member, effects.persist, sent);
+  // The disks of the peers begin while this batch is encoded.
+  if (sent && effects.persist?.mustSync) member.transport.flush();
+  if (effects.persist !== null) persist(member, effects.persist);
   for (const { to, meta, message } of effects.snapshotTo) sendSnapshot(member, to, meta, message);
   for (const { request, index } of effects.reads) reads.ready(request, index, position.index);
   for (const { request } of effects.failedReads) reads.failed(request);
@@ -60,17 +62,10 @@ function carryOut(member: Member, effects: Effects): boolean {
   return sent;
 }
 
-interface Outstanding {
+/** A batch of the core that is not durable yet. */
+export interface Outstanding {
   readonly batch: PersistBatch;
   written: boolean;
-}
-
-/** The core's batches that are not durable yet. */
-export class BatchOrder {
-  /** In the order of the core. */
-  readonly outstanding: Outstanding[] = [];
-  /** Not handed to the disk yet. */
-  deferred: Outstanding[] = [];
 }
 
 /**
@@ -79,36 +74,20 @@ export class BatchOrder {
  * A batch that needs no sync holds at most a new commit index, which is only a hint (lesson L25) and never worth a write
  * of its own: such a batch just waits for those before it. The hint reaches the disk with the next batch that is written.
  */
-export function persist(member: Member, batch: PersistBatch, sent: boolean): void {
-  const { batches } = member;
+export function persist(member: Member, batch: PersistBatch): void {
   if (batch.snapshot !== null) acceptSnapshot(member, batch.snapshot.index, batch.seq);
   const entry: Outstanding = { batch, written: !batch.mustSync };
-  batches.outstanding.push(entry);
+  member.outstanding.push(entry);
   if (!batch.mustSync) return release(member);
-  batches.deferred.push(entry);
-  // Encoding a batch and waking a thread for it come after the socket's turn where messages are on their way to it and
-  // nothing waits for this disk alone: the peers' disks, which are waited for, begin that much earlier.
-  const mayWait = member.role.isLeader && sent && batch.after.length === 0;
-  if (!mayWait) writeDeferred(member);
-  else if (batches.deferred.length === 1)
-    member.scheduler.soon(() => {
-      if (member.dead === null) writeDeferred(member);
-    });
-}
-
-function writeDeferred(member: Member): void {
-  const due = member.batches.deferred;
-  member.batches.deferred = [];
-  for (const entry of due)
-    member.storage.persist(entry.batch, (error) => {
-      if (error !== null) return fail(member, error);
-      entry.written = true;
-      release(member);
-    });
+  member.storage.persist(batch, (error) => {
+    if (error !== null) return fail(member, error);
+    entry.written = true;
+    release(member);
+  });
 }
 
 function release(member: Member): void {
-  const { outstanding } = member.batches;
+  const { outstanding } = member;
   while (outstanding[0]?.written) batchDurable(member, (outstanding.shift() as Outstanding).batch);
 }
 
@@ -126,5 +105,5 @@ function batchDurable(member: Member, batch: PersistBatch): void {
     // A follower that commits by this disk and its own waits for the word; one without a sync may be told of inside `carryOut`.
     if (drain(member)) transport.flush();
   }
-  member.schedule();
+  if (hasWork(member)) member.scheduleNow();
 }

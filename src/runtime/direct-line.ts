@@ -19,6 +19,7 @@ export const PULSE_MS = 3_000;
 
 /** The caller's first message is text: the path of the method, a space, and its `pulseMs`. An end holds an ErrorDetail, or nothing. */
 const KIND = { message: 0, pulse: 2, end: 3 } as const;
+const BURST_MS = 0.1;
 const NOTHING = Buffer.alloc(0);
 
 /** What a line tells. */
@@ -61,13 +62,14 @@ export class DirectLine {
   send(bytes: Buffer, kind: number = KIND.message): boolean {
     const { socket } = this;
     if (!socket.writable) return false;
-    // What is sent together leaves with one call of the system.
-    if (socket.writableCorked === 0) {
-      this.sentMs = performance.now();
+    // One message leaves at once; those on its heels leave together, with one call of the system.
+    if (socket.writableCorked === 0 && performance.now() - this.sentMs < BURST_MS) {
       socket.cork();
       process.nextTick(() => socket.uncork());
     }
-    return writeMessage(socket, bytes, kind);
+    const hasRoom = writeMessage(socket, bytes, kind);
+    this.sentMs = performance.now();
+    return hasRoom;
   }
 
   /** Says the last word, and listens no more. */

@@ -1,5 +1,12 @@
 import type { Scheduler, Timer } from "./api.js";
 
+const DONE = Promise.resolve();
+
+/** Runs something at the end of what runs now, as `queueMicrotask` does, which makes a record for tracing each time. */
+export function afterThis(run: () => void): void {
+  void DONE.then(run);
+}
+
 /** Resolves when `scheduler.after` would run something. */
 export function sleep(scheduler: Scheduler, ms: number, kind?: "routine"): Promise<void> {
   return new Promise((resolve) => scheduler.after(ms, resolve, kind));

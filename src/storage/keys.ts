@@ -22,7 +22,7 @@ export type MetaName = "identity" | "fileNode" | "layout" | "hardState" | "recei
 
 /** The key of a single record. */
 export function metaKey(name: MetaName): Buffer {
-  return Buffer.concat([Buffer.from([META]), Buffer.from(name, "utf8")]);
+  return Buffer.from(String.fromCharCode(META) + name, "latin1");
 }
 
 /** The key of a log entry; entries of a generation are in the order of their indexes. */

@@ -1,5 +1,6 @@
 import type { UntypedServiceImplementation } from "@grpc/grpc-js";
 import type { Log, Meter, Scheduler } from "../runtime/api.js";
+import { afterThis } from "../runtime/wait.js";
 import { resolveHost, type ResolveHost } from "../runtime/host-address.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { provenName } from "../wire/caller.js";
@@ -96,7 +97,7 @@ export class GrpcTransport implements Transport {
     this.#links.get(to)?.send(frame);
     if (this.#flushDue) return;
     this.#flushDue = true;
-    queueMicrotask(() => {
+    afterThis(() => {
       if (this.#flushDue) this.flush();
     });
   }

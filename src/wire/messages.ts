@@ -62,7 +62,7 @@ export function writeMessage(stream: Writable, bytes: Buffer, kind = 0): boolean
   head[0] = kind;
   head.writeUInt32BE(bytes.length, 1);
   if (isSmall) {
-    bytes.copy(head, HEAD_BYTES);
+    head.set(bytes, HEAD_BYTES);
     return stream.write(head);
   }
   stream.cork();

@@ -17,10 +17,9 @@ function start() {
   const written: number[] = [];
   const durable: number[] = [];
   const dones: ((error: Error | null) => void)[] = [];
-  const later: (() => void)[] = [];
   const member = bareMember({
     runtime: {
-      scheduler: { after: () => assert.fail("nothing waits"), soon: (run) => void later.push(run) },
+      scheduler: { after: () => assert.fail("nothing waits"), soon: () => assert.fail("nothing waits") },
     },
     raft: { persisted: (seq) => void durable.push(seq), hasEffects: () => false },
     storage: {
@@ -32,43 +31,30 @@ function start() {
   });
   member.role = { isLeader: true, term: 1, leaderId: 1, ready: true };
   return {
-    write: (one: PersistBatch, sent = false) => persist(member, one, sent),
+    write: (one: PersistBatch) => persist(member, one),
     written,
     durable,
     dones,
-    later,
   };
 }
 
 describe("batches for the disk", () => {
-  it("go there at once, and those that belong to messages after these had their turn", () => {
-    const { write, written, later } = start();
+  it("go there at once, unless they need no sync", () => {
+    const { write, written } = start();
     write(batch(1));
-    write(batch(2), true);
-    write(batch(3), true);
-    assert.deepEqual(written, [1]);
-    assert.equal(later.length, 1);
-    later[0]?.();
-    assert.deepEqual(written, [1, 2, 3]);
-  });
-
-  it("never overtake one that waits", () => {
-    const { write, written, later } = start();
-    write(batch(1), true);
-    write(batch(2));
-    assert.deepEqual(written, [1, 2]);
-    later[0]?.();
-    assert.deepEqual(written, [1, 2], "each once");
-  });
-
-  it("are durable in order: one without a sync waits for those before it, also while they wait", () => {
-    const { write, durable, dones, later } = start();
-    write(batch(1), true);
     write(batch(2, false));
-    assert.deepEqual(durable, []);
-    later[0]?.();
+    write(batch(3));
+    assert.deepEqual(written, [1, 3]);
+  });
+
+  it("are durable in order: one without a sync waits for those before it", () => {
+    const { write, durable, dones } = start();
+    write(batch(1));
+    write(batch(2, false));
+    write(batch(3));
+    dones[1]?.(null);
     assert.deepEqual(durable, []);
     dones[0]?.(null);
-    assert.deepEqual(durable, [1, 2]);
+    assert.deepEqual(durable, [1, 2, 3]);
   });
 });

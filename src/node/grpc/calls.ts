@@ -41,7 +41,7 @@ export class StreamedCall extends Exchange {
   }
 
   protected override onMessage(message: unknown): boolean {
-    if (this.method.requestStream) return this.messages.push(message);
+    if (this.method.requestStream) return this.messages.deliver(message);
     this.messages.request = message;
     return true;
   }
@@ -99,6 +99,14 @@ export class MessageStream extends Duplex {
 
   getAuthContext(): object {
     return this.call.getAuthContext();
+  }
+
+  /** A message has come. False: it wants no more for now. */
+  deliver(message: unknown): boolean {
+    if (!this.readableFlowing || this.readableLength > 0) return this.push(message);
+    // The same as a push, without the look for more that follows each.
+    this.emit("data", message);
+    return true;
   }
 
   /** The call is over. Handlers hear of it in any case, and later: they may be the ones that end it. */

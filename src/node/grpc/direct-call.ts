@@ -91,7 +91,7 @@ export class DirectCall implements Carrier {
     } catch (error) {
       return this.end(invalid(`a request is not a message of its type: ${(error as Error).message}`));
     }
-    if (!this.messages.push(message) && !this.over) this.socket.pause();
+    if (!this.messages.deliver(message) && !this.over) this.socket.pause();
   }
 
   private end(error: HoldfastError | null): void {

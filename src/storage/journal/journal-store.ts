@@ -1,4 +1,5 @@
 import type { KvIterator, KvStore, Scheduler, WriteOp } from "../../runtime/api.js";
+import { afterThis } from "../../runtime/wait.js";
 import { asBuffer } from "../bytes.js";
 import { writeError } from "../engine-store.js";
 import { closedError, refusalOf } from "../errors.js";
@@ -69,14 +70,14 @@ export class JournalStore implements KvStore {
   }
 
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }, done: Done): void {
-    if (this.#closing !== null) return queueMicrotask(() => done(closedError()));
+    if (this.#closing !== null) return afterThis(() => done(closedError()));
     const refusal = refusalOf(ops);
     const group = this.#openGroup();
     group.jobs.push({ ops: refusal === null ? ops : [], done, refusal });
     for (const op of ops) group.bytes += op.key.length + (op.type === "put" ? op.value.length : 0);
     if (options.sync || group.bytes >= UNSYNCED_BYTES) group.due = true;
     else this.#writeSoon();
-    queueMicrotask(() => this.#goOn());
+    afterThis(() => this.#goOn());
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | null> {

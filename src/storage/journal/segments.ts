@@ -6,7 +6,8 @@ import { segmentName } from "./catalog.js";
 import { type Files, isFull } from "./files.js";
 import type { JournalPlace } from "./journal-reader.js";
 
-const ZEROS = Buffer.alloc(1024 * 1024);
+/** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
+const ZEROS = Buffer.alloc(64 * 1024);
 /** Between two attempts to get space: time for an operator to make room. */
 const ROOM_RETRY_MS = 250;
 /**
