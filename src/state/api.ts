@@ -1,6 +1,5 @@
 import type { Command } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import type { Id } from "./ids.js";
 import type { DirtyRecord } from "./row.js";
 import type {
   ClusterRecord,
@@ -9,11 +8,11 @@ import type {
   MemberRecord,
   NodeRecord,
   OperationRecord,
-  PendingRecord,
 } from "./tables/records.js";
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import type { View } from "./view.js";
 
 export type {
   ClusterRecord,
@@ -65,50 +64,4 @@ export interface StateMachine extends StateView {
 }
 
 /** Reading side, for queries, the CLI and checks. What it returns is shared: never to be mutated. */
-export interface StateView {
-  cluster(): ClusterRecord;
-  members(): Iterable<MemberRecord>;
-  node(name: string): NodeRecord | undefined;
-  nodes(): Iterable<NodeRecord>;
-  session(id: number): SessionRecord | undefined;
-  /** Name of the node that a session goes to if its owner leaves now; undefined: none could take it. */
-  nextOwner(session: number): string | undefined;
-  sessions(): Iterable<SessionRecord>;
-  sessionsOf(node: string): Iterable<SessionRecord>;
-  /** How many `sessionsOf` gives, without looking at each. */
-  sessionCountOf(node: string): number;
-  handle(id: Uint8Array): HandleRecord | undefined;
-  handles(): Iterable<HandleRecord>;
-  handlesOfSession(id: number): Iterable<HandleRecord>;
-  /** Their ids alone, a character for each byte: for looking for a few among many. */
-  handleIdsOfSession(id: number): Iterable<Id>;
-  /** True if it has a file of the share open; the first one found is enough. */
-  usesShare(session: number, share: string): boolean;
-  /** How many of them are not closed, without looking at each. */
-  openHandleCountOf(session: number): number;
-  /** What a node has, without looking at each handle or key. */
-  loadOf(node: string): { readonly sessions: number; readonly handles: number; readonly keys: number };
-  handlesOfFile(share: string, fileIdOrPath: string): Iterable<HandleRecord>;
-  /** Of everything in a folder, at any depth. */
-  handlesBelow(share: string, path: string): Iterable<HandleRecord>;
-  /**
-   * Byte-range locks on the file that are announced to other nodes and not granted yet. A node that starts to serve the file
-   * has to enforce them like held ones: the grant does not wait for it.
-   */
-  preparingLocks(share: string, fileId: string): Iterable<v1.IFileLock>;
-  key(key: string): v1.IResumeKeyRecord | undefined;
-  keysOf(node: string): Iterable<v1.IResumeKeyRecord>;
-  leases(): Iterable<LeaseRecord>;
-  lease(clientGuid: Uint8Array, key: Uint8Array): LeaseRecord | undefined;
-  effects(): Iterable<EffectRecord>;
-  pending(): Iterable<PendingRecord>;
-  operations(): Iterable<OperationRecord>;
-  failovers(): Iterable<FailoverRecord>;
-  slot(sessionId: number, slot: number): v1.ISlotRecord | undefined;
-  counts(): {
-    readonly sessions: number;
-    readonly handles: number;
-    readonly keys: number;
-    readonly locks: number;
-  };
-}
+export type StateView = Pick<View, keyof View>;

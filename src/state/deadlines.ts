@@ -49,10 +49,6 @@ export class Deadlines<T extends Timed> {
     }
   }
 
-  clear(): void {
-    this.#heap = [];
-  }
-
   #sink(): void {
     const heap = this.#heap;
     let i = 0;

@@ -60,13 +60,6 @@ export class Journal {
     return this.#sum;
   }
 
-  /** Forgets everything, for a load into a used machine. */
-  clear(): void {
-    this.#rows = [];
-    this.#encoded = [];
-    this.#sum = 0;
-  }
-
   #flush(): boolean {
     const rows = this.#rows;
     if (rows.length === 0) return false;

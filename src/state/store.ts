@@ -67,34 +67,24 @@ export class Store {
   }
 
   nextSessionId(): number {
-    const id = this.cluster.r.nextSessionId;
-    this.cluster.r.nextSessionId = id + 1;
-    return id;
+    return this.cluster.r.nextSessionId++;
   }
 
   /** Also orders closings: it only grows. */
   nextHandleNumber(): number {
-    const number = this.cluster.r.nextHandleNumber;
-    this.cluster.r.nextHandleNumber = number + 1;
-    return number;
+    return this.cluster.r.nextHandleNumber++;
   }
 
   nextEffectId(): number {
-    const id = this.cluster.r.nextEffectId;
-    this.cluster.r.nextEffectId = id + 1;
-    return id;
+    return this.cluster.r.nextEffectId++;
   }
 
   nextPendingId(): number {
-    const id = this.cluster.r.nextPendingId;
-    this.cluster.r.nextPendingId = id + 1;
-    return id;
+    return this.cluster.r.nextPendingId++;
   }
 
   nextFailoverId(): number {
-    const id = this.cluster.r.nextFailoverId;
-    this.cluster.r.nextFailoverId = id + 1;
-    return id;
+    return this.cluster.r.nextFailoverId++;
   }
 }
 

@@ -34,6 +34,11 @@ export function labelProblem(name: string, text: string | null | undefined, mayB
   return hasControl(value) ? fail(ErrorCode.INVALID_ARGUMENT, `${name} contains control characters`) : null;
 }
 
+/** Why an operator does something, and who it is. */
+export function reasonProblem(by: { readonly reason: string; readonly requestedBy: string }): Problem {
+  return labelProblem("reason", by.reason, true) ?? labelProblem("requested by", by.requestedBy, true);
+}
+
 /** A resume key: not empty, of limited length. */
 export function keyProblem(key: string): Problem {
   if (key === "") return fail(ErrorCode.INVALID_ARGUMENT, "the resume key is empty");

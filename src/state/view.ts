@@ -1,5 +1,4 @@
 import { v1 } from "../wire/index.js";
-import type { StateView } from "./api.js";
 import { type Id, idOf } from "./ids.js";
 import { preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
@@ -18,7 +17,7 @@ import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
 
 /** The reading side. Small records are handed out as they are; handles, leases and keys are made from their rows. */
-export class View implements StateView {
+export class View {
   constructor(protected store: Store) {}
 
   cluster(): ClusterRecord {
@@ -41,6 +40,7 @@ export class View implements StateView {
     return this.store.sessions.byId.get(id)?.r;
   }
 
+  /** Name of the node that a session goes to if its owner leaves now; undefined: none could take it. */
   nextOwner(id: number): string | undefined {
     const owner = this.store.sessions.byId.get(id)?.r.owner;
     return owner === undefined ? undefined : placeNumber(sessionCandidates(this.store, owner), id)?.r.name;
@@ -54,6 +54,7 @@ export class View implements StateView {
     for (const row of this.store.sessions.ofOwner(node)) yield row.r;
   }
 
+  /** How many `sessionsOf` gives, without looking at each. */
   sessionCountOf(node: string): number {
     return this.store.sessions.ofOwner(node).size;
   }
@@ -70,20 +71,24 @@ export class View implements StateView {
     for (const row of this.store.sessions.byId.get(id)?.handles ?? []) yield row.toRecord();
   }
 
+  /** Their ids alone, a character for each byte: for looking for a few among many. */
   *handleIdsOfSession(id: number): Iterable<Id> {
     for (const row of this.store.sessions.byId.get(id)?.handles ?? []) yield row.id;
   }
 
+  /** True if it has a file of the share open; the first one found is enough. */
   usesShare(session: number, share: string): boolean {
     for (const handle of this.store.sessions.byId.get(session)?.handles ?? [])
       if (handle.share === share && handle.state === v1.HandleState.HANDLE_OPEN) return true;
     return false;
   }
 
+  /** How many of them are not closed, without looking at each. */
   openHandleCountOf(session: number): number {
     return this.store.sessions.byId.get(session)?.liveHandles ?? 0;
   }
 
+  /** What a node has, without looking at each handle or key. */
   loadOf(node: string): { readonly sessions: number; readonly handles: number; readonly keys: number } {
     const { sessions, keys } = this.store;
     const owned = sessions.ofOwner(node);
@@ -98,10 +103,15 @@ export class View implements StateView {
     for (const row of rows) yield row.toRecord();
   }
 
+  /** Of everything in a folder, at any depth. */
   *handlesBelow(share: string, path: string): Iterable<HandleRecord> {
     for (const row of this.store.handles.paths.below(share, path)) yield row.toRecord();
   }
 
+  /**
+   * Byte-range locks on the file that are announced to other nodes and not granted yet. A node that starts to serve the file
+   * has to enforce them like held ones: the grant does not wait for it.
+   */
   preparingLocks(share: string, fileId: string): Iterable<v1.IFileLock> {
     return preparingOn(this.store, share, fileId, null);
   }

@@ -14,7 +14,7 @@ import { advanceSequence } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { bytesProblem, firstProblem, labelProblem } from "../validate.js";
+import { bytesProblem, reasonProblem } from "../validate.js";
 
 /** Who closes it, and why, with the words around them: each of the two is a label. */
 const FORCED_MAX = 3 * limits.labelBytesMax;
@@ -123,10 +123,7 @@ export function expireHandle(tx: Tx, command: Decoded<v1.IExpireHandle>): v1.ICo
  * the client that was let in.
  */
 export function forceClose(tx: Tx, command: Decoded<v1.IForceClose>): v1.ICommandResult {
-  const problem = firstProblem(
-    labelProblem("reason", command.reason, true),
-    labelProblem("requested by", command.requestedBy, true),
-  );
+  const problem = reasonProblem(command);
   if (problem !== null) return problem;
   const id = idOf(command.handleId);
   const handle = tx.store.handles.byId.get(id);

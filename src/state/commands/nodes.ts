@@ -17,7 +17,7 @@ import { beginTakeover, endTakeover, nextSessions, sliceFor } from "../steps/tak
 import { nodeRecord, NodeRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
-import { firstProblem, labelProblem, type Problem } from "../validate.js";
+import { firstProblem, labelProblem, type Problem, reasonProblem } from "../validate.js";
 import { countMove, handEffectsOver } from "./owners.js";
 
 /**
@@ -252,10 +252,7 @@ export function scheduleNode(tx: Tx, command: Decoded<v1.IScheduleNode>): v1.ICo
   const node = tx.store.nodes.get(command.node);
   if (node === undefined)
     return fail(ErrorCode.UNKNOWN_NODE, `no file node named "${command.node}" is registered`);
-  const problem = firstProblem(
-    labelProblem("reason", command.reason, true),
-    labelProblem("requested by", command.requestedBy, true),
-  );
+  const problem = reasonProblem(command);
   if (problem !== null) return problem;
   const cordoned = command.cordoned;
   const draining = command.draining;
@@ -307,10 +304,7 @@ export function pauseTakeovers(tx: Tx, command: Decoded<v1.IPauseTakeovers>): v1
     return fail(ErrorCode.INVALID_ARGUMENT, "a pause lasts 24 hours at most", {
       next: "ask for another one then",
     });
-  const problem = firstProblem(
-    labelProblem("reason", command.reason, true),
-    labelProblem("requested by", command.requestedBy, true),
-  );
+  const problem = reasonProblem(command);
   if (problem !== null) return problem;
   const by = command.requestedBy ? ` by ${command.requestedBy}` : "";
   if (forMs > 0) {

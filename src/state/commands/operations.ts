@@ -9,7 +9,7 @@ import { emitMeasured, notePause } from "../steps/pauses.js";
 import { thaw } from "../steps/thawing.js";
 import { type FailoverRow, operationRecord, OperationRow } from "../tables/records.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { firstProblem, labelProblem } from "../validate.js";
+import { firstProblem, labelProblem, reasonProblem } from "../validate.js";
 
 /** An operator's transfer or drain begins, with the plan that a dry run printed. The same id again finds the first. */
 export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1.ICommandResult {
@@ -17,8 +17,7 @@ export function beginOperation(tx: Tx, command: Decoded<v1.IBeginOperation>): v1
   const problem = firstProblem(
     labelProblem("operation id", given.id),
     labelProblem("operation kind", given.kind),
-    labelProblem("reason", given.reason, true),
-    labelProblem("requested by", given.requestedBy, true),
+    reasonProblem(given),
     labelProblem("wall time", given.wallTime, true),
   );
   if (problem !== null) return problem;

@@ -1,7 +1,7 @@
 import { v1 } from "../../wire/index.js";
 import type { Id } from "../ids.js";
 import { idOf } from "../ids.js";
-import { addTo, listOf, removeFrom } from "./row-index.js";
+import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
 import { parentOf, PathIndex } from "./path-index.js";
 import type { EffectRow } from "./records.js";
 import { fileKey } from "./leases.js";
@@ -11,9 +11,9 @@ export class EffectTable {
   readonly byId = new Map<number, EffectRow>();
   readonly #paths = new PathIndex<EffectRow>();
   readonly #files = new Map<string, EffectRow | EffectRow[]>();
-  readonly #owners = new Map<string, Set<EffectRow>>();
-  readonly #sessions = new Map<number, Set<EffectRow>>();
-  readonly #keys = new Map<string, Set<EffectRow>>();
+  readonly #owners = new SetIndex<string, EffectRow>();
+  readonly #sessions = new SetIndex<number, EffectRow>();
+  readonly #keys = new SetIndex<string, EffectRow>();
   readonly #handles = new Map<Id, EffectRow | EffectRow[]>();
 
   add(row: EffectRow): void {
@@ -22,10 +22,10 @@ export class EffectTable {
     if (r.path !== "" || r.share !== "") this.#paths.add(r.share, r.path, row);
     if (r.targetPath !== "") this.#paths.add(r.share, r.targetPath, row);
     if (r.fileId !== "") addTo(this.#files, fileKey(r.share, r.fileId), row);
-    addToSet(this.#owners, r.owner, row);
-    if (r.sessionId !== 0) addToSet(this.#sessions, r.sessionId, row);
+    this.#owners.add(r.owner, row);
+    if (r.sessionId !== 0) this.#sessions.add(r.sessionId, row);
     if (r.handleId.length > 0) addTo(this.#handles, idOf(r.handleId), row);
-    if (r.key !== "") addToSet(this.#keys, r.key, row);
+    if (r.key !== "") this.#keys.add(r.key, row);
   }
 
   remove(row: EffectRow): void {
@@ -34,17 +34,17 @@ export class EffectTable {
     if (r.path !== "" || r.share !== "") this.#paths.remove(r.share, r.path, row);
     if (r.targetPath !== "") this.#paths.remove(r.share, r.targetPath, row);
     if (r.fileId !== "") removeFrom(this.#files, fileKey(r.share, r.fileId), row);
-    removeFromSet(this.#owners, r.owner, row);
-    if (r.sessionId !== 0) removeFromSet(this.#sessions, r.sessionId, row);
+    this.#owners.remove(r.owner, row);
+    if (r.sessionId !== 0) this.#sessions.remove(r.sessionId, row);
     if (r.handleId.length > 0) removeFrom(this.#handles, idOf(r.handleId), row);
-    if (r.key !== "") removeFromSet(this.#keys, r.key, row);
+    if (r.key !== "") this.#keys.remove(r.key, row);
   }
 
   setOwner(row: EffectRow, node: string, incarnation: number): void {
-    removeFromSet(this.#owners, row.r.owner, row);
+    this.#owners.remove(row.r.owner, row);
     row.r.owner = node;
     row.r.ownerIncarnation = incarnation;
-    addToSet(this.#owners, node, row);
+    this.#owners.add(node, row);
   }
 
   ofOwner(node: string): EffectRow[] {
@@ -56,7 +56,7 @@ export class EffectTable {
   }
 
   sessionHasAny(id: number): boolean {
-    return this.#sessions.has(id);
+    return this.#sessions.get(id).size > 0;
   }
 
   ofHandle(id: Id): readonly EffectRow[] {
@@ -92,18 +92,6 @@ function isAbove({ r }: EffectRow, path: string): boolean {
   return path === "" ? r.kind === v1.EffectKind.EFFECT_HOLD : r.directory;
 }
 
-function addToSet<K>(index: Map<K, Set<EffectRow>>, key: K, row: EffectRow): void {
-  let set = index.get(key);
-  if (set === undefined) index.set(key, (set = new Set()));
-  set.add(row);
-}
-
-function removeFromSet<K>(index: Map<K, Set<EffectRow>>, key: K, row: EffectRow): void {
-  const set = index.get(key);
-  set?.delete(row);
-  if (set?.size === 0) index.delete(key);
-}
-
-function sorted(set: Set<EffectRow> | undefined): EffectRow[] {
-  return set === undefined ? [] : [...set].sort((a, b) => a.r.id - b.r.id);
+function sorted(set: ReadonlySet<EffectRow>): EffectRow[] {
+  return set.size === 0 ? [] : [...set].sort((a, b) => a.r.id - b.r.id);
 }

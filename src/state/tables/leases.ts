@@ -94,7 +94,7 @@ export class LeaseTable {
 
   /** The lease that a handle holds. */
   of(handle: HandleRow): LeaseRow | undefined {
-    return handle.leaseKey === "" ? undefined : this.byId.get(handle.client + handle.leaseKey);
+    return this.get(handle.client, handle.leaseKey);
   }
 
   /** In the order of client and key, on every member alike. */

@@ -1,4 +1,5 @@
 import { LargeMap } from "./large-map.js";
+import { addTo, listOf, removeFrom } from "./row-index.js";
 
 /** Splits a path at its last "/": the directory, empty for the root. */
 export function parentOf(path: string): string {
@@ -28,36 +29,19 @@ export class PathIndex<T> {
   add(share: string, path: string, row: T): void {
     let entry = this.#shares.get(share);
     if (entry === undefined) this.#shares.set(share, (entry = { at: new LargeMap(), below: new LargeMap() }));
-    const map = entry.at.at(path);
-    const there = map.get(path);
-    if (there === undefined) map.set(path, row);
-    else if (Array.isArray(there)) there.push(row);
-    else map.set(path, [there, row]);
+    addTo(entry.at, path, row);
     this.#count(entry, path, 1);
   }
 
   remove(share: string, path: string, row: T): void {
     const entry = this.#shares.get(share);
-    if (entry === undefined) return;
-    const there = entry.at.get(path);
-    if (Array.isArray(there)) {
-      const at = there.indexOf(row);
-      if (at < 0) return;
-      there.splice(at, 1);
-      if (there.length === 1) entry.at.set(path, there[0] as T);
-    } else if (there === row) {
-      entry.at.delete(path);
-    } else {
-      return;
-    }
+    if (entry === undefined || !removeFrom(entry.at, path, row)) return;
     this.#count(entry, path, -1);
     if (entry.at.size === 0) this.#shares.delete(share);
   }
 
   at(share: string, path: string): readonly T[] {
-    const there = this.#shares.get(share)?.at.get(path);
-    if (there === undefined) return [];
-    return Array.isArray(there) ? there : [there];
+    return listOf(this.#shares.get(share)?.at.get(path));
   }
 
   hasBelow(share: string, directory: string): boolean {
@@ -69,11 +53,7 @@ export class PathIndex<T> {
     const rows: T[] = [];
     const entry = this.#shares.get(share);
     if (entry === undefined || !entry.below.get(directory)) return rows;
-    for (const [path, there] of entry.at.entries()) {
-      if (!isBelow(path, directory)) continue;
-      if (Array.isArray(there)) rows.push(...there);
-      else rows.push(there);
-    }
+    for (const [path, there] of entry.at.entries()) if (isBelow(path, directory)) rows.push(...listOf(there));
     return rows;
   }
 

@@ -2,6 +2,7 @@ import { v1 } from "../../wire/index.js";
 import { Kind, textKey } from "../keys.js";
 import { Row } from "../row.js";
 import { LargeMap } from "./large-map.js";
+import { SetIndex } from "./row-index.js";
 
 /** A resume key of a file server that is not ours. Its store is the hottest command there is: nothing is rebuilt. */
 export class KeyRow extends Row {
@@ -64,40 +65,26 @@ export class KeyRow extends Row {
 /** All resume keys, findable by name and owner. */
 export class KeyTable {
   readonly byName = new LargeMap<KeyRow>();
-  readonly #owners = new Map<string, Set<KeyRow>>();
+  readonly #owners = new SetIndex<string, KeyRow>();
 
   add(row: KeyRow): void {
     this.byName.set(row.key, row);
-    this.#ownerSet(row.owner).add(row);
+    this.#owners.add(row.owner, row);
   }
 
   remove(row: KeyRow): void {
     this.byName.delete(row.key);
-    this.#leave(row);
+    this.#owners.remove(row.owner, row);
   }
 
   setOwner(row: KeyRow, node: string, incarnation: number): void {
-    this.#leave(row);
+    this.#owners.remove(row.owner, row);
     row.owner = node;
     row.ownerIncarnation = incarnation;
-    this.#ownerSet(node).add(row);
+    this.#owners.add(node, row);
   }
 
   ofOwner(node: string): ReadonlySet<KeyRow> {
-    return this.#owners.get(node) ?? NO_KEYS;
-  }
-
-  #ownerSet(node: string): Set<KeyRow> {
-    let set = this.#owners.get(node);
-    if (set === undefined) this.#owners.set(node, (set = new Set()));
-    return set;
-  }
-
-  #leave(row: KeyRow): void {
-    const set = this.#owners.get(row.owner);
-    set?.delete(row);
-    if (set?.size === 0) this.#owners.delete(row.owner);
+    return this.#owners.get(node);
   }
 }
-
-const NO_KEYS: ReadonlySet<KeyRow> = new Set();

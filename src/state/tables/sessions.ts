@@ -3,7 +3,7 @@ import { type Id, idOf } from "../ids.js";
 import { Kind, numberKey } from "../keys.js";
 import { type Full, maker } from "../record.js";
 import { Row } from "../row.js";
-import { addTo, listOf, removeFrom } from "./row-index.js";
+import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
 import type { HandleRow } from "./handle-row.js";
 
 /** A stored reply. */
@@ -99,48 +99,34 @@ export class SessionRow extends Row {
 /** All sessions, findable by id, owner and client. */
 export class SessionTable {
   readonly byId = new Map<number, SessionRow>();
-  readonly #owners = new Map<string, Set<SessionRow>>();
+  readonly #owners = new SetIndex<string, SessionRow>();
   readonly #clients = new Map<Id, SessionRow | SessionRow[]>();
 
   add(row: SessionRow): void {
     this.byId.set(row.r.id, row);
     addTo(this.#clients, row.client, row);
-    this.#ownerSet(row.r.owner).add(row);
+    this.#owners.add(row.r.owner, row);
   }
 
   remove(row: SessionRow): void {
     this.byId.delete(row.r.id);
     removeFrom(this.#clients, row.client, row);
-    this.#leave(row);
+    this.#owners.remove(row.r.owner, row);
   }
 
   /** Moves it in the index only; epoch and the rest are the caller's. */
   setOwner(row: SessionRow, node: string, incarnation: number): void {
-    this.#leave(row);
+    this.#owners.remove(row.r.owner, row);
     row.r.owner = node;
     row.r.ownerIncarnation = incarnation;
-    this.#ownerSet(node).add(row);
+    this.#owners.add(node, row);
   }
 
   ofOwner(node: string): ReadonlySet<SessionRow> {
-    return this.#owners.get(node) ?? NO_SESSIONS;
+    return this.#owners.get(node);
   }
 
   ofClient(client: Id): readonly SessionRow[] {
     return listOf(this.#clients.get(client));
   }
-
-  #ownerSet(node: string): Set<SessionRow> {
-    let set = this.#owners.get(node);
-    if (set === undefined) this.#owners.set(node, (set = new Set()));
-    return set;
-  }
-
-  #leave(row: SessionRow): void {
-    const set = this.#owners.get(row.r.owner);
-    set?.delete(row);
-    if (set?.size === 0) this.#owners.delete(row.r.owner);
-  }
 }
-
-const NO_SESSIONS: ReadonlySet<SessionRow> = new Set();
