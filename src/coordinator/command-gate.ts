@@ -1,66 +1,81 @@
+import {
+  bytesProblem,
+  guidProblem,
+  keyProblem,
+  labelProblem,
+  optionalGuidProblem,
+  type Problem,
+} from "../state/validate.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { type Check, checks } from "./field-checks.js";
 
 type Body = NonNullable<v1.Command["body"]>;
 
-const fenced = [checks.fence()];
-const request = [checks.fence(), checks.request()];
-const handle = [...request, checks.guid("handleId")];
-const key = [checks.key(), checks.name("node")];
+type Text = string | null | undefined;
+type Bytes = Uint8Array | null | undefined;
+
+/** What is wrong with a command's fields: in words, or by the state's own rules, so that the log is spared what it would refuse. */
+type Flaw = string | Problem;
+
+/** The cause that a stopping node gives for its own NodeDown. */
+export const LEAVING = "orderly stop";
 
 /**
  * What a file server may ask for, and what each field may be. All other commands belong to the cluster itself (its first
  * record, expiries, members) or to operators, and are refused here.
  */
-const ALLOWED = new Map<Body, readonly Check[]>([
-  ["registerNode", [checks.registration()]],
-  ["nodeDown", [checks.leaving()]],
-  [
-    "openSession",
-    [checks.guid("clientGuid"), checks.name("node"), ...checks.labels("principal", "clientName")],
-  ],
-  ["connectSession", [checks.guid("clientGuid"), checks.name("node"), ...checks.labels("principal")]],
-  ["disconnectSession", fenced],
-  ["closeSession", request],
-  ["takeoverDone", fenced],
-  [
-    "openHandle",
-    [
-      ...request,
-      checks.optionalGuid("createGuid"),
-      checks.optionalGuid("handleId"),
-      checks.name("share"),
-      checks.bytes("blob", limits.blobBytesMax),
-    ],
-  ],
-  ["reconnectHandle", [...handle, checks.optionalGuid("createGuid")]],
-  ["closeHandle", [...handle, checks.bytes("closeResult", limits.replyBytesMax)]],
-  ["useHandle", [...fenced, checks.guid("handleId")]],
-  ["setDisposition", handle],
-  ["lock", [...handle, checks.count("elements", limits.lockElementsMax)]],
-  ["lockPrepared", [checks.name("node")]],
-  ["cancelPending", request],
-  ["ackLease", [...fenced, checks.guid("clientGuid"), checks.guid("key")]],
-  ["breakLeases", [...fenced, checks.guid("handleId"), ...checks.labels("operation")]],
-  ["beginEffect", [checks.effect()]],
-  [
-    "finishEffect",
-    [
-      checks.name("node"),
-      checks.bytes("outcome", limits.replyBytesMax),
-      checks.count("held", limits.heldFilesMax, 0),
-    ],
-  ],
-  ["setBlob", [...handle, checks.bytes("blob", limits.blobBytesMax)]],
-  ["claimKey", [...key, checks.bytes("state", limits.keyStateBytesMax)]],
-  ["storeKey", [...key, checks.bytes("state", limits.keyStateBytesMax)]],
-  ["releaseKey", key],
-  ["freezeSession", fenced],
-  ["moveSession", [...fenced, checks.unforced()]],
-  ["notePauses", [checks.name("node"), checks.count("pauses", limits.batchCommandsMax)]],
-]);
+const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) => Flaw } = {
+  registerNode: ({ node }) => {
+    if (!node) return "node is missing";
+    if (!fitsNumber(node.incarnation) || !node.incarnation)
+      return "node.incarnation must be a number from 1 to 2^53-1";
+    return labelProblem("name", node.name);
+  },
+  // A node may say that it goes, for itself alone; that another one is down is for the cluster to find.
+  nodeDown: (c) => {
+    if (!fitsNumber(c.incarnation) || !c.incarnation) return "incarnation is missing";
+    if (c.cause !== LEAVING) return `cause must be "${LEAVING}": a node can only take its own leave`;
+    return ofNode(c);
+  },
+  openSession: (c) => ofClient(c) ?? labelProblem("clientName", c.clientName, true),
+  connectSession: ofClient,
+  disconnectSession: fenced,
+  closeSession: requested,
+  takeoverDone: fenced,
+  openHandle: (c) =>
+    requested(c) ??
+    optionalGuidProblem("createGuid", c.createGuid) ??
+    optionalGuidProblem("handleId", c.handleId) ??
+    labelProblem("share", c.share) ??
+    bytesProblem("blob", c.blob, limits.blobBytesMax),
+  reconnectHandle: (c) => onHandle(c) ?? optionalGuidProblem("createGuid", c.createGuid),
+  closeHandle: (c) => onHandle(c) ?? bytesProblem("closeResult", c.closeResult, limits.replyBytesMax),
+  useHandle: onHandle,
+  setDisposition: onHandle,
+  lock: (c) => onHandle(c) ?? counted("elements", c.elements, limits.lockElementsMax),
+  lockPrepared: ofNode,
+  cancelPending: requested,
+  ackLease: (c) => fenced(c) ?? guidProblem("clientGuid", c.clientGuid) ?? guidProblem("key", c.key),
+  breakLeases: (c) => onHandle(c) ?? labelProblem("operation", c.operation, true),
+  beginEffect: (c) => {
+    if (!c.effect) return "effect is missing";
+    // An effect of a foreign file server stands under its resume key, ours under a session.
+    const owner = c.effect.key ? keyed(c.effect) : fenced(c);
+    return owner ?? bytesProblem("description", c.effect.description, limits.keyStateBytesMax);
+  },
+  finishEffect: (c) =>
+    ofNode(c) ??
+    bytesProblem("outcome", c.outcome, limits.replyBytesMax) ??
+    counted("held", c.held, limits.heldFilesMax, 0),
+  setBlob: (c) => onHandle(c) ?? bytesProblem("blob", c.blob, limits.blobBytesMax),
+  claimKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
+  storeKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
+  releaseKey: (c) => keyed(c) ?? ofNode(c),
+  freezeSession: fenced,
+  moveSession: (c) => fenced(c) ?? (c.forced === true ? "forced is for operators" : null),
+  notePauses: (c) => ofNode(c) ?? counted("pauses", c.pauses, limits.batchCommandsMax),
+};
 
 /** Which body of the command is set; "batch" included; undefined for none. */
 export function bodyOf(command: v1.ICommand): Body | undefined {
@@ -90,8 +105,8 @@ export function gate(command: v1.ICommand): v1.IErrorDetail | null {
 }
 
 function gateOne(command: v1.ICommand, body: Body): v1.IErrorDetail | null {
-  const list = ALLOWED.get(body);
-  if (list === undefined)
+  const check = ALLOWED[body];
+  if (check === undefined)
     return errorDetail(ErrorCode.PERMISSION_DENIED, `${body} is not a call for file servers`, {
       next: "see proto/holdfast/v1/coordinator.proto for what they may send; operators use the holdfast command",
     });
@@ -100,13 +115,59 @@ function gateOne(command: v1.ICommand, body: Body): v1.IErrorDetail | null {
     // Only byte-range locks count beyond what a number holds, and they stand deeper.
     if (typeof fields[field] === "bigint") return invalid(`${body}: ${field} is above 2^53-1`);
   }
-  for (const check of list) {
-    const problem = check(fields);
-    if (problem !== null) return invalid(`${body}: ${problem}`);
-  }
-  return null;
+  const flaw = check(fields);
+  if (flaw === null) return null;
+  return invalid(`${body}: ${typeof flaw === "string" ? flaw : flaw.error?.message}`);
 }
 
 function invalid(message: string): v1.IErrorDetail {
   return errorDetail(ErrorCode.INVALID_ARGUMENT, message);
+}
+
+interface Call {
+  readonly fence?: v1.IFence | null;
+  readonly request?: v1.IRequestId | null;
+  readonly handleId?: Bytes;
+}
+
+function ofNode({ node }: { readonly node?: Text }): Flaw {
+  return labelProblem("node", node);
+}
+
+function ofClient(c: v1.IOpenSession | v1.IConnectSession): Flaw {
+  return guidProblem("clientGuid", c.clientGuid) ?? ofNode(c) ?? labelProblem("principal", c.principal, true);
+}
+
+function fenced({ fence }: Call): Flaw {
+  if (!fence) return "fence is missing";
+  if (!fitsNumber(fence.sessionId) || !fitsNumber(fence.epoch) || !fitsNumber(fence.nodeIncarnation))
+    return "fence holds numbers above 2^53-1";
+  return ofNode(fence);
+}
+
+function requested(call: Call): Flaw {
+  const flaw = fenced(call);
+  if (flaw !== null || !call.request) return flaw;
+  const { slot, sequence } = call.request;
+  if ((slot ?? 0) >= limits.slotsPerSession)
+    return `request.slot ${slot} is not below ${limits.slotsPerSession}`;
+  return fitsNumber(sequence) ? null : "request.sequence is above 2^53-1";
+}
+
+function onHandle(call: Call): Flaw {
+  return requested(call) ?? guidProblem("handleId", call.handleId);
+}
+
+function keyed({ key }: { readonly key?: Text }): Flaw {
+  return keyProblem(key ?? "") ?? (key?.includes("\0") ? "the resume key holds a NUL character" : null);
+}
+
+function counted(field: string, items: readonly unknown[] | null | undefined, max: number, min = 1): Flaw {
+  const length = items?.length ?? 0;
+  if (length >= min && length <= max) return null;
+  return `${field} must hold ${min} to ${max} items, but holds ${length}`;
+}
+
+function fitsNumber(value: unknown): boolean {
+  return value === undefined || value === null || typeof value === "number";
 }

@@ -3,7 +3,7 @@ export * from "./api.js";
 export { type CoordinatorConfig, coordinatorDefaults } from "./config.js";
 export { Coordinator, type CoordinatorDeps, createCoordinator } from "./coordinator.js";
 export { type Fence } from "./failure-detector.js";
-export { LEAVING } from "./field-checks.js";
+export { LEAVING } from "./command-gate.js";
 export { coordinatorHandlers } from "./grpc-handlers.js";
 export { localCoordinatorClient } from "./local-client.js";
 export { Witness, type WitnessDeps, type WitnessSink } from "./witness.js";

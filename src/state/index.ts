@@ -6,11 +6,3 @@ export { createStateMachine } from "./machine.js";
 export { FORMAT_VERSION } from "./store.js";
 export { Access, specificAccess } from "./rules/access.js";
 export { isRetryable } from "./steps/reply-cache.js";
-export {
-  bytesProblem,
-  guidProblem,
-  keyProblem,
-  labelProblem,
-  optionalGuidProblem,
-  type Problem,
-} from "./validate.js";
