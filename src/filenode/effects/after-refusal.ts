@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { readNote } from "./make-directory.js";
 import { effectName } from "./names.js";
-import { type Effect, type EffectOutcome, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
+import { type Effect, type EffectOutcome, fateOf, orNobodyKnows, TakenBack } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
 /**
@@ -13,22 +13,17 @@ import { sameEntry } from "./same-entry.js";
  */
 export async function afterRefusal(
   vfs: Vfs,
-  kind: v1.EffectKind,
   effect: Effect,
   refusal: unknown,
   again: () => Promise<EffectOutcome>,
 ): Promise<EffectOutcome> {
   if (refusal instanceof TakenBack || fateOf(refusal) !== "recorded") throw refusal;
-  try {
-    if (await isDone(vfs, kind, effect)) return await again();
-  } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
-    throw outcomeOpen(effect.path, error);
-  }
+  if (await orNobodyKnows(effect, () => isDone(vfs, effect))) return orNobodyKnows(effect, again);
   throw refusal;
 }
 
-async function isDone(vfs: Vfs, kind: v1.EffectKind, effect: Effect): Promise<boolean> {
+async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
+  const { kind } = effect;
   switch (effect.directory && kind === v1.EffectKind.EFFECT_CREATE ? v1.EffectKind.EFFECT_MKDIR : kind) {
     case v1.EffectKind.EFFECT_CREATE:
     case v1.EffectKind.EFFECT_SUPERSEDE:

@@ -1,12 +1,12 @@
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
 import { attributesOf } from "./attributes.js";
 import { makeAsIn } from "./birth.js";
-import { effectName, ensureEffectsFolder, unless } from "./names.js";
+import { collision, effectName, ensureEffectsFolder, unless } from "./names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
 /**
@@ -24,8 +24,7 @@ export async function createFile(vfs: Vfs, effect: Effect, how: EffectRun): Prom
   crashPoint("create.temp-synced");
   const linked = await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, effect.path));
   const mine = await vfs.stat(own);
-  if (!linked && (await vfs.stat(effect.path))?.fileId !== mine?.fileId)
-    throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${effect.path}: something stands there`);
+  if (!linked && (await vfs.stat(effect.path))?.fileId !== mine?.fileId) throw collision(effect.path);
   crashPoint("create.linked");
   if (isSynced) await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("create.synced");
@@ -47,7 +46,7 @@ export async function makeOwnFile(
   if (isSynced) await Promise.all([syncFile(vfs, own), vfs.syncDirectory(EFFECTS_FOLDER)]);
 }
 
-async function syncFile(vfs: Vfs, path: string): Promise<void> {
+export async function syncFile(vfs: Vfs, path: string): Promise<void> {
   // Read-only descriptors sync too, and the file may be read-only by now.
   const file = await vfs.open(path, { write: false });
   try {

@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { syncFile } from "./create.js";
 import { effectName, ensureEffectsFolder, expectIdentity, removeIfThere, unless } from "./names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 
@@ -38,12 +39,7 @@ async function makeCopy(vfs: Vfs, effect: Effect): Promise<VfsStat> {
   await vfs.copy(effect.path, work);
   const { readOnly, marks = 0, modifiedMs, modifiedTicks } = source;
   await vfs.setAttributes(work, { readOnly, marks, modifiedMs, modifiedTicks });
-  const file = await vfs.open(work, { write: false });
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await syncFile(vfs, work);
   crashPoint("fence.copied");
   await vfs.rename(work, effectName(effect.id));
   await vfs.syncDirectory(EFFECTS_FOLDER);

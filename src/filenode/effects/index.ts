@@ -9,7 +9,7 @@ import { createFile } from "./create.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
 import { effectName, effectOfName, removeTemporary } from "./names.js";
-import { type Effect, type EffectOutcome, type EffectRun, effectOf } from "./outcome.js";
+import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 import { isStaged, putStaged } from "./put.js";
 import { putSmall } from "./put-small.js";
 import { deleteNamed } from "./remove.js";
@@ -22,13 +22,18 @@ export type { EffectOutcome } from "./outcome.js";
  * Does what an intent announced; `data` is what an append carries. Throws the reason when it could not be done, and then
  * nothing of it is left. After STORAGE_FAILED that is unknown: the effect stays pending until it is resolved.
  */
-export function performEffect(
+export async function performEffect(
   vfs: Vfs,
   record: v1.IEffectRecord,
   data?: Uint8Array,
   how: EffectRun = "first",
 ): Promise<EffectOutcome> {
-  return run(vfs, record, how, data);
+  const effect = new v1.EffectRecord(record) as Effect;
+  try {
+    return await act(vfs, effect, how, data);
+  } catch (error) {
+    return afterRefusal(vfs, effect, error, () => act(vfs, effect, "resolve", data));
+  }
 }
 
 /**
@@ -36,7 +41,7 @@ export function performEffect(
  * why. Running it twice, or beside a late original, does no more than running it once (semantics.md C4).
  */
 export function resolveEffect(vfs: Vfs, record: v1.IEffectRecord): Promise<EffectOutcome> {
-  return run(vfs, record, "resolve", undefined);
+  return performEffect(vfs, record, undefined, "resolve");
 }
 
 /** The temporary names that are still there when an effect of a kind is done. */
@@ -85,28 +90,8 @@ export async function cleanLeavings(
   return cleaned;
 }
 
-async function run(
-  vfs: Vfs,
-  record: v1.IEffectRecord,
-  how: EffectRun,
-  data: Uint8Array | undefined,
-): Promise<EffectOutcome> {
-  const effect = effectOf(record);
-  const kind = record.kind ?? 0;
-  try {
-    return await act(vfs, kind, effect, how, data);
-  } catch (error) {
-    return afterRefusal(vfs, kind, effect, error, () => act(vfs, kind, effect, "resolve", data));
-  }
-}
-
-function act(
-  vfs: Vfs,
-  kind: v1.EffectKind,
-  effect: Effect,
-  how: EffectRun,
-  data: Uint8Array | undefined,
-): Promise<EffectOutcome> {
+function act(vfs: Vfs, effect: Effect, how: EffectRun, data: Uint8Array | undefined): Promise<EffectOutcome> {
+  const { kind } = effect;
   switch (kind) {
     case v1.EffectKind.EFFECT_CREATE:
       return effect.directory ? makeDirectory(vfs, effect) : createFile(vfs, effect, how);

@@ -4,7 +4,7 @@ import type { Vfs } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
 import { birthplace, makeAsIn } from "./birth.js";
-import { effectName, ensureEffectsFolder, removeFolder, stagedName, unless } from "./names.js";
+import { collision, effectName, ensureEffectsFolder, removeFolder, stagedName, unless } from "./names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 
 const encoder = new TextEncoder();
@@ -26,7 +26,7 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   if (noted !== "" && (await vfs.stat(own)) === null) return done(noted);
   if (standing !== null) {
     for (const left of [own, birthplace(effect.path, own)]) await removeFolder(vfs, left);
-    throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${effect.path}: something stands there`);
+    throw collision(effect.path);
   }
   await (effect.description.length > 0 ? take(vfs, effect, own) : makeAsIn(vfs, effect.path, own, "folder"));
   crashPoint("mkdir.temp");

@@ -84,12 +84,12 @@ export async function removeTemporary(vfs: Vfs, path: string): Promise<void> {
 export const OPEN_FILE_REPLACED = ErrorCode.OBJECT_NAME_NOT_FOUND;
 
 /**
- * What stands at `path`, which must be the file that the intent named. `replaced`: the code that tells of another one.
+ * What stands at `path`, which must be the file that the intent named, if it named one. `replaced`: the code that tells of another one.
  */
 export async function expectIdentity(
   vfs: Vfs,
   path: string,
-  fileId: string,
+  fileId = "",
   replaced = ErrorCode.FILE_NOT_AVAILABLE,
 ): Promise<VfsStat> {
   const stat = await vfs.stat(path);
@@ -101,4 +101,15 @@ export async function expectIdentity(
       `${path}: another file stands there now (${stat.fileId} instead of ${fileId})`,
     );
   return stat;
+}
+
+/** The refusal of a name that is taken. */
+export function collision(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
+}
+
+/** Moves a name into the effects folder. False: a new name may need room, and on a full share people delete to get some. */
+export function moveAside(vfs: Vfs, path: string, aside: string): Promise<boolean> {
+  const moved = ensureEffectsFolder(vfs).then(() => vfs.rename(path, aside));
+  return unless(ErrorCode.DISK_FULL, moved);
 }

@@ -1,3 +1,4 @@
+import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 
@@ -50,6 +51,16 @@ export function outcomeOpen(path: string, why: unknown): HoldfastError {
   );
 }
 
+/** For steps from which there is no way back: where storage refuses one, the outcome is open. */
+export async function orNobodyKnows<T>(effect: Effect, run: () => Promise<T>): Promise<T> {
+  try {
+    return await run();
+  } catch (error) {
+    if (fateOf(error) !== "recorded") throw error;
+    throw outcomeOpen(effect.path, error);
+  }
+}
+
 /**
  * How an effect is run: for the first time, or after it was found pending, at an unknown point. "unsynced": for the first time, and
  * for a handle that does not outlive its node; what was made is synced by a write that asks for it, or by a flush.
@@ -57,43 +68,4 @@ export function outcomeOpen(path: string, why: unknown): HoldfastError {
 export type EffectRun = "first" | "unsynced" | "resolve";
 
 /** The fields of an effect record, with the defaults that protobuf leaves out. */
-export interface Effect {
-  readonly id: number;
-  readonly sessionId: number;
-  readonly path: string;
-  readonly targetPath: string;
-  readonly fileId: string;
-  readonly targetFileId: string;
-  readonly sizeBefore: number;
-  readonly offset: number;
-  readonly length: number;
-  readonly dataDigest: Uint8Array;
-  readonly earlierOffsets: readonly number[];
-  readonly replace: boolean;
-  readonly directory: boolean;
-  readonly attributes: number;
-  readonly description: Uint8Array;
-}
-
-const NOTHING = new Uint8Array(0);
-
-/** Fills in what the wire leaves out. */
-export function effectOf(record: v1.IEffectRecord): Effect {
-  return {
-    id: record.id ?? 0,
-    sessionId: record.sessionId ?? 0,
-    path: record.path ?? "",
-    targetPath: record.targetPath ?? "",
-    fileId: record.fileId ?? "",
-    targetFileId: record.targetFileId ?? "",
-    sizeBefore: record.sizeBefore ?? 0,
-    offset: record.offset ?? 0,
-    length: record.length ?? 0,
-    dataDigest: record.dataDigest ?? NOTHING,
-    earlierOffsets: record.earlierOffsets ?? [],
-    replace: record.replace ?? false,
-    directory: record.directory ?? false,
-    attributes: record.attributes ?? 0,
-    description: record.description ?? NOTHING,
-  };
-}
+export type Effect = Readonly<Decoded<v1.IEffectRecord>>;

@@ -3,8 +3,8 @@ import { v1 } from "../../wire/index.js";
 import type { FileAttributes, Vfs, VfsFile, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import { effectName, ensureEffectsFolder, stagedName, unless } from "./names.js";
-import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.js";
+import { collision, effectName, ensureEffectsFolder, expectIdentity, stagedName, unless } from "./names.js";
+import { type Effect, type EffectOutcome, fateOf, orNobodyKnows } from "./outcome.js";
 import { openExpected } from "./replace.js";
 
 /** Bytes that are copied at a time. */
@@ -32,7 +32,7 @@ export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome
   crashPoint("put.placed");
   await syncPlaces(vfs, effect);
   crashPoint("put.synced");
-  const { fileId } = await mustStat(vfs, effect.path);
+  const { fileId } = await expectIdentity(vfs, effect.path);
   return { fileId, size: effect.length, directory: false };
 }
 
@@ -92,14 +92,8 @@ export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
   if (effect.replace && (await hasOneName(vfs, effect.path)) && (await vfs.adopt(own, effect.path)))
     return swap(vfs, effect, own);
   await copyInto(vfs, effect, own);
-  const { modifiedMs, modifiedTicks } = await mustStat(vfs, own);
+  const { modifiedMs, modifiedTicks } = await expectIdentity(vfs, own);
   await orNobodyKnows(effect, () => vfs.setAttributes(effect.path, { modifiedMs, modifiedTicks }));
-}
-
-async function mustStat(vfs: Vfs, path: string): Promise<VfsStat> {
-  const stat = await vfs.stat(path);
-  if (stat !== null) return stat;
-  throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there any more`);
 }
 
 const EXECUTE = 0o111;
@@ -120,19 +114,19 @@ export function attributesOf(wish: Wishes, made: VfsStat): FileAttributes {
 /** Names that effects keep until they are cleaned up do not count: no other program knows them. They may go at any moment. */
 async function hasOneName(vfs: Vfs, path: string): Promise<boolean> {
   for (;;) {
-    const { fileId, linkCount } = await mustStat(vfs, path);
+    const { fileId, linkCount } = await expectIdentity(vfs, path);
     if (linkCount === 1) return true;
     let names = linkCount;
     for await (const part of vfs.names(EFFECTS_FOLDER))
       for (const stat of await vfs.statAll(EFFECTS_FOLDER, part)) if (stat?.fileId === fileId) names--;
-    if ((await mustStat(vfs, path)).linkCount === linkCount) return names === 1;
+    if ((await expectIdentity(vfs, path)).linkCount === linkCount) return names === 1;
   }
 }
 
 async function putNew(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   if (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, effect.path))) return;
   if ((await vfs.stat(effect.path))?.fileId === (await vfs.stat(own))?.fileId) return;
-  throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${effect.path}: something stands there`);
+  throw collision(effect.path);
 }
 
 async function swap(vfs: Vfs, effect: Effect, own: string): Promise<void> {
@@ -149,6 +143,7 @@ async function copyInto(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   try {
     await grow(target, effect);
     crashPoint("put.grown");
+    // From here on the old content is gone, at least in part; the new one is kept for the next attempt.
     await orNobodyKnows(effect, async () => {
       for (let at = 0; at < effect.length; at += PIECE) await target.write(at, await source.read(at, PIECE));
       crashPoint("put.copied");
@@ -166,16 +161,6 @@ export async function syncPlaces(vfs: Vfs, effect: Effect): Promise<void> {
   await orNobodyKnows(effect, async () => {
     await Promise.all([vfs.syncDirectory(parentOf(effect.path)), vfs.syncDirectory(EFFECTS_FOLDER)]);
   });
-}
-
-/** What was there is gone, at least in part: there is no way back, and the content is kept for the next attempt. */
-async function orNobodyKnows(effect: Effect, run: () => Promise<void>): Promise<void> {
-  try {
-    await run();
-  } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
-    throw outcomeOpen(effect.path, error);
-  }
 }
 
 async function grow(target: VfsFile, effect: Effect): Promise<void> {

@@ -2,7 +2,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import { effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
+import { effectName, moveAside, removeIfThere, unless } from "./names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 
 const GONE: EffectOutcome = { fileId: "", size: 0, directory: false };
@@ -26,12 +26,7 @@ export async function deleteNamed(vfs: Vfs, effect: Effect): Promise<EffectOutco
 
 async function moveAway(vfs: Vfs, effect: Effect): Promise<void> {
   const grave = effectName(effect.id, ".d");
-  const move = async () => {
-    await ensureEffectsFolder(vfs);
-    await vfs.rename(effect.path, grave);
-  };
-  // A new name may need room, and on a full share people delete to get some.
-  if (!(await unless(ErrorCode.DISK_FULL, move()))) return vfs.unlink(effect.path);
+  if (!(await moveAside(vfs, effect.path, grave))) return vfs.unlink(effect.path);
   crashPoint("delete.moved");
   const there = await vfs.stat(grave);
   if (there === null || effect.fileId === "" || there.fileId === effect.fileId) return;

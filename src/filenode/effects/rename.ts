@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import { effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
+import { collision, effectName, ensureEffectsFolder, moveAside, removeIfThere, unless } from "./names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
@@ -61,11 +61,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: VfsStat, target: VfsStat
  */
 async function dropOldName(vfs: Vfs, effect: Effect): Promise<void> {
   const grave = effectName(effect.id, ".d");
-  const move = async () => {
-    await ensureEffectsFolder(vfs);
-    await vfs.rename(effect.path, grave);
-  };
-  if (await unless(ErrorCode.DISK_FULL, move())) await vfs.unlink(grave);
+  if (await moveAside(vfs, effect.path, grave)) await vfs.unlink(grave);
   else await vfs.unlink(effect.path);
 }
 
@@ -105,8 +101,4 @@ async function linkOver(vfs: Vfs, effect: Effect): Promise<void> {
   crashPoint("link.second-name");
   await vfs.rename(second, effect.targetPath);
   await vfs.syncDirectory(EFFECTS_FOLDER);
-}
-
-function collision(path: string): HoldfastError {
-  return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
 }
