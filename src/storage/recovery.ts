@@ -1,5 +1,6 @@
 import type { KvStore } from "../runtime/api.js";
 import type { DurableState, Entry, HardState } from "../raft/index.js";
+import { closing } from "../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { batchesOf } from "./batches.js";
 import { FORMAT_VERSION, type NodeIdentity, type PeerDisk } from "./identity.js";
@@ -149,13 +150,10 @@ export async function leftovers(
 }
 
 async function firstKey(kv: KvStore, range: KeyRange): Promise<Uint8Array | null> {
-  const view = kv.iterate(range.from, range.to);
-  try {
+  return closing(kv.iterate(range.from, range.to), async (view) => {
     const [first] = await view.next(1, 1);
     return first?.[0] ?? null;
-  } finally {
-    await view.close();
-  }
+  });
 }
 
 async function refuseHeadlessData(kv: KvStore): Promise<void> {

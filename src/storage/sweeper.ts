@@ -1,4 +1,5 @@
 import type { KvStore, Scheduler, WriteOp } from "../runtime/api.js";
+import { closing } from "../runtime/closing.js";
 import type { CommitQueue } from "./commit-queue.js";
 import { logKey, type KeyRange } from "./keys.js";
 
@@ -79,15 +80,12 @@ export class Sweeper {
 
   /** The same for a range of which only the bounds are known. */
   async #slice(range: KeyRange): Promise<KeyRange | null> {
-    const view = this.#kv.iterate(range.from, range.to);
-    try {
+    return closing(this.#kv.iterate(range.from, range.to), async (view) => {
       const pairs = await view.next(SLICE, SLICE_BYTES);
       if (pairs.length === 0 || this.#stopped) return null;
       const ops: WriteOp[] = pairs.map(([key]) => ({ type: "del", key }));
       await this.#queue.write(ops, false);
       return range;
-    } finally {
-      await view.close();
-    }
+    });
   }
 }

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
@@ -76,12 +77,7 @@ async function isCut(vfs: Vfs, effect: Effect, length: number): Promise<boolean>
   if (stat === null || stat.fileId !== effect.fileId || stat.size === effect.sizeBefore) return false;
   if (stat.size === length) return true;
   if (length > effect.sizeBefore) {
-    const file = await vfs.open(effect.path, { write: true });
-    try {
-      await file.truncate(effect.sizeBefore);
-    } finally {
-      await file.close();
-    }
+    await closing(await vfs.open(effect.path, { write: true }), (file) => file.truncate(effect.sizeBefore));
   }
   return false;
 }

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsFile } from "../api.js";
 import { crashPoint } from "../crash-points.js";
@@ -13,8 +14,7 @@ export function digestOf(data: Uint8Array): Uint8Array {
 
 /** Writes at the offset that the intent gave out, not at what the end of the file may be by now. */
 export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Promise<EffectOutcome> {
-  const file = await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
-  try {
+  return closing(await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED), async (file) => {
     const earlier = await standsEarlier(file, effect);
     if (earlier !== null) return earlier;
     const { size } = await file.stat();
@@ -28,9 +28,7 @@ export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Pr
       throw new HoldfastError(ErrorCode.NOT_READY, `${effect.path} grew from ${effect.offset} to ${size}`);
     await writeOrTakeBack(file, effect.path, size, data);
     return { fileId: effect.fileId, size: effect.offset + data.length, directory: false };
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /** Storage may take a part and then find no room for the rest: the file gets its old end back before that is told. */
@@ -85,12 +83,7 @@ async function untilChangesPass(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
   try {
     await ensureEffectsFolder(vfs);
-    const file = await vfs.create(own);
-    try {
-      await file.sync();
-    } finally {
-      await file.close();
-    }
+    await closing(await vfs.create(own), (file) => file.sync());
   } catch (error) {
     // An answer, whichever, says that changes are answered again.
     if (!(error instanceof HoldfastError) || !ANSWERED.has(error.code)) throw error;

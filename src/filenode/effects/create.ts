@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -48,10 +49,5 @@ export async function makeOwnFile(
 
 export async function syncFile(vfs: Vfs, path: string): Promise<void> {
   // Read-only descriptors sync too, and the file may be read-only by now.
-  const file = await vfs.open(path, { write: false });
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await closing(await vfs.open(path, { write: false }), (file) => file.sync());
 }

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
@@ -62,13 +63,10 @@ function done(fileId: string): EffectOutcome {
 /** Torn or empty notes end without the mark: then the rename cannot have been done. */
 export async function readNote(vfs: Vfs, path: string): Promise<string> {
   if ((await vfs.stat(path)) === null) return "";
-  const file = await vfs.open(path, { write: false });
-  try {
+  return closing(await vfs.open(path, { write: false }), async (file) => {
     const text = decoder.decode(await file.read(0, 256));
     return text.endsWith("\n") ? text.slice(0, -1) : "";
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 async function writeNote(vfs: Vfs, path: string, fileId: string): Promise<void> {
@@ -76,13 +74,10 @@ async function writeNote(vfs: Vfs, path: string, fileId: string): Promise<void> 
     ErrorCode.OBJECT_NAME_COLLISION,
     vfs.create(path).then((file) => file.close()),
   );
-  const file = await vfs.open(path, { write: true });
-  try {
+  await closing(await vfs.open(path, { write: true }), async (file) => {
     await file.truncate(0);
     await file.write(0, encoder.encode(`${fileId}\n`));
     await file.sync();
-  } finally {
-    await file.close();
-  }
+  });
   await vfs.syncDirectory(EFFECTS_FOLDER);
 }

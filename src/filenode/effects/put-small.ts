@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
@@ -84,14 +85,11 @@ async function make(vfs: Vfs, effect: Effect, own: string, content: Uint8Array |
 }
 
 async function write(vfs: Vfs, made: string, effect: Effect, content: Uint8Array): Promise<string> {
-  const file = await vfs.create(made);
-  try {
+  return closing(await vfs.create(made), async (file) => {
     if (content.length > 0) await file.write(0, content);
     const stat = await file.stat();
     await file.setAttributes(attributesOf(v1.PutRequest.decode(effect.description), stat));
     await file.sync();
     return stat.fileId;
-  } finally {
-    await file.close();
-  }
+  });
 }

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { FileAttributes, Vfs, VfsFile, VfsStat } from "../api.js";
@@ -69,16 +70,13 @@ async function giveBack(vfs: Vfs, effect: Effect): Promise<void> {
 async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<void> {
   const own = effectName(effect.id);
   const wish = v1.PutRequest.decode(effect.description);
-  const file = await vfs.open(own, { write: true });
-  try {
+  await closing(await vfs.open(own, { write: true }), async (file) => {
     const made = await file.stat();
     // Zeros at the end were not sent.
     if (made.size !== effect.length) await file.truncate(effect.length);
     await file.setAttributes(attributesOf(wish, made));
     await file.sync();
-  } finally {
-    await file.close();
-  }
+  });
   await vfs.syncDirectory(EFFECTS_FOLDER);
   crashPoint("put.complete");
   if (before === null) return putNew(vfs, effect, own);

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsFile } from "../api.js";
@@ -27,8 +28,7 @@ export async function openExpected(
  * shorter than the intent says was cut already: cutting again could lose what another handle wrote since.
  */
 export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): Promise<EffectOutcome> {
-  const file = await openExpected(vfs, effect.path, effect.fileId);
-  try {
+  return closing(await openExpected(vfs, effect.path, effect.fileId), async (file) => {
     const before = await file.stat();
     const uncut = effect.sizeBefore > 0 && before.size >= effect.sizeBefore;
     if (run === "first" || uncut) await file.truncate(0);
@@ -37,9 +37,7 @@ export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): P
     crashPoint("overwrite.synced");
     const size = (await file.stat()).size;
     return { fileId: effect.fileId, size, directory: false, createAction: v1.CreateAction.OVERWRITTEN };
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 /**
@@ -75,14 +73,11 @@ export async function supersedeFile(vfs: Vfs, effect: Effect): Promise<EffectOut
 
 /** Sets the end of a file. State-setting: to do it again is the same, as long as there was no write in between. */
 export async function truncateFile(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
-  const file = await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
-  try {
+  return closing(await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED), async (file) => {
     if ((await file.stat()).size !== effect.length) await file.truncate(effect.length);
     crashPoint("truncate.done");
     await file.sync();
     crashPoint("truncate.synced");
     return { fileId: effect.fileId, size: effect.length, directory: false };
-  } finally {
-    await file.close();
-  }
+  });
 }

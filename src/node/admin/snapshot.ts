@@ -2,6 +2,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
+import { closing } from "../../runtime/closing.js";
 import { levelOf } from "../../state/index.js";
 import type { NodeStorage, StateSnapshot } from "../../storage/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -31,12 +32,7 @@ type Call = ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>;
 /** Sends the whole state as it lies on this node's disk: nothing is copied in memory, and the state goes on meanwhile. */
 export async function saveSnapshot(parts: SnapshotParts, call: Call): Promise<void> {
   try {
-    const view = await openView(parts, call.request.stale === true);
-    try {
-      await send(parts, view, call);
-    } finally {
-      await view.close();
-    }
+    await closing(await openView(parts, call.request.stale === true), (view) => send(parts, view, call));
     call.end();
   } catch (error) {
     call.emit("error", toServiceError(error));

@@ -1,6 +1,7 @@
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { digestOf } from "../../filenode/effects/append.js";
+import { closing } from "../../runtime/closing.js";
 import type { EffectRecord } from "../../state/api.js";
 import type { WholeState } from "../../replica/index.js";
 import { wholeCommand } from "../../wire/decoded.js";
@@ -60,8 +61,7 @@ async function mayDestroy(effect: EffectRecord, shares: Shares): Promise<boolean
 async function otherBytesStand(append: EffectRecord, shares: Shares): Promise<boolean> {
   const share = shares.find(({ name }) => name === append.share);
   if (share === undefined) return true;
-  const file = await open(join(share.path, append.path));
-  try {
+  return closing(await open(join(share.path, append.path)), async (file) => {
     const { buffer, bytesRead } = await file.read(
       Buffer.alloc(append.length),
       0,
@@ -69,7 +69,5 @@ async function otherBytesStand(append: EffectRecord, shares: Shares): Promise<bo
       append.offset,
     );
     return bytesRead > 0 && Buffer.compare(digestOf(buffer.subarray(0, bytesRead)), append.dataDigest) !== 0;
-  } finally {
-    await file.close();
-  }
+  });
 }

@@ -1,5 +1,6 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { closing } from "../../runtime/closing.js";
 import { type NodeStorage, chunkCrc, openStore } from "../../storage/index.js";
 import { fromSnapshotMeta } from "../../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -77,8 +78,7 @@ async function open(folder: string, config: NodeConfig): Promise<NodeStorage> {
 
 /** The folder takes the snapshot in as a member does that is far behind. */
 async function fill(folder: string, snapshot: SnapshotFile, config: NodeConfig): Promise<void> {
-  const storage = await open(folder, config);
-  try {
+  await closing(await open(folder, config), async (storage) => {
     await storage.loadDurable();
     const meta = fromSnapshotMeta(snapshot.head.position ?? {});
     const transferId = snapshot.digest;
@@ -96,9 +96,7 @@ async function fill(folder: string, snapshot: SnapshotFile, config: NodeConfig):
     const hardState = { term: meta.term, vote: 0, commit: meta.index };
     const batch = { seq: 1, hardState, entries: [], snapshot: meta, mustSync: true, after: [] };
     await written((done) => storage.persist(batch, done));
-  } finally {
-    await storage.close();
-  }
+  });
 }
 
 function written(write: (done: (error: Error | null) => void) => void): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Vfs } from "../../filenode/api.js";
 import type { Random } from "../../runtime/api.js";
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { DavError, NOTHING_THERE } from "./errors.js";
@@ -47,15 +48,12 @@ export class PropertyStore {
     const vfs = this.shares.get(place.share);
     if (vfs === undefined) return NOTHING;
     try {
-      const file = await vfs.open(nodeOf(place, directory), { write: false });
-      try {
+      return await closing(await vfs.open(nodeOf(place, directory), { write: false }), async (file) => {
         const { size } = await file.stat();
         const pieces: Uint8Array[] = [];
         for (let at = 0; at < size; at += PIECE) pieces.push(await file.read(at, PIECE));
         return JSON.parse(Buffer.concat(pieces).toString("utf8")) as Kept;
-      } finally {
-        await file.close();
-      }
+      });
     } catch (error) {
       if (isAbsent(error) || error instanceof SyntaxError) return NOTHING;
       throw error;
@@ -77,13 +75,10 @@ export class PropertyStore {
     const folder = path.slice(0, path.lastIndexOf("/"));
     await makeFolders(vfs, folder);
     const fresh = `${ROOT}/${OWN}-new-${Buffer.from(this.random.bytes(8)).toString("hex")}`;
-    const file = await vfs.create(fresh);
-    try {
+    await closing(await vfs.create(fresh), async (file) => {
       await file.write(0, bytes);
       await file.sync();
-    } finally {
-      await file.close();
-    }
+    });
     await vfs.rename(fresh, path);
     await vfs.syncDirectory(folder);
   }

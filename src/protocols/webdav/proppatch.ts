@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { statusLine } from "./multistatus.js";
@@ -59,12 +60,7 @@ export async function proppatch(exchange: Exchange): Promise<void> {
     if (!same(dead, before.properties))
       await server.properties.write(place, directory, { ...before, properties: dead });
     if (modifiedMs !== null) {
-      const file = await files.open(place, "attributes");
-      try {
-        await file.setModified(modifiedMs);
-      } finally {
-        await file.close();
-      }
+      await closing(await files.open(place, "attributes"), (file) => file.setModified(modifiedMs));
     }
   }
   exchange.answerXml(207, answerXml(hrefOf(place, directory), steps, refused));

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { limits } from "../../wire/limits.js";
 import { etagOf } from "./conditions.js";
 import { DavError, NoAnswer } from "./errors.js";
@@ -120,16 +121,13 @@ async function writePart(
   to: number,
   body: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const file = await exchange.files.open(place, "write");
-  try {
+  await closing(await exchange.files.open(place, "write"), async (file) => {
     const written = await inPieces(body, async (offset, piece) => {
       if (from + offset + piece.length > to) throw new DavError(400, TOO_LONG);
       await file.write(from + offset, piece);
     });
     if (from + written !== to) throw new NoAnswer("the body ended early");
-  } finally {
-    await file.close();
-  }
+  });
 }
 
 const TOO_LONG = "the body is longer than its Content-Range";
