@@ -15,16 +15,3 @@ export function writeU64(target: Buffer, value: number, offset: number): void {
 export function readU64(source: Buffer, offset: number): number {
   return source.readUInt32BE(offset) * 2 ** 32 + source.readUInt32BE(offset + 4);
 }
-
-/** The first key after all keys that begin with `prefix`; prefixes of only 0xff have none and are not used. */
-export function prefixEnd(prefix: Uint8Array): Buffer {
-  const end = Buffer.from(prefix);
-  for (let i = end.length - 1; i >= 0; i--) {
-    const byte = end[i] as number;
-    if (byte < 0xff) {
-      end[i] = byte + 1;
-      return end.subarray(0, i + 1);
-    }
-  }
-  throw new RangeError("a prefix of only 0xff has no end");
-}

@@ -1,4 +1,4 @@
-import { asBuffer, prefixEnd, readU64, writeU64 } from "./bytes.js";
+import { asBuffer, readU64, writeU64 } from "./bytes.js";
 
 /**
  * Where things lie in a node's store. All numbers in keys are fixed-width and big-endian, so that keys order as the
@@ -41,11 +41,7 @@ export function logIndexOf(key: Uint8Array): number {
 
 /** The key of a generation's applied position; it sorts before the generation's records. */
 export function appliedKey(generation: number): Buffer {
-  const key = Buffer.allocUnsafe(STATE_PREFIX_BYTES);
-  key[0] = STATE;
-  key.writeUInt32BE(generation, 1);
-  key[5] = APPLIED;
-  return key;
+  return Buffer.concat([generationPrefix(STATE, generation), Buffer.of(APPLIED)]);
 }
 
 /** The key of a record of the state machine, under its generation. */
@@ -71,13 +67,12 @@ export interface KeyRange {
 
 /** All log entries of a generation from `index` on. */
 export function logRange(generation: number, index = 0): KeyRange {
-  return { from: logKey(generation, index), to: prefixEnd(generationPrefix(LOG, generation)) };
+  return { from: logKey(generation, index), to: generationPrefix(LOG, generation + 1) };
 }
 
 /** Applied position and state records of a generation, the position first. */
 export function stateRange(generation: number): KeyRange {
-  const prefix = generationPrefix(STATE, generation);
-  return { from: prefix, to: prefixEnd(prefix) };
+  return { from: generationPrefix(STATE, generation), to: generationPrefix(STATE, generation + 1) };
 }
 
 /** Everything under one kind of key, for looking what generations there are. */

@@ -7,17 +7,18 @@ import { FORMAT_VERSION, type NodeIdentity, type PeerDisk } from "./identity.js"
 import { REBUILD_FROM_PEERS, storageFailed } from "./errors.js";
 import {
   ALL,
-  LOG_RANGE,
-  PEERS_RANGE,
-  STATE_RANGE,
   appliedKey,
   generationOf,
+  type KeyRange,
+  LOG_RANGE,
   logIndexOf,
   logKey,
   logRange,
   metaKey,
+  type MetaName,
+  PEERS_RANGE,
+  STATE_RANGE,
   stateRange,
-  type KeyRange,
 } from "./keys.js";
 import {
   damaged,
@@ -164,17 +165,13 @@ async function refuseHeadlessData(kv: KvStore): Promise<void> {
 
 type Decode<T> = (key: Uint8Array, value: Uint8Array) => T;
 
-async function read<T>(
-  kv: KvStore,
-  name: Parameters<typeof metaKey>[0],
-  decode: Decode<T>,
-): Promise<T | null> {
+async function read<T>(kv: KvStore, name: MetaName, decode: Decode<T>): Promise<T | null> {
   const key = metaKey(name);
   const value = await kv.get(key);
   return value === null ? null : decode(key, value);
 }
 
-async function need<T>(kv: KvStore, name: Parameters<typeof metaKey>[0], decode: Decode<T>): Promise<T> {
+async function need<T>(kv: KvStore, name: MetaName, decode: Decode<T>): Promise<T> {
   const found = await read(kv, name, decode);
   if (found === null)
     throw storageFailed(`the data folder is damaged: its ${name} is missing`, REBUILD_FROM_PEERS);

@@ -2,9 +2,8 @@ import type { WriteOp } from "../runtime/api.js";
 import type { v1 } from "../wire/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { CommitQueue } from "./commit-queue.js";
-import { stateKey } from "./keys.js";
-import { noteOp } from "./ops.js";
-import { seal, type AppliedPosition } from "./records.js";
+import { noteOp, stateOps } from "./ops.js";
+import type { AppliedPosition } from "./records.js";
 import { chunkCrc } from "./state-snapshot.js";
 
 /** How far a snapshot that is being received has come; lies on disk beside its records. */
@@ -88,17 +87,9 @@ export class SnapshotReceiver {
   }
 
   #ops(records: readonly v1.IStateRecord[], next: Receiving): WriteOp[] {
-    const ops: WriteOp[] = [];
-    for (const { key, value } of records) {
-      const own = key ?? new Uint8Array();
-      ops.push({
-        type: "put",
-        key: stateKey(next.generation, own),
-        value: seal(own, value ?? new Uint8Array()),
-      });
-    }
-    ops.push(noteOp("receiving", next));
-    return ops;
+    const none = new Uint8Array();
+    const changes = records.map(({ key, value }) => ({ key: key ?? none, value: value ?? none }));
+    return [...stateOps(next.generation, changes), noteOp("receiving", next)];
   }
 }
 

@@ -39,10 +39,25 @@ export function writeAll(files: Files, file: number, bytes: Uint8Array): void {
   for (let done = 0; done < bytes.length; ) done += files.writeSync(file, bytes, done, bytes.length - done);
 }
 
+/** Reads `length` bytes from `at` on; fewer where the file ends before. */
+export function readAll(file: number, at: number, length: number): Buffer {
+  const bytes = Buffer.allocUnsafe(length);
+  for (let done = 0; done < length; ) {
+    const read = fs.readSync(file, bytes, done, length - done, at + done);
+    if (read === 0) return bytes.subarray(0, done);
+    done += read;
+  }
+  return bytes;
+}
+
 /** Makes names durable: files that were made, renamed or removed in `folder`. Windows keeps them without being asked. */
 export function syncFolder(files: Files, folder: string): void {
-  if (process.platform === "win32") return;
-  const handle = files.openSync(folder, "r");
+  if (process.platform !== "win32") syncPath(files, folder, "r");
+}
+
+/** Makes durable what was written to `path`, by whichever process. */
+export function syncPath(files: Files, path: string, flags: "r" | "r+"): void {
+  const handle = files.openSync(path, flags);
   try {
     files.fsyncSync(handle);
   } finally {

@@ -1,5 +1,6 @@
 import type { KvIterator } from "../../runtime/api.js";
 import { asBuffer } from "../bytes.js";
+import { viewIterator } from "../view-iterator.js";
 import { pairsOf } from "./entries.js";
 import type { TablesLink } from "./tables-link.js";
 
@@ -10,33 +11,14 @@ export function journalIterator(
   opened: Promise<void>,
   check: () => void,
 ): KvIterator {
-  let reading: Promise<Uint8Array> | null = null;
-  let closing: Promise<void> | null = null;
-  const end = async (): Promise<void> => {
-    await reading?.catch(() => undefined);
-    const isOpen = await opened.then(
-      () => true,
-      () => false,
-    );
-    if (isOpen) await tables.closeView(view).catch(() => undefined);
-  };
   // Without a reader the outcome of opening does not matter.
   opened.catch(() => undefined);
-  return {
-    async next(countMax, bytesMax) {
-      if (closing !== null) return [];
+  return viewIterator(
+    async (countMax, bytesMax) => {
       check();
-      if (reading !== null) throw new Error("storage invariant broken: two reads of one iterator at once");
-      reading = opened.then(() => tables.next(view, Math.max(1, countMax), bytesMax));
-      try {
-        return pairsOf(asBuffer(await reading));
-      } finally {
-        reading = null;
-      }
+      await opened;
+      return pairsOf(asBuffer(await tables.next(view, countMax, bytesMax)));
     },
-    close() {
-      closing ??= end();
-      return closing;
-    },
-  };
+    () => opened.then(() => tables.closeView(view)).catch(() => undefined),
+  );
 }

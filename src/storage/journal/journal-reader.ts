@@ -1,7 +1,7 @@
-import { closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { closeSync, fstatSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { segmentName, segmentsIn } from "./catalog.js";
-import { Damage } from "./files.js";
+import { Damage, readAll } from "./files.js";
 import { type JournalRecord, recordNumber, scanRecords, SECTOR } from "./record.js";
 
 /** A place in the journal: `record` is the first that begins there or later. */
@@ -15,14 +15,7 @@ export interface JournalPlace {
 function bytesOf(folder: string, segment: number, from: number, to: number): Buffer {
   const file = openSync(join(folder, segmentName(segment)), "r");
   try {
-    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(to, fstatSync(file).size) - from));
-    let done = 0;
-    while (done < bytes.length) {
-      const read = readSync(file, bytes, done, bytes.length - done, from + done);
-      if (read === 0) break;
-      done += read;
-    }
-    return bytes.subarray(0, done);
+    return readAll(file, from, Math.max(0, Math.min(to, fstatSync(file).size) - from));
   } finally {
     closeSync(file);
   }

@@ -1,8 +1,8 @@
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { isDeleted } from "./entries.js";
-import { Damage, type Files, writeAll } from "./files.js";
+import { Damage, type Files, readAll, writeAll } from "./files.js";
 import type { MergedView } from "./merged-view.js";
 import { type Run, RunWriter } from "./run.js";
 
@@ -129,12 +129,8 @@ export class Table implements Run {
   }
 
   #read(at: number, length: number, crc: number): Buffer {
-    const bytes = Buffer.allocUnsafe(length);
-    for (let done = 0; done < length; ) {
-      const read = readSync(this.#file, bytes, done, length - done, at + done);
-      if (read === 0) throw this.#damaged("it is cut short");
-      done += read;
-    }
+    const bytes = readAll(this.#file, at, length);
+    if (bytes.length < length) throw this.#damaged("it is cut short");
     if (crc32(bytes) !== crc) throw this.#damaged(`a checksum does not match at ${at}`);
     return bytes;
   }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Scheduler } from "../../runtime/api.js";
 import { isDeleted } from "./entries.js";
 import { readCatalog, segmentName, segmentsIn, tableName, tablesIn, writeCatalog } from "./catalog.js";
-import { type Files, isFull } from "./files.js";
+import { type Files, isFull, syncPath } from "./files.js";
 import { type JournalPlace, JournalReader, segmentsFrom } from "./journal-reader.js";
 import { joined, MergedView } from "./merged-view.js";
 import type { JournalRecord } from "./record.js";
@@ -56,15 +56,15 @@ export class Tables {
     const catalog = readCatalog(files, folder);
     const known = new Set(catalog.tables.map((table) => table.name));
     const ids = tablesIn(folder);
-    for (const id of ids)
-      if (!known.has(tableName(id))) files.rmSync(join(folder, tableName(id)), { force: true });
+    for (const id of ids) if (!known.has(tableName(id))) this.#remove(tableName(id));
     this.#nextTable = (ids.at(-1) ?? 0) + 1;
     this.#journalFrom = catalog.journalFrom;
     this.#tables = catalog.tables.map((info) => new Table(folder, info));
     this.#reader = new JournalReader(folder, { segment: 0, offset: 0, record: catalog.journalFrom });
     for (const segment of segmentsFrom(folder, catalog.journalFrom)) {
       this.#sort(this.#reader.read(segment));
-      this.#sync(segment);
+      // What a killed process wrote last may be in memory only; what is read is acted on.
+      syncPath(files, join(folder, segmentName(segment)), "r+");
     }
   }
 
@@ -230,16 +230,6 @@ export class Tables {
   #runs(upTo: JournalPlace, waiting: Buffer): Run[] {
     for (const records of this.#reader.readTo(upTo)) this.#sort(records);
     return [...this.#tables, ...this.#recent, sortedRun([waiting])];
-  }
-
-  /** What a killed process wrote last may be in memory only; what is read is acted on. */
-  #sync(segment: number): void {
-    const file = this.#files.openSync(join(this.#folder, segmentName(segment)), "r+");
-    try {
-      this.#files.fsyncSync(file);
-    } finally {
-      this.#files.closeSync(file);
-    }
   }
 
   #remove(name: string): void {

@@ -4,8 +4,15 @@ import { realScheduler } from "../../runtime/scheduler.js";
 import { asBuffer, writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
-import { RocksKvIterator } from "./rocks-iterator.js";
-import { closeDatabase, openDatabase, readKey, SYNC_KEY, type RocksOptions } from "./rocks-open.js";
+import { rocksIterator } from "./rocks-iterator.js";
+import {
+  closeDatabase,
+  openDatabase,
+  type OpenedDatabase,
+  readKey,
+  type RocksOptions,
+  SYNC_KEY,
+} from "./rocks-open.js";
 import type { RocksDatabase } from "./rocks-binding.js";
 import { SyncWitness } from "../sync-witness.js";
 
@@ -19,10 +26,11 @@ export async function openRocks(folder: string, options: RocksOptions = {}): Pro
   } catch (error) {
     throw openError(folder, error as Error);
   }
-  const open = () => RocksEngine.open(folder, options, SyncWitness.read(folder), true);
-  const engine = await firstOpening(open, options);
+  const open = async (acknowledged: number, withTables: boolean) =>
+    new RocksEngine(folder, await openDatabase(folder, options, acknowledged, withTables));
+  const engine = await firstOpening(() => open(SyncWitness.read(folder), true), options);
   return new EngineStore(engine, {
-    reopen: (acknowledged) => RocksEngine.open(folder, options, acknowledged, false),
+    reopen: (acknowledged) => open(acknowledged, false),
     makeRoom: options.makeRoom ?? null,
     scheduler: realScheduler,
     witness: await witnessOf(folder, engine),
@@ -51,26 +59,17 @@ async function firstOpening(open: () => Promise<RocksEngine>, options: RocksOpti
 
 /** RocksDB below an `EngineStore`. */
 class RocksEngine implements KvEngine {
+  readonly synced: number;
   readonly #db: RocksDatabase;
   /** A range could not be read: the binding never ends such an iterator, nor closes a database that has one. */
   #cannotClose = false;
 
-  private constructor(
-    db: RocksDatabase,
+  constructor(
     readonly folder: string,
-    readonly synced: number,
+    { db, synced }: OpenedDatabase,
   ) {
     this.#db = db;
-  }
-
-  static async open(
-    folder: string,
-    options: RocksOptions,
-    acknowledged: number,
-    withTables: boolean,
-  ): Promise<RocksEngine> {
-    const { db, synced } = await openDatabase(folder, options, acknowledged, withTables);
-    return new RocksEngine(db, folder, synced);
+    this.synced = synced;
   }
 
   get(key: Uint8Array): Promise<Uint8Array | null> {
@@ -79,7 +78,7 @@ class RocksEngine implements KvEngine {
 
   iterate(from: Buffer, to: Buffer, onEnd: (ended: EngineIterator) => void): EngineIterator {
     const view = this.#db.iterator({ gte: from, lt: to, highWaterMark: 256 * 1024 });
-    return new RocksKvIterator(view, onEnd, (error) => {
+    return rocksIterator(view, onEnd, (error) => {
       this.#cannotClose = true;
       return openError(this.folder, error);
     });
