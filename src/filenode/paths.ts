@@ -3,6 +3,8 @@ import { limits } from "../wire/limits.js";
 import type { Vfs } from "./api.js";
 import { shorten, utf8Bytes } from "../wire/text.js";
 
+export { baseName, parentOf } from "../wire/paths.js";
+
 /** Names that begin so belong to Holdfast itself: never shown to a client and refused in its paths. */
 export const RESERVED_PREFIX = ".holdfast";
 
@@ -71,15 +73,4 @@ export async function refuseOtherSpelling(vfs: Pick<Vfs, "stat">, path: string):
   const there = await vfs.stat(first);
   if (there !== null && there.fileId === (await vfs.stat(EFFECTS_FOLDER))?.fileId)
     throw invalid(path, `begins with "${EFFECTS_FOLDER}" in other letters, which Holdfast keeps for itself`);
-}
-
-/** The folder that holds `path`; the empty path for a name directly below the share's root. */
-export function parentOf(path: string): string {
-  const cut = path.lastIndexOf("/");
-  return cut < 0 ? "" : path.slice(0, cut);
-}
-
-/** The last part of a path. */
-export function baseName(path: string): string {
-  return path.slice(path.lastIndexOf("/") + 1);
 }

@@ -1,3 +1,4 @@
+import { varintBytes } from "../raft/log/size.js";
 import { v1 } from "../wire/index.js";
 
 /** What a log entry holds, decoded. */
@@ -79,12 +80,6 @@ export function decodeLogRecord(bytes: Uint8Array): DecodedRecord {
     proposal: record.proposal,
     command: record.command,
   };
-}
-
-function varintBytes(value: number): number {
-  let bytes = 1;
-  for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) bytes++;
-  return bytes;
 }
 
 function writeVarint(bytes: Uint8Array, start: number, value: number): number {

@@ -1,10 +1,5 @@
 /** Small helpers for bytes that several files of the storage share. */
 
-/** The same bytes as a Buffer, without a copy. */
-export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
 /** Writes a safe integer as 8 bytes, big-endian, so that keys order like numbers. */
 export function writeU64(target: Buffer, value: number, offset: number): void {
   target.writeUInt32BE(Math.floor(value / 2 ** 32), offset);

@@ -28,7 +28,6 @@ export class CommitQueue {
   #inFlight: readonly Job[] | null = null;
   #inFlightSync = false;
   #startedMs = 0;
-  #pendingBytes = 0;
   #failure: Error | null = null;
   #failureListener: ((error: Error) => void) | null = null;
   readonly #idle = new Signal();
@@ -46,11 +45,6 @@ export class CommitQueue {
     return this.#failure;
   }
 
-  /** Bytes that wait or are under way. */
-  get pendingBytes(): number {
-    return this.#pendingBytes;
-  }
-
   /** Called once, at the first write error. */
   onFailure(listener: (error: Error) => void): void {
     this.#failureListener = listener;
@@ -66,7 +60,6 @@ export class CommitQueue {
     let bytes = 0;
     for (const op of ops) bytes += op.key.length + (op.type === "put" ? op.value.length : 0);
     this.#waiting.push({ ops, bytes, sync, done });
-    this.#pendingBytes += bytes;
     if (this.#inFlight === null) this.#start();
   }
 
@@ -125,7 +118,6 @@ export class CommitQueue {
     if (error === null && this.#inFlightSync) this.#recordLatency();
     this.#inFlight = null;
     if (error !== null) this.#fail(error);
-    for (const job of jobs) this.#pendingBytes -= job.bytes;
     if (this.#failure === null && this.#waiting.length > 0) this.#start();
     for (const job of jobs) job.done(error);
     if (this.#failure !== null) this.#refuseWaiting(this.#failure);
@@ -148,9 +140,6 @@ export class CommitQueue {
   #refuseWaiting(error: Error): void {
     const refused = this.#waiting;
     this.#waiting = [];
-    for (const job of refused) {
-      this.#pendingBytes -= job.bytes;
-      job.done(error);
-    }
+    for (const job of refused) job.done(error);
   }
 }

@@ -1,6 +1,6 @@
 import { sleep } from "../runtime/wait.js";
 import type { KvIterator, KvStore, Scheduler, WriteOp } from "../runtime/api.js";
-import { asBuffer } from "./bytes.js";
+import { asBuffer } from "../wire/same-bytes.js";
 import { closedError, refusalOf, storageFailed } from "./errors.js";
 import { isFull, isOutOfSpace } from "./folder-errors.js";
 

@@ -1,4 +1,5 @@
-import { asBuffer, readU64, writeU64 } from "./bytes.js";
+import { asBuffer } from "../wire/same-bytes.js";
+import { readU64, writeU64 } from "./bytes.js";
 
 /**
  * Where things lie in a node's store. All numbers in keys are fixed-width and big-endian, so that keys order as the

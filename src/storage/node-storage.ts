@@ -315,11 +315,6 @@ export class NodeStorage {
     return this.#queue.fsyncP99Ms();
   }
 
-  /** Bytes that wait for the disk: above some bound the owner should take in less. */
-  get pendingBytes(): number {
-    return this.#queue.pendingBytes;
-  }
-
   /** Resolves when the background deletions asked for so far are done. For tests and orderly stops. */
   idle(): Promise<void> {
     return this.#sweeper.idle();

@@ -1,8 +1,9 @@
 import { crc32 } from "node:zlib";
 import { Entry, EntryKind, type ConfState, type HardState } from "../raft/index.js";
 import { v1 } from "../wire/index.js";
+import { asBuffer } from "../wire/same-bytes.js";
 import { fromSnapshotMeta, toSnapshotMeta } from "../wire/snapshot-meta.js";
-import { asBuffer, readU64, writeU64 } from "./bytes.js";
+import { readU64, writeU64 } from "./bytes.js";
 import { REBUILD_FROM_PEERS, storageFailed } from "./errors.js";
 
 /**

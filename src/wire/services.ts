@@ -1,6 +1,7 @@
 import type { MethodDefinition, ServiceDefinition } from "@grpc/grpc-js";
 import { fileRequests, fileResponses } from "./file-frames.js";
 import { v1 } from "./index.js";
+import { asBuffer } from "./same-bytes.js";
 
 /** What encodes and decodes one type, as a generated message class does. */
 interface Codec {
@@ -27,10 +28,6 @@ function method(service: string, name: string, row: Rows[string]): MethodDefinit
     responseDeserialize: (bytes) => response.decode(bytes),
     originalName: name.charAt(0).toLowerCase() + name.slice(1),
   };
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function service(name: string, rows: Rows): ServiceDefinition {

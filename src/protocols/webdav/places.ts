@@ -1,3 +1,4 @@
+import * as paths from "../../wire/paths.js";
 import { DavError } from "./errors.js";
 
 /** What a URL stands for: the list of shares (no share), a share (no path), or something in it. */
@@ -67,13 +68,12 @@ export function samePlace(a: Place, b: Place): boolean {
 
 /** True for what lies in the folder, at any depth. */
 export function isBelow(place: Place, folder: Place): boolean {
-  if (place.share !== folder.share || place.path === folder.path) return false;
-  return folder.path === "" || place.path.startsWith(`${folder.path}/`);
+  return place.share === folder.share && paths.isBelow(place.path, folder.path);
 }
 
 /** The folder that holds it; a share's root is in no folder that can be changed. */
 export function parentOf({ share, path }: Place): Place {
-  return { share, path: path.slice(0, Math.max(0, path.lastIndexOf("/"))) };
+  return { share, path: paths.parentOf(path) };
 }
 
 export function childOf({ share, path }: Place, name: string): Place {
@@ -81,5 +81,5 @@ export function childOf({ share, path }: Place, name: string): Place {
 }
 
 export function nameOf({ share, path }: Place): string {
-  return path === "" ? share : path.slice(path.lastIndexOf("/") + 1);
+  return path === "" ? share : paths.baseName(path);
 }

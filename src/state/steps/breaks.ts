@@ -1,6 +1,6 @@
+import { parentOf } from "../../wire/paths.js";
 import { type BreakOperation, type BreakRule, breakRule } from "../rules/lease-break.js";
 import { LeaseBit, toLeaseState } from "../../wire/lease-state.js";
-import { parentOf } from "../tables/path-index.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { LeaseRow } from "../tables/leases.js";
 import type { Tx } from "../tx.js";

@@ -1,6 +1,7 @@
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { parentOf } from "../../wire/paths.js";
 import { bytesOf, type Id, idOf } from "../ids.js";
 import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
@@ -8,7 +9,6 @@ import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { tailFrom } from "../rules/tail.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import { parentOf } from "../tables/path-index.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";

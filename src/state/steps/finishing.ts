@@ -1,8 +1,8 @@
 import { decodeCommand } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
+import { isBelow } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import { isBelow } from "../tables/path-index.js";
 import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
 import { noteChangedBy } from "./changes.js";

@@ -1,8 +1,9 @@
 import { v1 } from "../../wire/index.js";
+import { parentOf } from "../../wire/paths.js";
 import type { Id } from "../ids.js";
 import { idOf } from "../ids.js";
 import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
-import { parentOf, PathIndex } from "./path-index.js";
+import { PathIndex } from "./path-index.js";
 import type { EffectRow } from "./records.js";
 import { fileKey } from "./leases.js";
 

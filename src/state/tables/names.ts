@@ -1,4 +1,5 @@
-import { isBelow, parentOf, PathIndex } from "./path-index.js";
+import { isBelow, parentOf } from "../../wire/paths.js";
+import { PathIndex } from "./path-index.js";
 import type { NameChangeRow } from "./records.js";
 
 /** The latest name changes, so that an observation made before one of them is refused. */

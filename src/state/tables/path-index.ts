@@ -1,17 +1,6 @@
+import { isBelow, parentOf } from "../../wire/paths.js";
 import { LargeMap } from "./large-map.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
-
-/** Splits a path at its last "/": the directory, empty for the root. */
-export function parentOf(path: string): string {
-  const slash = path.lastIndexOf("/");
-  return slash < 0 ? "" : path.slice(0, slash);
-}
-
-/** True when `path` lies below `directory`. Everything but the root itself lies below the root. */
-export function isBelow(path: string, directory: string): boolean {
-  if (directory === "") return path !== "";
-  return path.length > directory.length && path.startsWith(directory) && path[directory.length] === "/";
-}
 
 interface ShareEntry<T> {
   readonly at: LargeMap<T | T[]>;

@@ -1,5 +1,6 @@
+import { parentOf } from "../../wire/paths.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
-import { parentOf, PathIndex } from "./path-index.js";
+import { PathIndex } from "./path-index.js";
 import { fileKey } from "./leases.js";
 import type { PendingRow } from "./records.js";
 

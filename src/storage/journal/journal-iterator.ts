@@ -1,5 +1,5 @@
 import type { KvIterator } from "../../runtime/api.js";
-import { asBuffer } from "../bytes.js";
+import { asBuffer } from "../../wire/same-bytes.js";
 import { viewIterator } from "../view-iterator.js";
 import { pairsOf } from "./entries.js";
 import type { TablesLink } from "./tables-link.js";

@@ -1,6 +1,6 @@
 import type { KvIterator, KvStore, Scheduler, WriteOp } from "../../runtime/api.js";
 import { afterThis } from "../../runtime/wait.js";
-import { asBuffer } from "../bytes.js";
+import { asBuffer } from "../../wire/same-bytes.js";
 import { writeError } from "../engine-store.js";
 import { closedError, refusalOf } from "../errors.js";
 import { entriesOf } from "./entries.js";

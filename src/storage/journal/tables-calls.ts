@@ -1,4 +1,4 @@
-import { asBuffer } from "../bytes.js";
+import { asBuffer } from "../../wire/same-bytes.js";
 import type { JournalPlace } from "./journal-reader.js";
 import type { Tables } from "./tables.js";
 

@@ -1,7 +1,8 @@
 import { mkdirSync } from "node:fs";
 import type { KvStore, WriteOp } from "../../runtime/api.js";
 import { realScheduler } from "../../runtime/scheduler.js";
-import { asBuffer, writeU64 } from "../bytes.js";
+import { asBuffer } from "../../wire/same-bytes.js";
+import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
 import { rocksIterator } from "./rocks-iterator.js";
