@@ -15,7 +15,19 @@ export interface Column<Row> {
   readonly long?: boolean;
   /** Words that may be long, as the last column: they go on in further lines. With -o wide they are one line. */
   readonly text?: boolean;
-  show(row: Row): string;
+  /** Truth is shown as yes or no, what is absent as a dash. */
+  show(row: Row): string | number | boolean | null | undefined;
+}
+
+/** A figure in its unit, where there is one. */
+export function figure(value: number | null, unit: (value: number) => string): string | null {
+  return value === null ? null : unit(value);
+}
+
+function textOf<Row>(column: Column<Row>, row: Row): string {
+  const value = column.show(row);
+  if (typeof value === "boolean") return value ? "yes" : "no";
+  return printable(String(value ?? ""));
 }
 
 /** A list of records: columns for people, rows with stable keys for programs. */
@@ -57,7 +69,7 @@ export function renderTable<Row>(
   const cells = shown.filter((column) => column !== words);
   const lines = [
     cells.map((column) => cell(column.title)),
-    ...rows.map((row) => cells.map((column) => cell(printable(column.show(row)) || "-"))),
+    ...rows.map((row) => cells.map((column) => cell(textOf(column, row) || "-"))),
   ];
   const natural = cells.map((_, i) => lines.reduce((most, line) => Math.max(most, line[i]?.width ?? 0), 0));
   const widths = wide
@@ -75,7 +87,7 @@ export function renderTable<Row>(
   };
   const table = lines.map((line) => line.map(padded).join("  "));
   if (words === undefined) return table.map((line) => line.trimEnd()).join("\n");
-  const texts = [words.title, ...rows.map((row) => printable(words.show(row)))];
+  const texts = [words.title, ...rows.map((row) => textOf(words, row))];
   if (texts.slice(1).every((text) => text === "")) return table.map((line) => line.trimEnd()).join("\n");
   const left = width - widths.reduce((sum, each) => sum + each + 2, 0);
   return table.map((line, i) => withText(line, texts[i] ?? "", left, width, i === 0)).join("\n");

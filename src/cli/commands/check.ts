@@ -42,12 +42,12 @@ const ms = (value: number | null) => (value === null ? "-" : value.toFixed(1));
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: "WHAT", show: (row) => row.what },
-  { title: "RUNS", right: true, show: (row) => String(row.runs) },
+  { title: "RUNS", right: true, show: (row) => row.runs },
   { title: "MIN ms", right: true, show: (row) => ms(row.minMs) },
   { title: "P50 ms", right: true, show: (row) => ms(row.p50Ms) },
   { title: "P99 ms", right: true, show: (row) => ms(row.p99Ms) },
   { title: "MAX ms", right: true, show: (row) => ms(row.maxMs) },
-  { title: "BUDGET ms", right: true, show: (row) => String(row.budgetMs) },
+  { title: "BUDGET ms", right: true, show: (row) => row.budgetMs },
   { title: "WITHIN", show: (row) => (row.within ? "yes" : "NO") },
 ];
 

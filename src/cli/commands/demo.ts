@@ -31,7 +31,7 @@ export async function demo(context: CliContext): Promise<number> {
           { title: "ROLE", show: (row) => row.role },
           { title: "PAUSE", right: true, show: (row) => duration(row.pauseMs) },
           { title: "OWNER THEN", show: (row) => row.owner },
-          { title: "EPOCH", right: true, show: (row) => String(row.epoch) },
+          { title: "EPOCH", right: true, show: (row) => row.epoch },
         ],
         pauses,
         false,

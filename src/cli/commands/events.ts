@@ -21,13 +21,13 @@ export interface EventOptions {
 }
 
 const COLUMNS: readonly Column<EventRow>[] = [
-  { title: "REV", right: true, show: (row) => (row.revision === null ? "-" : String(row.revision)) },
+  { title: "REV", right: true, show: (row) => row.revision },
   { title: "WHEN", show: (row) => localTime(Date.parse(row.time ?? "")) },
   { title: "KIND", wide: true, show: (row) => row.kind },
   { title: "NODE", long: true, show: (row) => row.node },
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "HANDLE", wide: true, show: (row) => row.handle },
-  { title: "CLUSTER TIME", right: true, wide: true, show: (row) => String(row.clusterTimeMs) },
+  { title: "CLUSTER TIME", right: true, wide: true, show: (row) => row.clusterTimeMs },
   { title: "TEXT", text: true, show: (row) => (row.error === null ? row.text : `unreachable: ${row.error}`) },
 ];
 

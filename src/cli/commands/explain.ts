@@ -44,7 +44,7 @@ function when(row: StepRow): string {
 }
 
 const COLUMNS: readonly Column<StepRow>[] = [
-  { title: "REVISION", right: true, show: (row) => (row.revision === null ? "-" : String(row.revision)) },
+  { title: "REVISION", right: true, show: (row) => row.revision },
   { title: "WHEN", show: when },
   { title: "WHAT", text: true, show: (row) => row.text },
 ];

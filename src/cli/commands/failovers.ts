@@ -4,7 +4,7 @@ import { askAny } from "../../admin/ask.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration, localTime, num } from "../../wire/format.js";
-import { isForPrograms, printListing, type Column } from "../output.js";
+import { type Column, figure, isForPrograms, printListing } from "../output.js";
 
 /** A phase of a failover, in the order of time, and what it covers. */
 const PHASES = [
@@ -41,21 +41,17 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
     }),
   ),
   { title: "PAUSE", right: true, show: (row) => fineDuration(row.pauseMs) },
-  { title: "CLIENT SAW", right: true, wide: true, show: (row) => clientSaw(row) },
-  { title: "SESSIONS", right: true, show: (row) => String(row.sessions) },
-  { title: "HANDLES", right: true, wide: true, show: (row) => String(row.handles) },
-  { title: "BACK", right: true, wide: true, show: (row) => String(row.back) },
-  { title: "MOVED ON", right: true, wide: true, show: (row) => String(row.movedOn) },
-  { title: "LOST", right: true, show: (row) => String(row.lost) },
+  { title: "CLIENT SAW", right: true, wide: true, show: (row) => figure(row.clientGapMs, fineDuration) },
+  { title: "SESSIONS", right: true, show: (row) => row.sessions },
+  { title: "HANDLES", right: true, wide: true, show: (row) => row.handles },
+  { title: "BACK", right: true, wide: true, show: (row) => row.back },
+  { title: "MOVED ON", right: true, wide: true, show: (row) => row.movedOn },
+  { title: "LOST", right: true, show: (row) => row.lost },
   { title: "CAUSE", text: true, show: (row) => row.cause },
   { title: "OPERATION", wide: true, show: (row) => row.operation },
   { title: "REASON", wide: true, show: (row) => row.reason },
-  { title: "REV", right: true, wide: true, show: (row) => String(row.revision) },
+  { title: "REV", right: true, wide: true, show: (row) => row.revision },
 ];
-
-function clientSaw(row: FailoverRow): string {
-  return row.clientGapMs === null ? "-" : fineDuration(row.clientGapMs);
-}
 
 /** A record as it is shown. */
 export function toRow(record: Decoded<v1.IFailoverRecord>) {

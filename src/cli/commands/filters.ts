@@ -23,8 +23,6 @@ export function listRequest(context: CliContext, filters: ListFilters): v1.IList
   };
 }
 
-/** A boolean for people. */
-export const flag = (value: boolean | null | undefined) => (value === true ? "yes" : "no");
 /** The name of an enumeration's value as people read it: "NODE_UP" as "up". */
 export const enumName = (names: Record<number, string>, value: number | null | undefined, prefix: string) =>
   (names[value ?? 0] ?? String(value)).replace(prefix, "").toLowerCase().replaceAll("_", "-");

@@ -5,33 +5,29 @@ import { pages } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, hex, num } from "../../wire/format.js";
-import { printListing, type Column } from "../output.js";
+import { type Column, figure, printListing } from "../output.js";
 import { leaseText } from "../../wire/lease-state.js";
-import { enumName, flag, listRequest, type ListFilters } from "./filters.js";
+import { enumName, listRequest, type ListFilters } from "./filters.js";
+import { sessionState } from "./sessions.js";
 
 type HandleRow = ReturnType<typeof handleRow>;
 
 const HANDLE_COLUMNS: readonly Column<HandleRow>[] = [
   { title: "HANDLE", show: (row) => row.handle.slice(0, 12) },
   { title: "OWNER", show: (row) => row.owner },
-  { title: "EPOCH", right: true, wide: true, show: (row) => String(row.epoch) },
+  { title: "EPOCH", right: true, wide: true, show: (row) => row.epoch },
   { title: "STATE", show: (row) => row.state },
   { title: "CLIENT", long: true, show: (row) => row.client },
-  { title: "LOCKS", right: true, show: (row) => String(row.locks) },
+  { title: "LOCKS", right: true, show: (row) => row.locks },
   { title: "KIND", wide: true, show: (row) => row.kind },
   { title: "LEASE", wide: true, show: (row) => row.lease },
-  {
-    title: "LEFT",
-    right: true,
-    wide: true,
-    show: (row) => (row.expiresInMs === null ? "" : duration(row.expiresInMs)),
-  },
+  { title: "LEFT", right: true, wide: true, show: (row) => figure(row.expiresInMs, duration) },
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "ACCESS", wide: true, show: (row) => row.access },
   { title: "SHARES WITH", wide: true, show: (row) => row.shareMode },
-  { title: "REPLAY", wide: true, show: (row) => flag(row.replayEligible) },
+  { title: "REPLAY", wide: true, show: (row) => row.replayEligible },
   { title: "FILE ID", wide: true, show: (row) => row.fileId },
-  { title: "REV", right: true, wide: true, show: (row) => String(row.changedRevision) },
+  { title: "REV", right: true, wide: true, show: (row) => row.changedRevision },
   { title: "FILE", text: true, show: (row) => row.file },
 ];
 
@@ -107,9 +103,8 @@ function handleState(
   const state = enumName(v1.HandleState, handle.state, "HANDLE_");
   if (state !== "open") return state;
   if (session === undefined) return "orphaned";
-  if (session.frozenBy !== "") return "frozen";
-  if (session.takenOver === true) return "taken-over";
-  return session.connected === true ? "open" : "disconnected";
+  const ofSession = sessionState(session);
+  return ofSession === "connected" ? "open" : ofSession;
 }
 
 function leaseCell(lease: Decoded<v1.ILeaseRecord>): string {

@@ -5,19 +5,18 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { num } from "../../wire/format.js";
 import { printListing, type Column } from "../output.js";
-import { flag } from "./filters.js";
 
 type MemberRow = ReturnType<typeof memberRow>;
 
 const MEMBER_COLUMNS: readonly Column<MemberRow>[] = [
   { title: "MEMBER", show: (row) => row.member },
-  { title: "RAFT ID", right: true, show: (row) => String(row.raftId) },
+  { title: "RAFT ID", right: true, show: (row) => row.raftId },
   { title: "ADDRESS", long: true, show: (row) => row.address },
-  { title: "VOTER", show: (row) => flag(row.voter) },
+  { title: "VOTER", show: (row) => row.voter },
   { title: "STATE", show: (row) => row.state },
-  { title: "MATCH", right: true, show: (row) => (row.match === null ? "-" : String(row.match)) },
-  { title: "ACTIVE", show: (row) => (row.active === null ? "-" : flag(row.active)) },
-  { title: "INCARNATION", right: true, wide: true, show: (row) => String(row.incarnation) },
+  { title: "MATCH", right: true, show: (row) => row.match },
+  { title: "ACTIVE", show: (row) => row.active },
+  { title: "INCARNATION", right: true, wide: true, show: (row) => row.incarnation },
 ];
 
 /** Longest wait for the leader's own view beside the answer that is there already. */

@@ -13,13 +13,13 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: "NODE", show: (row) => row.node },
   { title: "STATUS", show: (row) => row.status },
   { title: "ADDRESS", long: true, show: (row) => row.address },
-  { title: "SESSIONS", right: true, show: (row) => String(row.sessions) },
-  { title: "HANDLES", right: true, show: (row) => String(row.handles) },
-  { title: "KEYS", right: true, wide: true, show: (row) => String(row.keys) },
+  { title: "SESSIONS", right: true, show: (row) => row.sessions },
+  { title: "HANDLES", right: true, show: (row) => row.handles },
+  { title: "KEYS", right: true, wide: true, show: (row) => row.keys },
   { title: "SHARES", long: true, show: (row) => row.shares.join(",") },
-  { title: "INCARNATION", right: true, wide: true, show: (row) => String(row.incarnation) },
+  { title: "INCARNATION", right: true, wide: true, show: (row) => row.incarnation },
   { title: "HTTP", wide: true, show: (row) => row.httpAddress },
-  { title: "WEIGHT", right: true, wide: true, show: (row) => String(row.weight) },
+  { title: "WEIGHT", right: true, wide: true, show: (row) => row.weight },
   {
     title: "LABELS",
     wide: true,
@@ -28,7 +28,7 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
         .map(([k, v]) => `${k}=${v}`)
         .join(","),
   },
-  { title: "REV", right: true, wide: true, show: (row) => String(row.changedRevision) },
+  { title: "REV", right: true, wide: true, show: (row) => row.changedRevision },
   {
     title: "WHY",
     text: true,

@@ -6,7 +6,7 @@ import { askAny } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration } from "../../wire/format.js";
-import { printListing, type Column } from "../output.js";
+import { type Column, figure, printListing } from "../output.js";
 import { ambiguous } from "../../wire/ambiguous.js";
 
 /** How often a waiting command asks how far an operation is. */
@@ -22,9 +22,9 @@ const COLUMNS: readonly Column<OperationRow>[] = [
   { title: "KIND", show: (row) => row.kind },
   { title: "STATE", show: (row) => row.state },
   { title: "MOVED", right: true, show: (row) => `${row.moved}/${row.items}` },
-  { title: "TOOK", right: true, show: (row) => (row.tookMs === null ? "" : duration(row.tookMs)) },
+  { title: "TOOK", right: true, show: (row) => figure(row.tookMs, duration) },
   { title: "BY", show: (row) => row.by },
-  { title: "FORCED", wide: true, show: (row) => (row.forced ? "yes" : "no") },
+  { title: "FORCED", wide: true, show: (row) => row.forced },
   {
     title: "WHY",
     text: true,
@@ -68,15 +68,11 @@ type ItemRow = ReturnType<typeof itemRow>;
 export const ITEM_COLUMNS: readonly Column<ItemRow>[] = [
   { title: "SESSION", right: true, show: (row) => row.session },
   { title: "FROM", show: (row) => row.from },
-  { title: "EPOCH", right: true, show: (row) => String(row.epochBefore) },
+  { title: "EPOCH", right: true, show: (row) => row.epochBefore },
   { title: "TO", show: (row) => row.to },
-  {
-    title: "EPOCH THEN",
-    right: true,
-    show: (row) => (row.epochAfter === null ? "" : String(row.epochAfter)),
-  },
+  { title: "EPOCH THEN", right: true, show: (row) => row.epochAfter },
   { title: "STATE", show: (row) => row.state },
-  { title: "FREEZE", right: true, show: (row) => (row.freezeMs === null ? "" : fineDuration(row.freezeMs)) },
+  { title: "FREEZE", right: true, show: (row) => figure(row.freezeMs, fineDuration) },
   { title: "ERROR", text: true, show: (row) => row.error },
 ];
 

@@ -4,7 +4,7 @@ import { pages } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, hex, num } from "../../wire/format.js";
-import { printListing, type Column } from "../output.js";
+import { type Column, figure, printListing } from "../output.js";
 import { listRequest, type ListFilters } from "./filters.js";
 
 type SessionRow = ReturnType<typeof sessionRow>;
@@ -13,20 +13,16 @@ const SESSION_COLUMNS: readonly Column<SessionRow>[] = [
   { title: "SESSION", right: true, show: (row) => row.session },
   { title: "CLIENT", long: true, show: (row) => row.client },
   { title: "OWNER", show: (row) => row.owner },
-  { title: "EPOCH", right: true, show: (row) => String(row.epoch) },
+  { title: "EPOCH", right: true, show: (row) => row.epoch },
   { title: "STATE", show: (row) => row.state },
-  {
-    title: "EXPIRES",
-    right: true,
-    show: (row) => (row.expiresInMs === null ? "" : duration(row.expiresInMs)),
-  },
-  { title: "HANDLES", right: true, show: (row) => String(row.handles) },
+  { title: "EXPIRES", right: true, show: (row) => figure(row.expiresInMs, duration) },
+  { title: "HANDLES", right: true, show: (row) => row.handles },
   { title: "PRINCIPAL", wide: true, show: (row) => row.principal },
   { title: "GUID", wide: true, show: (row) => row.clientGuid },
   { title: "FROM", wide: true, show: (row) => row.previousOwner },
-  { title: "CONNECTION", right: true, wide: true, show: (row) => String(row.connection) },
+  { title: "CONNECTION", right: true, wide: true, show: (row) => row.connection },
   { title: "TIMEOUT", right: true, wide: true, show: (row) => duration(row.timeoutMs) },
-  { title: "REV", right: true, wide: true, show: (row) => String(row.changedRevision) },
+  { title: "REV", right: true, wide: true, show: (row) => row.changedRevision },
 ];
 
 /** What a session is doing, in one word. */

@@ -2,41 +2,29 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration, localTime, size } from "../../wire/format.js";
-import { printListing, type Column } from "../output.js";
+import { type Column, figure, printListing } from "../output.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../../admin/status.js";
-
-const number = (value: number | null) => (value === null ? "-" : String(value));
 
 const COLUMNS: readonly Column<StatusRow>[] = [
   { title: "NODE", show: (row) => row.node },
   { title: "ADDRESS", long: true, show: (row) => row.address },
   { title: "ROLE", show: (row) => row.role },
   { title: "HEALTH", show: (row) => row.health },
-  { title: "TERM", right: true, wide: true, show: (row) => number(row.term) },
-  { title: "COMMIT", right: true, show: (row) => number(row.commit) },
-  { title: "APPLIED", right: true, wide: true, show: (row) => number(row.applied) },
-  { title: "LAG", right: true, show: (row) => number(row.lagEntries) },
-  { title: "SESSIONS", right: true, show: (row) => number(row.sessionsOwned) },
+  { title: "TERM", right: true, wide: true, show: (row) => row.term },
+  { title: "COMMIT", right: true, show: (row) => row.commit },
+  { title: "APPLIED", right: true, wide: true, show: (row) => row.applied },
+  { title: "LAG", right: true, show: (row) => row.lagEntries },
+  { title: "SESSIONS", right: true, show: (row) => row.sessionsOwned },
   { title: "FSYNC p99", right: true, wide: true, show: (row) => milliseconds(row.fsyncP99Ms) },
   { title: "LOOP p99", right: true, wide: true, show: (row) => milliseconds(row.loopP99Ms) },
-  { title: "SNAPSHOT", right: true, wide: true, show: (row) => number(row.snapshotIndex) },
+  { title: "SNAPSHOT", right: true, wide: true, show: (row) => row.snapshotIndex },
   { title: "LEASE", right: true, wide: true, show: (row) => milliseconds(row.leaseLeftMs) },
-  {
-    title: "UPTIME",
-    right: true,
-    wide: true,
-    show: (row) => (row.uptimeMs === null ? "-" : duration(row.uptimeMs)),
-  },
-  {
-    title: "MEMORY",
-    right: true,
-    wide: true,
-    show: (row) => (row.rssBytes === null ? "-" : size(row.rssBytes)),
-  },
-  { title: "INCARNATION", right: true, wide: true, show: (row) => number(row.incarnation) },
+  { title: "UPTIME", right: true, wide: true, show: (row) => figure(row.uptimeMs, duration) },
+  { title: "MEMORY", right: true, wide: true, show: (row) => figure(row.rssBytes, size) },
+  { title: "INCARNATION", right: true, wide: true, show: (row) => row.incarnation },
   { title: "HTTP", wide: true, show: (row) => row.httpAddress },
   { title: "VERSION", wide: true, show: (row) => row.build || row.version },
-  { title: "LEVEL", right: true, wide: true, show: (row) => number(row.level) },
+  { title: "LEVEL", right: true, wide: true, show: (row) => row.level },
   { title: "CERTIFICATE", right: true, wide: true, show: (row) => daysLeft(row.certificateDaysLeft) },
   { title: "LAST ELECTION", wide: true, show: (row) => row.lastElectionCause },
   {

@@ -99,7 +99,7 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
       renderTable(
         [
           { title: "CANDIDATE", show: (row: (typeof candidates)[number]) => row.node },
-          { title: "ACCEPTED", show: (row) => (row.accepted ? "yes" : "no") },
+          { title: "ACCEPTED", show: (row) => row.accepted },
           { title: "REASON", text: true, show: (row) => row.reason },
         ],
         candidates,

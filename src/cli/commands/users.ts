@@ -100,13 +100,11 @@ interface Row {
   readonly tokens: readonly string[];
 }
 
-const yes = (value: boolean) => (value ? "yes" : "no");
-
 const COLUMNS: readonly Column<Row>[] = [
   { title: "NAME", show: (row) => row.name },
   { title: "PRINCIPAL", show: (row) => row.principal },
-  { title: "SMB", show: (row) => yes(row.smb) },
-  { title: "WEBDAV", show: (row) => yes(row.webdav) },
+  { title: "SMB", show: (row) => row.smb },
+  { title: "WEBDAV", show: (row) => row.webdav },
   { title: "TOKENS", show: (row) => row.tokens.join(", ") },
 ];
 
