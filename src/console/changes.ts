@@ -23,8 +23,7 @@ interface Kind {
 const CHANGES: Record<Change["kind"], Kind> = {
   move: {
     async plan(context, { target }) {
-      const request = { sessionId: Number(target) };
-      const made = await askAny(context, "PlanTransfer", request);
+      const made = await askAny(context, "PlanTransfer", moveOf(target));
       const [item] = made.items;
       return {
         title: `Move this client to another node?`,
@@ -39,13 +38,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
         hash: made.hash,
       };
     },
-    run: (context, { target, reason, hash, id }, requestedBy) =>
-      askInTurn(
-        context,
-        "Transfer",
-        { sessionId: Number(target), planHash: hash, reason, requestedBy, operationId: id },
-        REPEAT_AFTER_MS,
-      ),
+    run: transfer(moveOf),
   },
   drain: {
     async plan(context, { target }) {
@@ -72,13 +65,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
         hash: made.hash,
       };
     },
-    run: (context, { target, reason, hash, id }, requestedBy) =>
-      askInTurn(
-        context,
-        "Transfer",
-        { ...drainOf(target), planHash: hash, reason, requestedBy, operationId: id },
-        REPEAT_AFTER_MS,
-      ),
+    run: transfer(drainOf),
   },
   "take-back": {
     plan: async (_context, { target }) => ({
@@ -146,4 +133,15 @@ function kindOf({ kind }: Change): Change["kind"] {
 
 function drainOf(node: string): v1.ITransferRequest {
   return { node, drain: true };
+}
+
+function moveOf(session: string): v1.ITransferRequest {
+  return { sessionId: Number(session) };
+}
+
+function transfer(of: (target: string) => v1.ITransferRequest): Kind["run"] {
+  return (context, { target, reason, hash, id }, requestedBy) => {
+    const request = { ...of(target), planHash: hash, reason, requestedBy, operationId: id };
+    return askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
+  };
 }

@@ -73,11 +73,14 @@ function sessionAnswer(state: StateView, id: number, revision: number): v1.IStat
   };
 }
 
-function leasesOf(state: StateView, handles: readonly HandleRecord[]): LeaseRecord[] {
+/** Those that the handles hold, each once. */
+export function leasesOf(state: StateView, handles: readonly HandleRecord[]): LeaseRecord[] {
   const leases = new Map<string, LeaseRecord>();
   for (const { clientGuid, leaseKey } of handles) {
-    const lease = leaseKey.length ? state.lease(clientGuid, leaseKey) : undefined;
-    if (lease !== undefined) leases.set(hex(clientGuid) + hex(leaseKey), lease);
+    if (leaseKey.length === 0) continue;
+    const name = hex(clientGuid) + hex(leaseKey);
+    const lease = leases.has(name) ? undefined : state.lease(clientGuid, leaseKey);
+    if (lease !== undefined) leases.set(name, lease);
   }
   return [...leases.values()];
 }

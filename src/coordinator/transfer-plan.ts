@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../state/index.js";
+import { unknownName } from "../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 
@@ -157,7 +158,8 @@ function inShare(state: StateView, share: string): SessionRecord[] {
   return byId(sessions);
 }
 
-function theSession(state: StateView, id: number): SessionRecord {
+/** Throws UNKNOWN_SESSION. */
+export function theSession(state: StateView, id: number): SessionRecord {
   const session = state.session(id);
   if (session !== undefined) return session;
   throw new HoldfastError(ErrorCode.UNKNOWN_SESSION, `there is no session ${id}`, {
@@ -172,8 +174,7 @@ function theNode(state: StateView, name: string): void {
 /** The error for a node that the cluster does not know; names those that it does. */
 export function unknownNode(state: StateView, name: string): HoldfastError {
   const known = [...state.nodes()].map((node) => node.name).sort();
-  const text = `there is no node ${name}; known are ${known.join(", ") || "none"}`;
-  return new HoldfastError(ErrorCode.UNKNOWN_NODE, text, { next: "holdfast nodes" });
+  return unknownName("node", name, known);
 }
 
 function byId(sessions: Iterable<SessionRecord>): SessionRecord[] {

@@ -12,3 +12,10 @@ export function ambiguous(noun: string, text: string, found: readonly string[], 
     { next },
   );
 }
+
+/** A name that no node or member has: which there are. */
+export function unknownName(noun: "node" | "member", name: string, known: readonly string[]): HoldfastError {
+  const code = noun === "node" ? ErrorCode.UNKNOWN_NODE : ErrorCode.UNKNOWN_MEMBER;
+  const text = `there is no ${noun} ${name}; known are ${known.join(", ") || "none"}`;
+  return new HoldfastError(code, text, { next: `holdfast ${noun}s` });
+}

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -99,14 +100,8 @@ async function byName(context: CliContext, name: string): Promise<v1.IMemberReco
   const { members } = await askAny(context, "ListMembers", {});
   const found = members.find((member) => member.name === name);
   if (found) return found;
-  const known = members.map((member) => member.name).join(", ");
-  throw new HoldfastError(
-    ErrorCode.UNKNOWN_MEMBER,
-    `there is no member ${name}; known are ${known || "none"}`,
-    {
-      next: "holdfast members",
-    },
-  );
+  const known = members.map((member) => member.name);
+  throw unknownName("member", name, known);
 }
 
 function said({ context, cluster }: Reached, member: string, outcome: string, next: string): number {

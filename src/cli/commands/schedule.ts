@@ -1,4 +1,5 @@
 import { userInfo } from "node:os";
+import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { askAny, askInTurn } from "../../admin/ask.js";
 import { parseDuration, type CliContext } from "../context.js";
@@ -26,14 +27,8 @@ export async function cordon(
   const before = await askAny(context, "ListNodes", {});
   const record = before.nodes.find((each) => each.name === node);
   if (record === undefined) {
-    const names = before.nodes.map((each) => each.name).join(", ");
-    throw new HoldfastError(
-      ErrorCode.UNKNOWN_NODE,
-      `there is no node ${node}; known are ${names || "none"}`,
-      {
-        next: "holdfast nodes",
-      },
-    );
+    const names = before.nodes.map((each) => each.name);
+    throw unknownName("node", node, names);
   }
   if (record.cordoned === cordoned && record.draining === false) {
     throw new HoldfastError(ErrorCode.NO_CHANGE, `${node} is already ${verb}`, { next: "holdfast nodes" });

@@ -30,13 +30,7 @@ export async function streamEvents(
   call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>,
 ): Promise<void> {
   await parts.replica.readBarrier(parts.clock.monotonicMs() + BARRIER_MS).catch(() => undefined);
-  if (!call.cancelled) streamKept(parts, call);
-}
-
-function streamKept(
-  parts: EventParts,
-  call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>,
-): void {
+  if (call.cancelled) return;
   const request = call.request;
   const kinds = new Set(request.kinds ?? []);
   const limit = request.limit === 0 ? limits.eventsKeptMax : (request.limit ?? limits.eventsKeptMax);

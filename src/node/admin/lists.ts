@@ -1,8 +1,10 @@
+import { leasesOf } from "../../coordinator/state-queries.js";
+import { theSession } from "../../coordinator/transfer-plan.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { requireShare, unknownNode } from "../../coordinator/index.js";
-import type { HandleRecord, LeaseRecord, NodeRecord, SessionRecord, StateView } from "../../state/index.js";
+import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../../state/index.js";
 
 /** Sessions and handles looked at before others get a turn: a listing may not hold up the event loop. */
 export const SLICE = 1_000;
@@ -35,15 +37,7 @@ function tokenOf(request: v1.IListRecordsRequest): { session: number; handle: st
 /** Sessions in the order of their ids, after the token. */
 function sessionsAfter(state: StateView, request: v1.IListRecordsRequest, from: number): SessionRecord[] {
   const one = Number(request.filterSession ?? 0);
-  if (one !== 0) {
-    const session = state.session(one);
-    if (session === undefined) {
-      throw new HoldfastError(ErrorCode.UNKNOWN_SESSION, `there is no session ${one}`, {
-        next: "holdfast sessions",
-      });
-    }
-    return [session];
-  }
+  if (one !== 0) return [theSession(state, one)];
   const node = request.filterNode ?? "";
   // Misspelt, it would look like a node that owns nothing.
   if (node !== "" && state.node(node) === undefined && state.sessionCountOf(node) === 0)
@@ -100,17 +94,10 @@ export async function listHandles(
   const wanted = (handle: HandleRecord) => request.includeClosed === true || handle.state !== CLOSED;
   const page = await handlePage(state, request, wanted, pause);
   await pause();
-  const leases = new Map<string, LeaseRecord>();
-  for (const { clientGuid, leaseKey } of page.items) {
-    if (leaseKey.length === 0) continue;
-    const name = Buffer.concat([clientGuid, leaseKey]).toString("latin1");
-    const lease = leases.has(name) ? undefined : state.lease(clientGuid, leaseKey);
-    if (lease !== undefined) leases.set(name, lease);
-  }
   return {
     handles: page.items,
     sessions: sessionsOf(state, page.items),
-    leases: [...leases.values()],
+    leases: leasesOf(state, page.items),
     nextPageToken: page.next,
   };
 }

@@ -40,16 +40,8 @@ function newMember(
     throw refused(`member id ${raftId} is not from 1 to ${limits.raftIdMax}`, above);
   if (!NODE_NAME.test(name))
     throw refused(`member name ${JSON.stringify(name)} must be ${NODE_NAME_WORDS}`, "give another name");
-  if (!dialable(grpc))
-    throw refused(
-      `address ${JSON.stringify(grpc)} is not host:port`,
-      "give the address where it listens for gRPC",
-    );
-  if (http !== "" && !dialable(http))
-    throw refused(
-      `address ${JSON.stringify(http)} is not host:port`,
-      "give the address where it listens for HTTP",
-    );
+  mustBeDialable(grpc, "give the address where it listens for gRPC");
+  if (http !== "") mustBeDialable(http, "give the address where it listens for HTTP");
   for (const member of present) {
     if (member.raftId === raftId && member.name === name && member.grpcAddress === grpc)
       throw new HoldfastError(ErrorCode.NO_CHANGE, `${name} is member ${raftId} already`, { next: LOOK });
@@ -81,11 +73,7 @@ export function movedMember(asked: v1.IMemberRecord, present: readonly v1.IMembe
   const grpcAddress = asked.grpcAddress || (found.grpcAddress ?? "");
   const httpAddress = asked.httpAddress || (found.httpAddress ?? "");
   for (const address of [grpcAddress, httpAddress])
-    if (address !== "" && !dialable(address))
-      throw refused(
-        `address ${JSON.stringify(address)} is not host:port`,
-        "give an address that others can reach",
-      );
+    if (address !== "") mustBeDialable(address, "give an address that others can reach");
   const taken = present.find((member) => member !== found && member.grpcAddress === grpcAddress);
   if (taken !== undefined)
     throw refused(
@@ -102,9 +90,10 @@ export function movedMember(asked: v1.IMemberRecord, present: readonly v1.IMembe
 const LOOK = "holdfast members";
 
 /** Port 0 and "all addresses of this host" are wishes to a listener, and nothing that others could dial. */
-function dialable(address: string): boolean {
+function mustBeDialable(address: string, next: string): void {
   const parsed = parseAddress(address);
-  return parsed !== null && parsed.port > 0 && !isUnspecified(parsed.host);
+  if (parsed === null || parsed.port === 0 || isUnspecified(parsed.host))
+    throw refused(`address ${JSON.stringify(address)} is not host:port`, next);
 }
 
 function refused(message: string, next: string): HoldfastError {

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as othersFirst, setTimeout as sleep } from "node:timers/promises";
 import type {
   sendUnaryData,
   ServerUnaryCall,
@@ -110,9 +110,6 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   };
 }
 
-/** Lets go of the event loop for a moment. */
-const othersFirst = () => new Promise<void>((resolve) => setImmediate(resolve));
-
 /** Longest wait for a quorum before an explanation is made from what this node has. */
 const EXPLAIN_BARRIER_MS = 1_000;
 
@@ -147,7 +144,7 @@ async function explained(parts: AdminParts, request: v1.IExplainRequest): Promis
 }
 
 /** A unary handler from an async function; what it throws travels with its typed detail. */
-export function unary<Request, Reply>(
+function unary<Request, Reply>(
   run: (request: Request, call: ServerUnaryCall<Request, Reply>) => Promise<Reply>,
 ) {
   const answer = async (call: ServerUnaryCall<Request, Reply>): Promise<Reply> => run(call.request, call);

@@ -1,7 +1,7 @@
 import { EventKind } from "../../../state/index.js";
 import { v1 } from "../../../wire/index.js";
 import { num } from "../../../wire/format.js";
-import { operationText, step, stepOf } from "./text.js";
+import { isOperationStep, operationStep, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
 const SESSION_KINDS: ReadonlySet<string> = new Set([
@@ -41,9 +41,8 @@ export function sessionChain(world: ExplainWorld, id: number): Step[] {
       (moved.has(num(event.revision)) || (stranded && isDown(event, owner)))
     ) {
       steps.push(stepOf(event));
-    } else if (concerns(event.operation, id)) {
-      const text = operationStep(event);
-      if (text !== null) steps.push(stepOf(event, text));
+    } else if (isOperationStep(event) && concerns(event.operation, id)) {
+      steps.push(operationStep(event));
     }
   }
   return complete ? steps : [...fromRecord(world, id, steps.length > 0), ...steps];
@@ -62,16 +61,6 @@ const isDown = (event: v1.IEvent, node: string): boolean =>
 
 const concerns = (operation: v1.IOperationRecord | null | undefined, id: number): boolean =>
   operation?.items?.some((item) => num(item.sessionId) === id) ?? false;
-
-function operationStep(event: v1.IEvent): string | null {
-  if (event.kind === EventKind.operationBegun) return operationText(event.operation ?? {}, "began");
-  if (event.kind === EventKind.operationEnded)
-    return operationText(
-      { ...event.operation, requestedBy: "", reason: "" },
-      event.operation?.state ?? "ended",
-    );
-  return null;
-}
 
 /** The beginning, where no event of it is kept: only what the record still says. */
 function fromRecord(world: ExplainWorld, id: number, more: boolean): Step[] {

@@ -1,5 +1,5 @@
 import type { StateView } from "../../../state/index.js";
-import { ambiguous } from "../../../wire/ambiguous.js";
+import { ambiguous, unknownName } from "../../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { hex } from "../../../wire/format.js";
@@ -34,11 +34,7 @@ export function findNode(state: StateView, events: readonly v1.IEvent[], text: s
   const found = [...names].filter((name) => text !== "" && name.startsWith(text));
   if (found.length > 0) return only(found, "nodes", text, "holdfast nodes");
   if (events.some((event) => event.text === `node ${text} was removed`)) return text;
-  throw new HoldfastError(
-    ErrorCode.UNKNOWN_NODE,
-    `there is no node ${text}; known are ${[...names].join(", ") || "none"}`,
-    { next: "holdfast nodes" },
-  );
+  throw unknownName("node", text, [...names]);
 }
 
 /** The handle, in hex, that an id or a unique prefix means; closed and gone ones too. `pause` lets others run. */

@@ -4,7 +4,7 @@ import { v1 } from "../../../wire/index.js";
 import { isOfSession, sessionChain } from "./chain.js";
 import { sessionState } from "./session.js";
 import { count, hex, num } from "../../../wire/format.js";
-import { effectText, fileName, reply, shortId, span, step, stepOf } from "./text.js";
+import { effectStep, fileName, reply, shortId, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
 const HANDLE_KINDS: ReadonlySet<string> = new Set([
@@ -146,15 +146,7 @@ function breakingLease(world: ExplainWorld, handle: HandleRecord): LeaseRecord |
 
 function effectSteps(world: ExplainWorld, handle: HandleRecord): Step[] {
   const id = handle.effectId;
-  return [...world.state.effects()]
-    .filter((effect) => effect.id === id && id !== 0)
-    .map((effect) =>
-      step(
-        effect.begunRevision,
-        0,
-        `effect ${id} was announced and its outcome is not recorded: ${effectText(effect)}, at ${effect.owner}`,
-      ),
-    );
+  return [...world.state.effects()].filter((effect) => effect.id === id && id !== 0).map(effectStep);
 }
 
 function open(world: ExplainWorld, handle: HandleRecord, session: SessionRecord | undefined): HandleText {

@@ -2,7 +2,7 @@ import { EventKind, type NodeRecord } from "../../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { v1 } from "../../../wire/index.js";
 import { count, num } from "../../../wire/format.js";
-import { openEffects, operationText, reply, span, step, stepOf } from "./text.js";
+import { isOperationStep, openEffects, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
 /** Why a file node has what it has and gets what it gets. */
@@ -37,18 +37,7 @@ function nodeChain(world: ExplainWorld, node: NodeRecord): Step[] {
     if (isOf(event, name)) steps.push(stepOf(event, withReason(event)));
     else if (event.kind === EventKind.failover && event.failover?.from === name && isNew(event))
       steps.push(stepOf(event, failoverText(event.failover)));
-    else if (isDrainOf(event, name))
-      steps.push(
-        stepOf(
-          event,
-          event.kind === EventKind.operationBegun
-            ? operationText(event.operation ?? {}, "began")
-            : operationText(
-                { ...event.operation, requestedBy: "", reason: "" },
-                event.operation?.state ?? "",
-              ),
-        ),
-      );
+    else if (isDrainOf(event, name)) steps.push(operationStep(event));
   }
   if (steps.length > 0) return steps;
   const records = [...world.state.failovers()].filter((each) => each.from === name);
@@ -62,7 +51,7 @@ function nodeChain(world: ExplainWorld, node: NodeRecord): Step[] {
 const isNew = (event: v1.IEvent): boolean => num(event.failover?.revision) === num(event.revision);
 
 const isDrainOf = (event: v1.IEvent, name: string): boolean =>
-  (event.kind === EventKind.operationBegun || event.kind === EventKind.operationEnded) &&
+  isOperationStep(event) &&
   event.operation?.kind === "drain" &&
   (event.operation.items?.some((item) => item.from === name) ?? false);
 

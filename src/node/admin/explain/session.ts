@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { v1 } from "../../../wire/index.js";
 import { isOfSession, sessionChain } from "./chain.js";
 import { count, num } from "../../../wire/format.js";
-import { effectText, openEffects, reply, span, step } from "./text.js";
+import { effectStep, openEffects, reply, span } from "./text.js";
 import type { SessionRecord } from "../../../state/index.js";
 import type { ExplainWorld } from "./world.js";
 
@@ -11,15 +11,7 @@ export function explainSession(world: ExplainWorld, id: number): v1.IExplainRepl
   const session = world.state.session(id);
   const chain = sessionChain(world, id);
   if (session === undefined) return goneSession(world, id);
-  for (const effect of openEffects(world, id)) {
-    chain.push(
-      step(
-        effect.begunRevision,
-        0,
-        `effect ${effect.id} was announced and its outcome is not recorded: ${effectText(effect)}, at ${effect.owner}`,
-      ),
-    );
-  }
+  chain.push(...openEffects(world, id).map(effectStep));
   chain.sort((a, b) => a.revision - b.revision);
   const { state, next } = sessionState(world, session);
   const where = `Session ${id} of client ${session.clientName || "without a name"} is owned by ${session.owner} at epoch ${session.epoch}`;

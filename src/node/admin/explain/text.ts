@@ -1,6 +1,6 @@
 import { hex, num } from "../../../wire/format.js";
 import { v1 } from "../../../wire/index.js";
-import type { EffectRecord } from "../../../state/index.js";
+import { type EffectRecord, EventKind } from "../../../state/index.js";
 import type { ExplainWorld, Step } from "./world.js";
 
 /** Steps of one answer: what lies between the first and the latest ones is left out, and said to be. */
@@ -33,10 +33,16 @@ export const stepOf = (event: v1.IEvent, text = event.text ?? ""): Step => ({
 });
 
 /** How an effect is called: "rename demo:/a to demo:/b". */
-export function effectText(effect: EffectRecord): string {
+function effectText(effect: EffectRecord): string {
   const kind = (v1.EffectKind[effect.kind] ?? "effect").replace("EFFECT_", "").toLowerCase();
   const target = effect.targetPath ? ` to ${fileName(effect.share, effect.targetPath)}` : "";
   return `${kind.replaceAll("_", " ")} ${fileName(effect.share, effect.path)}${target}`;
+}
+
+/** The step that an effect without an outcome is. */
+export function effectStep(effect: EffectRecord): Step {
+  const text = `effect ${effect.id} was announced and its outcome is not recorded: ${effectText(effect)}, at ${effect.owner}`;
+  return step(effect.begunRevision, 0, text);
 }
 
 /** Effects that are announced and whose outcome is not recorded, of one session. */
@@ -44,13 +50,17 @@ export function openEffects(world: ExplainWorld, sessionId: number): EffectRecor
   return [...world.state.effects()].filter((effect) => effect.sessionId === sessionId);
 }
 
-/** The operation's step: what it is, who asked for it, and why. */
-export function operationText(operation: v1.IOperationRecord, verb: string): string {
-  const by = operation.requestedBy ? `, asked for by ${operation.requestedBy}` : "";
-  const reason = operation.reason ? ` (${operation.reason})` : "";
-  const error = operation.error ? `: ${operation.error}` : "";
-  return `${operation.kind ?? "operation"} ${operation.id ?? ""} ${verb}${by}${reason}${error}`;
+/** The step in which an operation began, with who asked for it and why, or in which it ended. */
+export function operationStep(event: v1.IEvent): Step {
+  const { kind, id, state, requestedBy, reason, error } = event.operation ?? {};
+  const began = `began${requestedBy ? `, asked for by ${requestedBy}` : ""}${reason ? ` (${reason})` : ""}`;
+  const what = event.kind === EventKind.operationBegun ? began : state;
+  return stepOf(event, `${kind} ${id} ${what}${error ? `: ${error}` : ""}`);
 }
+
+/** Whether an event is such a step. */
+export const isOperationStep = ({ kind }: v1.IEvent): boolean =>
+  kind === EventKind.operationBegun || kind === EventKind.operationEnded;
 
 /** An answer, with a chain that fits a screen. */
 export function reply(chain: readonly Step[], summary: string, next: string): v1.IExplainReply {
