@@ -1,7 +1,6 @@
+import { finished } from "node:stream/promises";
 import type { Decoded } from "../wire/decoded.js";
 import type { ServiceError } from "@grpc/grpc-js";
-import type { HoldfastError } from "../wire/errors.js";
-import { num } from "../wire/format.js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { type Answer, type AskedCluster, askAllNodes, within } from "./ask.js";
@@ -27,52 +26,36 @@ export function eventsOfAll(cluster: AskedCluster, request: v1.IListEventsReques
   return askAllNodes(asked, (address) => eventsOf(address, request, asked.timeoutMs));
 }
 
-function eventsOf(address: string, request: v1.IListEventsRequest, timeoutMs: number): Promise<Events> {
+async function eventsOf(address: string, request: v1.IListEventsRequest, timeoutMs: number): Promise<Events> {
   const rows: EventRow[] = [];
-  let last: v1.IEventsChunk = {};
+  let last = { node: "", resumeRevision: 0, clusterTimeMs: 0 };
   let compacted = false;
-  return new Promise((resolve, reject) => {
-    const reader = readEvents(address, { ...request, follow: false }, timeoutMs, {
-      chunk(chunk) {
-        last = chunk;
-        compacted ||= chunk.compacted;
-        rows.push(...chunk.events.map(toRow));
-      },
-      ended(error) {
-        reader.stop();
-        if (error !== null) return reject(error);
-        const { node, resumeRevision, clusterTimeMs } = last;
-        const kept = { rows, resume: num(resumeRevision), compacted, clusterTimeMs: num(clusterTimeMs) };
-        resolve({ name: node ?? "", ...kept });
-      },
-    });
+  await readEvents(address, { ...request, follow: false }, timeoutMs, (chunk) => {
+    last = chunk;
+    compacted ||= chunk.compacted;
+    rows.push(...chunk.events.map(toRow));
   });
+  return { name: last.node, rows, resume: last.resumeRevision, compacted, clusterTimeMs: last.clusterTimeMs };
 }
 
-/** Reads a node's events; `ended` is called once, with null at an orderly end, and never after `stop`. */
-export function readEvents(
+/** Hands a node's events to `take` until the node ends them. Rejects with HoldfastError, also when `signal` stops it. */
+export async function readEvents(
   address: string,
   request: v1.IListEventsRequest,
   timeoutMs: number,
-  to: { chunk(chunk: Decoded<v1.IEventsChunk>): void; ended(error: HoldfastError | null): void },
-): { stop(): void } {
+  take: (chunk: Decoded<v1.IEventsChunk>) => void,
+  signal?: AbortSignal,
+): Promise<void> {
   const endpoint = new AdminEndpoint(address);
   const stream = endpoint.stream("ListEvents", request, timeoutMs);
-  let over = false;
-  const end = (error: HoldfastError | null) => {
-    if (over) return;
-    over = true;
+  const cancel = () => stream.cancel();
+  signal?.addEventListener("abort", cancel);
+  try {
+    await finished(stream.on("data", take));
+  } catch (error) {
+    throw plain(fromServiceError(error as ServiceError));
+  } finally {
+    signal?.removeEventListener("abort", cancel);
     endpoint.close();
-    to.ended(error);
-  };
-  stream.on("data", (chunk: Decoded<v1.IEventsChunk>) => to.chunk(chunk));
-  stream.on("end", () => end(null));
-  stream.on("error", (error: ServiceError) => end(plain(fromServiceError(error))));
-  return {
-    stop() {
-      over = true;
-      stream.cancel();
-      endpoint.close();
-    },
-  };
+  }
 }

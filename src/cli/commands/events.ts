@@ -98,7 +98,7 @@ function follow(
   for (const row of rows) follower.offer(row);
   // A silent node may have noted something meanwhile, under a revision that the others had passed.
   const unheard = request.fromRevision ? request.fromRevision : resume;
-  for (const each of told) follower.follow(each, "value" in each ? each.value.resume : unheard);
+  for (const each of told) void follower.follow(each, "value" in each ? each.value.resume : unheard);
   return new Promise((resolve) => {
     process.once("SIGINT", () => {
       context.say(`go on from here with --since ${follower.stop()}`);

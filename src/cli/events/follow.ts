@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { type EventRow, keyOf, toRow, unreachable } from "../../admin/merge-events.js";
 import { readEvents } from "../../admin/read-events.js";
@@ -18,10 +20,8 @@ export interface Followed {
  */
 export class Follower {
   private readonly shown = new Set<string>();
-  private readonly readers = new Map<string, { stop(): void }>();
   private readonly resume = new Map<string, number>();
-  private readonly gone = new Set<string>();
-  private readonly timers = new Set<NodeJS.Timeout>();
+  private readonly stops: AbortController[] = [];
 
   constructor(
     private readonly request: v1.IListEventsRequest,
@@ -38,40 +38,34 @@ export class Follower {
     this.show(row);
   }
 
-  follow(node: Followed, from: number): void {
-    this.resume.set(node.address, from);
-    this.open(node);
+  /** Resolves after `stop`. */
+  async follow({ address, name }: Followed, from: number): Promise<void> {
+    const stop = new AbortController();
+    const { signal } = stop;
+    this.stops.push(stop);
+    this.resume.set(address, from);
+    const request = { ...this.request, fromRevision: from, follow: true };
+    let gone = false;
+    const take = (chunk: Decoded<v1.IEventsChunk>) => {
+      gone = false;
+      request.fromRevision = Math.max(request.fromRevision, chunk.resumeRevision);
+      this.resume.set(address, request.fromRevision);
+      for (const event of chunk.events) this.offer(toRow(event));
+    };
+    while (!signal.aborted) {
+      const why = await readEvents(address, request, Infinity, take, signal).then(
+        () => "it has ended the stream",
+        (error: Error) => error.message,
+      );
+      if (!gone && !signal.aborted) this.show(unreachable(name || address, why));
+      gone = true;
+      await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
+    }
   }
 
   /** From where a later call goes on. */
   stop(): number {
-    for (const reader of this.readers.values()) reader.stop();
-    for (const timer of this.timers) clearTimeout(timer);
+    for (const stop of this.stops) stop.abort();
     return Math.min(...this.resume.values());
-  }
-
-  private open(node: Followed): void {
-    const { address } = node;
-    const request = { ...this.request, fromRevision: this.resume.get(address) ?? 0, follow: true };
-    const reader = readEvents(address, request, Infinity, {
-      chunk: (chunk) => {
-        this.gone.delete(address);
-        const resume = chunk.resumeRevision;
-        this.resume.set(address, Math.max(resume, this.resume.get(address) ?? 0));
-        for (const event of chunk.events) this.offer(toRow(event));
-      },
-      ended: (error) => {
-        this.readers.delete(address);
-        if (!this.gone.has(address))
-          this.show(unreachable(node.name || address, error?.message ?? "it has ended the stream"));
-        this.gone.add(address);
-        const timer = setTimeout(() => {
-          this.timers.delete(timer);
-          this.open(node);
-        }, RETRY_MS);
-        this.timers.add(timer);
-      },
-    });
-    this.readers.set(address, reader);
   }
 }
