@@ -76,3 +76,14 @@ export function localConfig(
     },
   )}`;
 }
+
+/** What a node says to a health check; null when it is gone, or too busy to answer in time. */
+export async function askHttp(node: LocalNode, check: "livez" | "readyz"): Promise<Response | null> {
+  try {
+    const response = await fetch(`http://${node.http}/${check}`, { signal: AbortSignal.timeout(3_000) });
+    await response.arrayBuffer();
+    return response;
+  } catch {
+    return null;
+  }
+}

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join, relative } from "node:path";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, USERS_FILE } from "./demo-user.js";
-import { localConfig, type LocalNode } from "./local-cluster.js";
+import { askHttp, localConfig, type LocalNode } from "./local-cluster.js";
 import { usageError } from "./usage-error.js";
 
 /** Beside the folders of the nodes: the ports under which they served first. */
@@ -74,7 +74,8 @@ function refuseStrangers(data: string, nodes: readonly LocalNode[]): void {
 
 /** Those of the nodes that serve already, from these very folders. */
 export async function runningNodes(nodes: readonly LocalNode[]): Promise<LocalNode[]> {
-  const running = await Promise.all(nodes.map(async (node) => isAlive(node) && (await answers(node))));
+  // After a crash the pid in the file may be another program's by now: the port tells.
+  const running = await Promise.all(nodes.map(async (node) => isAlive(node) && askHttp(node, "livez")));
   return nodes.filter((_, i) => running[i]);
 }
 
@@ -84,16 +85,6 @@ function isAlive(node: LocalNode): boolean {
   } catch (error) {
     // A process of another user is alive, too.
     return (error as NodeJS.ErrnoException).code === "EPERM";
-  }
-}
-
-/** After a crash the pid in the file may be another program's by now: the port tells. */
-async function answers(node: LocalNode): Promise<boolean> {
-  try {
-    await (await fetch(`http://${node.http}/livez`, { signal: AbortSignal.timeout(3_000) })).arrayBuffer();
-    return true;
-  } catch {
-    return false;
   }
 }
 

@@ -2,9 +2,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { spawn, type ChildProcess } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
-import type { LocalNode } from "./local-cluster.js";
+import { askHttp, type LocalNode } from "./local-cluster.js";
 
 const bin = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
+
+/** Longest wait until all nodes answer a linearizable read; the first start makes three databases. */
+export const READY_WITHIN_MS = 60_000;
+/** A node that does not stop by then is killed; above the node's own bound, so that it can say what it waited for. */
+const STOP_WITHIN_MS = 15_000;
 
 /** How a process ended. */
 export interface Ended {
@@ -48,17 +53,13 @@ export class NodeProcess {
     return this.running;
   }
 
-  get pid(): number {
-    return this.child.pid ?? 0;
-  }
-
   kill(signal: NodeJS.Signals): void {
     this.child.kill(signal);
   }
 
-  /** Asks it to stop in order, kills it after `withinMs`. */
-  async stop(withinMs: number): Promise<Ended> {
-    const timer = setTimeout(() => this.kill("SIGKILL"), withinMs);
+  /** Asks it to stop in order, kills it when that takes too long. */
+  async stop(): Promise<Ended> {
+    const timer = setTimeout(() => this.kill("SIGKILL"), STOP_WITHIN_MS);
     this.kill("SIGTERM");
     const ended = await this.ended;
     clearTimeout(timer);
@@ -66,25 +67,15 @@ export class NodeProcess {
   }
 
   /**
-   * Polls /readyz; false at the deadline (Unix ms) or when the process ends before. Not before the node has said that it
+   * Polls /readyz; false after `READY_WITHIN_MS` or when the process ends before. Not before the node has said that it
    * listens: until then an answer at that port comes from something else, as another cluster that runs already.
    */
-  async untilReady(deadline: number): Promise<boolean> {
+  async untilReady(): Promise<boolean> {
+    const deadline = Date.now() + READY_WITHIN_MS;
     while (Date.now() < deadline && this.running) {
-      if (this.listening && (await this.isReady())) return true;
+      if (this.listening && (await askHttp(this.node, "readyz"))?.ok) return true;
       await sleep(50);
     }
     return false;
-  }
-
-  private async isReady(): Promise<boolean> {
-    try {
-      const response = await fetch(`http://${this.node.http}/readyz`, { signal: AbortSignal.timeout(3_000) });
-      await response.arrayBuffer();
-      return response.ok;
-    } catch {
-      // Gone, or too busy to answer in time.
-      return false;
-    }
   }
 }

@@ -1,16 +1,13 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import type { v1 } from "../wire/index.js";
 import { LeaseTerm } from "../wire/lease-term.js";
+import { limits } from "../wire/limits.js";
 import type { ClientNetwork, ClientStream } from "./transport-api.js";
 
 /** How the lease of a file server is kept. */
 export interface KeyLeaseOptions {
   readonly server: string;
   readonly incarnation: number;
-  readonly leaseMs: number;
-  readonly heartbeatMs: number;
-  /** Taken off the lease: the two ends' clocks do not run at quite the same rate. */
-  readonly marginMs: number;
   readonly dialTimeoutMs: number;
 }
 
@@ -37,7 +34,7 @@ export class KeyLease {
     this.#network = network;
     this.#runtime = runtime;
     this.#options = options;
-    this.#term = new LeaseTerm(options.leaseMs, options.marginMs);
+    this.#term = new LeaseTerm(limits.leaseMsDefault, limits.leaseMarginMsDefault);
   }
 
   /** The coordinators that vote, by address; the first call begins the heartbeats. */
@@ -69,12 +66,14 @@ export class KeyLease {
 
   #beat(): void {
     const sequence = this.#term.sent(this.#runtime.clock.monotonicMs());
-    const { server: node, incarnation, leaseMs } = this.#options;
+    const { server: node, incarnation } = this.#options;
+    // A coordinator refuses a longer lease than its own.
+    const leaseMs = limits.leaseMsDefault;
     for (const coordinator of this.#coordinators.values()) {
       if (coordinator.stream !== null) coordinator.stream.send({ node, incarnation, sequence, leaseMs });
       else if (!coordinator.dialling) this.#dial(coordinator);
     }
-    this.#timer = this.#runtime.scheduler.after(this.#options.heartbeatMs, () => this.#beat());
+    this.#timer = this.#runtime.scheduler.after(limits.leaseHeartbeatMsDefault, () => this.#beat());
   }
 
   #dial(coordinator: Coordinator): void {

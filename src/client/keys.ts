@@ -1,7 +1,6 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { limits } from "../wire/limits.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import { CoordinatorLink } from "./coordinator-link.js";
 import { KeyLease } from "./key-lease.js";
@@ -46,14 +45,7 @@ export class ResumeKeys {
     onEnd: () => void = () => {},
   ) {
     this.#onEnd = onEnd;
-    this.#lease = new KeyLease(network, runtime, {
-      ...server,
-      // A coordinator refuses a longer lease than its own.
-      leaseMs: limits.leaseMsDefault,
-      heartbeatMs: limits.leaseHeartbeatMsDefault,
-      marginMs: limits.leaseMarginMsDefault,
-      dialTimeoutMs: settings.attemptTimeoutMs,
-    });
+    this.#lease = new KeyLease(network, runtime, { ...server, dialTimeoutMs: settings.attemptTimeoutMs });
     this.#link = new CoordinatorLink(network, runtime, settings);
     this.#runtime = runtime;
     this.#server = server;

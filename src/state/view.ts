@@ -16,6 +16,9 @@ import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
 
+/** How much a state holds. */
+export type StateCounts = Readonly<Record<"sessions" | "handles" | "keys" | "locks", number>>;
+
 /** The reading side. Small records are handed out as they are; handles, leases and keys are made from their rows. */
 export class View {
   constructor(protected store: Store) {}
@@ -152,12 +155,7 @@ export class View {
     return this.store.sessions.byId.get(sessionId)?.slots?.get(slot)?.toRecord();
   }
 
-  counts(): {
-    readonly sessions: number;
-    readonly handles: number;
-    readonly keys: number;
-    readonly locks: number;
-  } {
+  counts(): StateCounts {
     const { sessions, handles, keys } = this.store;
     return {
       sessions: sessions.byId.size,

@@ -8,7 +8,7 @@ import { startCompanion } from "../../node/companion/companion.js";
 import { CONSOLE_OFFSET, localNodes, type LocalNode } from "../local-cluster.js";
 import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
-import { NodeProcess } from "../node-process.js";
+import { NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { status } from "./status.js";
 
 const NODES = 3;
@@ -20,10 +20,6 @@ export interface UpOptions {
   readonly restart: boolean;
 }
 
-/** Longest wait until all nodes answer a linearizable read; the first start makes three databases. */
-const READY_WITHIN_MS = 60_000;
-/** A node that does not stop by then is killed; above the node's own bound, so that it can say what it waited for. */
-const STOP_WITHIN_MS = 15_000;
 const RESTART_AFTER_MS = 2_000;
 
 /** `holdfast up`: three nodes on loopback as children of this process; Ctrl-C stops them in order. */
@@ -105,9 +101,8 @@ function start(context: CliContext, node: LocalNode): NodeProcess {
 
 /** Null when all answer, else the exit code of the first one that ended, or of a time-out. */
 async function ready(started: readonly NodeProcess[]): Promise<number | null> {
-  const deadline = Date.now() + READY_WITHIN_MS;
   const failed = Promise.race(started.map(async (each) => (await each.ended).code ?? EXIT.failure));
-  const all = Promise.all(started.map((each) => each.untilReady(deadline))).then((oks) =>
+  const all = Promise.all(started.map((each) => each.untilReady())).then((oks) =>
     oks.every(Boolean) ? null : EXIT.unavailable,
   );
   // A node that ends makes its readiness false as well: how it ended says more.
@@ -189,7 +184,7 @@ async function allEnded(started: readonly NodeProcess[]): Promise<number> {
 async function stopAll(context: CliContext, started: readonly NodeProcess[]): Promise<void> {
   for (const each of started) {
     if (!each.alive) continue;
-    const { code, signal } = await each.stop(STOP_WITHIN_MS);
+    const { code, signal } = await each.stop();
     const name = each.node.name;
     context.say(code === 0 ? `${name} stopped` : `${name} ended by ${signal ?? `exit code ${code}`}`);
   }

@@ -6,10 +6,7 @@ import { startCompanion } from "../../node/companion/companion.js";
 import { HTTP_OFFSET, localConfig, localNodes, type LocalNode } from "../local-cluster.js";
 import { isFree } from "../free-port.js";
 import { requireNodeParts } from "../node-parts.js";
-import { NodeProcess } from "../node-process.js";
-
-const READY_WITHIN_MS = 60_000;
-const STOP_WITHIN_MS = 15_000;
+import { NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 
 /** Three nodes of its own, in a temporary folder, on ports that were free. */
 export class DemoCluster {
@@ -59,7 +56,7 @@ export class DemoCluster {
 
   /** Stops what runs and removes the folder. */
   async destroy(): Promise<void> {
-    for (const process of this.processes.values()) if (process.alive) await process.stop(STOP_WITHIN_MS);
+    for (const process of this.processes.values()) if (process.alive) await process.stop();
     for (const companion of this.companions) companion.close();
     rmSync(this.folder, { recursive: true, force: true });
   }
@@ -76,7 +73,7 @@ export class DemoCluster {
   }
 
   private async untilReady(name: string): Promise<void> {
-    if (await this.process(name).untilReady(Date.now() + READY_WITHIN_MS)) return;
+    if (await this.process(name).untilReady()) return;
     throw new HoldfastError(
       ErrorCode.NOT_READY,
       `${name} was not ready within ${READY_WITHIN_MS / 1_000} s`,

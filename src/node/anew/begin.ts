@@ -5,11 +5,12 @@ import { liveScheduler } from "../../runtime/live-scheduler.js";
 import { realClock, realRandom } from "../../runtime/index.js";
 import { nullLog, nullMeter } from "../../runtime/null.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../state/index.js";
-import type { AppliedPosition, NodeStorage, StateChange } from "../../storage/index.js";
+import { type AppliedPosition, type NodeStorage, openStore, type StateChange } from "../../storage/index.js";
 import { wholeCommand } from "../../wire/decoded.js";
 import { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
+import { claimStorage } from "../open-storage.js";
 
 /** Work on a data folder while no node runs from it. */
 export const offline: Runtime = {
@@ -35,6 +36,12 @@ export function membersOf(config: NodeConfig): v1.IMemberRecord[] {
     grpcAddress: grpc,
     httpAddress: http,
   }));
+}
+
+/** Opens the store in `folder` as that of the configuration's node. */
+export async function openFolder(folder: string, config: NodeConfig): Promise<NodeStorage> {
+  const identity = { clusterId: config.cluster.id, name: config.name, raftId: config.member.raftId };
+  return claimStorage(await openStore(folder), offline, identity, null);
 }
 
 /** Everything that an opened data folder holds, its log included. */

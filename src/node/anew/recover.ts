@@ -1,12 +1,12 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { type NodeStorage, openStore } from "../../storage/index.js";
+import type { StateCounts } from "../../state/view.js";
+import type { NodeStorage } from "../../storage/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { WholeState } from "../../replica/index.js";
 import type { NodeConfig } from "../config.js";
-import { claimStorage } from "../open-storage.js";
-import { loadFolder, membersOf, offline, renew } from "./begin.js";
+import { loadFolder, membersOf, offline, openFolder, renew } from "./begin.js";
 import { giveUpDestructive } from "./half-done.js";
 import { ownedLike } from "./owner.js";
 
@@ -27,8 +27,7 @@ export class Survivor {
         next: "mount its data disk, or choose another member that is left",
       });
     const writtenMs = lastWrite(folder);
-    const identity = { clusterId: config.cluster.id, name: config.name, raftId: config.member.raftId };
-    const storage = await claimStorage(await openStore(folder), offline, identity, null);
+    const storage = await openFolder(folder, config);
     try {
       return new Survivor(config, storage, await loadFolder(storage), writtenMs);
     } catch (error) {
@@ -45,7 +44,7 @@ export class Survivor {
     return this.whole.position.term;
   }
 
-  get counts(): ReturnType<WholeState["machine"]["counts"]> {
+  get counts(): StateCounts {
     return this.whole.machine.counts();
   }
 

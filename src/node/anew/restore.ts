@@ -1,13 +1,14 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { closing } from "../../runtime/closing.js";
-import { type NodeStorage, chunkCrc, openStore } from "../../storage/index.js";
+import type { StateCounts } from "../../state/view.js";
+import { chunkCrc } from "../../storage/index.js";
 import { fromSnapshotMeta } from "../../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataFolder } from "../data-folder.js";
-import { claimStorage } from "../open-storage.js";
-import { loadFolder, membersOf, offline, renew, uidOf } from "./begin.js";
+import { loadFolder, membersOf, openFolder, renew, uidOf } from "./begin.js";
 import { ownedLike } from "./owner.js";
 import { recordsOf, type SnapshotFile } from "./snapshot-file.js";
 
@@ -18,12 +19,7 @@ const SLICE = 10_000;
 export interface Restored {
   readonly clusterUid: string;
   readonly revision: number;
-  readonly counts: {
-    readonly sessions: number;
-    readonly handles: number;
-    readonly locks: number;
-    readonly keys: number;
-  };
+  readonly counts: StateCounts;
 }
 
 /** Why this node's data folder cannot take a snapshot; throws before anything is touched. */
@@ -52,13 +48,14 @@ export async function restoreSnapshot(
   const members = membersOf(config);
   const clusterId = config.cluster.id;
   const uid = uidOf(snapshot.digest, clusterId, JSON.stringify(members));
-  const storage = await open(making, config);
+  const storage = await openFolder(making, config);
   try {
     const whole = await loadFolder(storage);
     const { changes, at } = renew(whole, { clusterId, uid, members, fromSnapshot: true, beside });
+    const writeState = promisify(storage.writeState.bind(storage));
     // No node uses the folder yet, so it need not come in one piece.
     for (let from = 0; from < changes.length; from += SLICE)
-      await written((done) => storage.writeState(changes.slice(from, from + SLICE), storage.applied, done));
+      await writeState(changes.slice(from, from + SLICE), storage.applied);
     await storage.beginAnew([], at);
     const result = { clusterUid: uid, revision: whole.position.index, counts: whole.machine.counts() };
     await storage.close();
@@ -71,14 +68,9 @@ export async function restoreSnapshot(
   }
 }
 
-async function open(folder: string, config: NodeConfig): Promise<NodeStorage> {
-  const identity = { clusterId: config.cluster.id, name: config.name, raftId: config.member.raftId };
-  return claimStorage(await openStore(folder), offline, identity, null);
-}
-
 /** The folder takes the snapshot in as a member does that is far behind. */
 async function fill(folder: string, snapshot: SnapshotFile, config: NodeConfig): Promise<void> {
-  await closing(await open(folder, config), async (storage) => {
+  await closing(await openFolder(folder, config), async (storage) => {
     await storage.loadDurable();
     const meta = fromSnapshotMeta(snapshot.head.position ?? {});
     const transferId = snapshot.digest;
@@ -95,12 +87,6 @@ async function fill(folder: string, snapshot: SnapshotFile, config: NodeConfig):
       });
     const hardState = { term: meta.term, vote: 0, commit: meta.index };
     const batch = { seq: 1, hardState, entries: [], snapshot: meta, mustSync: true, after: [] };
-    await written((done) => storage.persist(batch, done));
-  });
-}
-
-function written(write: (done: (error: Error | null) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    write((error) => (error === null ? resolve() : reject(error)));
+    await promisify(storage.persist.bind(storage))(batch);
   });
 }

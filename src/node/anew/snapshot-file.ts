@@ -2,6 +2,7 @@ import { createHash, type Hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { createStateMachine, type StateMachine } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -90,7 +91,7 @@ export async function openSnapshot(file: string): Promise<SnapshotFile> {
   const end = size - DIGEST_BYTES;
   const hash = createHash("sha256");
   if (end > 0) for await (const part of createReadStream(file, { end: end - 1 })) hash.update(part as Buffer);
-  const written = await tail(file, end);
+  const written = end > 0 ? await buffer(createReadStream(file, { start: end })) : NONE;
   const digest = hash.digest();
   if (!digest.equals(written))
     throw refused(
@@ -124,19 +125,10 @@ const NONE = new Uint8Array(0);
 async function looksLike(file: string): Promise<{ readonly size: number; readonly first: Buffer }> {
   try {
     const { size } = await stat(file);
-    const handle = await open(file, "r");
-    const { buffer, bytesRead } = await handle.read(Buffer.alloc(FIRST_LINE.length), 0, FIRST_LINE.length, 0);
-    await handle.close();
-    return { size, first: buffer.subarray(0, bytesRead) };
+    return { size, first: await buffer(createReadStream(file, { end: FIRST_LINE.length - 1 })) };
   } catch (error) {
     throw refused(file, `cannot be read: ${(error as Error).message}`, "correct the path");
   }
-}
-
-async function tail(file: string, from: number): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  if (from > 0) for await (const part of createReadStream(file, { start: from })) parts.push(part as Buffer);
-  return Buffer.concat(parts);
 }
 
 async function* piecesOf(file: string, end: number): AsyncGenerator<v1.SnapshotPiece> {
