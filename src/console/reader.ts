@@ -3,9 +3,7 @@ import type { Handle, Session } from "../client/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
-
-/** Pieces that are asked for at a time. */
-const AHEAD = 4;
+import { readAhead } from "../wire/read-ahead.js";
 
 /** Without the file's id: after a takeover a copy may stand in its place. */
 export function versionOf({ size, modifiedMs, beforeEpochMs, modifiedTicks }: v1.IFileInfo): string {
@@ -66,22 +64,12 @@ export class Reader {
     return sum;
   }
 
-  private async *pieces(from: number, to: number): AsyncGenerator<Uint8Array> {
-    const step = this.session.chunkBytesMax;
-    const window: Promise<Uint8Array>[] = [];
-    for (let at = from; at < to; at += step) {
-      const next = this.read(at, Math.min(step, to - at));
-      // A reader that stops early leaves pieces that are not awaited.
-      next.catch(() => undefined);
-      if (window.push(next) === AHEAD) yield await (window.shift() as Promise<Uint8Array>);
-    }
-    for (const piece of window) yield await piece;
-  }
-
-  private async read(offset: number, length: number): Promise<Uint8Array> {
-    const piece = await this.call((handle) => handle.read(offset, length));
-    if (piece.length < length) throw this.changed();
-    return piece;
+  private pieces(from: number, to: number): AsyncGenerator<Uint8Array> {
+    return readAhead(from, to, this.session.chunkBytesMax, async (offset, length) => {
+      const piece = await this.call((handle) => handle.read(offset, length));
+      if (piece.length < length) throw this.changed();
+      return piece;
+    });
   }
 
   private async call<T>(use: (handle: Handle) => Promise<T>): Promise<T> {

@@ -107,13 +107,13 @@ export class ConsoleServer {
         return json(response, {});
       }
       case "POST /folder":
-        await files.makeFolder(path);
+        await (await files.connected()).mkdir(path);
         return json(response, {});
       case "DELETE /file":
-        await files.remove(path, url.searchParams.get("folder") === "1");
+        await (await files.connected()).remove(path, { directory: url.searchParams.get("folder") === "1" });
         return json(response, {});
       case "POST /rename":
-        await files.rename(path, url.searchParams.get("to") ?? "");
+        await (await files.connected()).rename(path, url.searchParams.get("to") ?? "");
         return json(response, {});
       case "POST /plan":
         return json(response, await plan(context, await changeOf(request)));

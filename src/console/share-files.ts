@@ -60,24 +60,13 @@ export class ShareFiles {
     });
   }
 
-  async makeFolder(path: string): Promise<void> {
-    await (await this.connected()).mkdir(path);
-  }
-
-  async remove(path: string, folder: boolean): Promise<void> {
-    await (await this.connected()).remove(path, { directory: folder });
-  }
-
-  async rename(path: string, to: string): Promise<void> {
-    await (await this.connected()).rename(path, to);
-  }
-
   async close(): Promise<void> {
     const session = await this.session?.catch(() => null);
     await session?.close({ deadlineMs: 2_000 }).catch(() => undefined);
   }
 
-  private connected(): Promise<Session> {
+  /** The session, opened at its first use and after it was lost. */
+  connected(): Promise<Session> {
     this.session ??= this.connect().catch((error: unknown) => {
       this.session = null;
       throw error;

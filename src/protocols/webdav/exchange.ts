@@ -14,6 +14,8 @@ import type { PropertyStore } from "./property-store.js";
 import type { Sessions } from "./sessions.js";
 import { escaped } from "./xml.js";
 
+const DEPTHS = new Map(Object.entries({ 0: 0, 1: 1, infinity: Infinity }));
+
 /** What all requests share. */
 export interface Server {
   readonly runtime: Runtime;
@@ -56,8 +58,7 @@ export class Exchange {
   /** `Depth` as a number of levels; throws 400 for one that is not among `allowed`. */
   depth(allowed: readonly number[], absent: number): number {
     const text = this.header("depth")?.trim().toLowerCase();
-    const depth =
-      text === undefined ? absent : text === "infinity" ? Infinity : text === "0" ? 0 : text === "1" ? 1 : -1;
+    const depth = text === undefined ? absent : (DEPTHS.get(text) ?? -1);
     if (allowed.includes(depth)) return depth;
     throw new DavError(400, `Depth: ${text} is not for ${this.method} here`);
   }

@@ -119,18 +119,13 @@ export class Files {
   /** Runs a call that must happen once; `at`: in the session that has the handle. */
   async change(body: v1.IFileRequest, at?: DavSession, options: CallOptions = {}): Promise<v1.IFileResponse> {
     const session = at ?? (await this.session());
-    for (;;) {
-      try {
-        const answer = await session.caller.call(body, { once: true, ...options });
-        this.waitingMs = null;
-        return answer;
-      } catch (thrown) {
-        const error = HoldfastError.from(thrown);
-        // Refused for the moment, and nothing done. Whatever else passes leaves open what became of the call.
-        if (error.code === ErrorCode.FILE_NOT_AVAILABLE) await this.pause(error);
-        else if (PASSING.has(error.code)) throw new NoAnswer(error.message);
-        else throw error;
-      }
+    try {
+      return await this.whenAvailable(() => session.caller.call(body, { once: true, ...options }));
+    } catch (thrown) {
+      if (thrown instanceof NoAnswer) throw thrown;
+      const error = HoldfastError.from(thrown);
+      // Whatever else passes leaves open what became of the call.
+      throw PASSING.has(error.code) ? new NoAnswer(error.message) : error;
     }
   }
 
@@ -172,7 +167,7 @@ export class Files {
     }
   }
 
-  /** While a lock is taken over its file is closed for a moment, also to those who read it in passing. */
+  /** While a lock is taken over its file is closed for a moment, also to those who read it in passing. Nothing is done then. */
   private async whenAvailable<T>(ask: () => Promise<T>): Promise<T> {
     for (;;) {
       try {

@@ -33,7 +33,8 @@ export async function get(exchange: Exchange): Promise<void> {
     // Locked bytes are refused in so many words, as long as nothing is on its way.
     const first = await content.next();
     response.writeHead(answer.status, answer.head);
-    await pipeline(Readable.from(startingWith(first.value, content), { objectMode: false }), response);
+    response.write(first.value);
+    await pipeline(Readable.from(content, { objectMode: false }), response);
   });
 }
 
@@ -72,11 +73,6 @@ export function typeOf(name: string): string {
     mime.contentType(name.slice(name.lastIndexOf("/") + 1).replace(/^.*(?=\.)/, "")) ||
     "application/octet-stream"
   );
-}
-
-async function* startingWith(first: Uint8Array, rest: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  yield first;
-  yield* rest;
 }
 
 const PAGE_TYPE = "text/html; charset=utf-8";

@@ -1,14 +1,13 @@
 import { crc32 } from "node:zlib";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
+import { readAhead } from "../../wire/read-ahead.js";
 import { etagOf, modifiedOf } from "./conditions.js";
 import { NoAnswer } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info, OpenFile } from "./files.js";
 import type { Place } from "./places.js";
 
-/** Pieces of a file that are asked for at a time. */
-const AHEAD = 4;
 /** A file that was written so lately may be a log that still grows. */
 const LATELY_MS = 60_000;
 /** Up to this size such a file is read twice. A checksum takes as long as all the rest of a GET. */
@@ -88,22 +87,10 @@ export async function checkUnchanged(file: OpenFile): Promise<void> {
 }
 
 /** The bytes of an open file between two offsets, with the next ones on their way. */
-export async function* pieces(file: OpenFile, from: number, to: number): AsyncGenerator<Uint8Array> {
-  const window: Promise<Uint8Array>[] = [];
-  let asked = from;
-  for (let at = from; at < to; ) {
-    while (asked < to && window.length < AHEAD) {
-      const length = Math.min(limits.pieceBytesMax, to - asked);
-      const piece = file.read(asked, length);
-      // A reader that stops early leaves pieces that are not awaited.
-      piece.catch(() => undefined);
-      window.push(piece);
-      asked += length;
-    }
-    const piece = await (window.shift() as Promise<Uint8Array>);
-    const expected = Math.min(limits.pieceBytesMax, to - at);
-    if (piece.length < expected) throw new Changed();
-    yield piece;
-    at += piece.length;
-  }
+export function pieces(file: OpenFile, from: number, to: number): AsyncGenerator<Uint8Array> {
+  return readAhead(from, to, limits.pieceBytesMax, async (offset, length) => {
+    const piece = await file.read(offset, length);
+    if (piece.length < length) throw new Changed();
+    return piece;
+  });
 }
