@@ -306,6 +306,7 @@ export class Connection implements CallBookOwner, LinksOwner {
   /** The node that it is attached to is left as soon as its stream ends, and then tried last. */
   nodeStops(): void {
     if (this.address) this.endpoints.avoid(this.address);
+    this.endpoints.prefer(this.#connector.preparedAddress);
   }
 
   /** A node became reachable or not, as a witness saw it: a dead one is left before its silence tells. */

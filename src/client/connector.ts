@@ -128,6 +128,11 @@ export class Connector {
     );
   }
 
+  /** Where the session was said to go soon. */
+  get preparedAddress(): string | undefined {
+    return this.#prepared?.address;
+  }
+
   forgetPrepared(): void {
     const prepared = this.#prepared;
     this.#prepared = null;

@@ -1,5 +1,5 @@
 import { copyOf } from "../wire/copy.js";
-import { within } from "../runtime/wait.js";
+import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { PeerInfo } from "./api.js";
@@ -12,6 +12,8 @@ import type { NodeCore } from "./core.js";
 import { connectedSession } from "./load-session.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import type { OwnedSession, PassingRead, SessionChannel } from "./sessions.js";
+
+const LEAVING_MS = 100;
 
 /** One client connection. It serves one session; a session has one channel or several, all of them equal. */
 export class Channel implements SessionChannel {
@@ -68,6 +70,8 @@ export class Channel implements SessionChannel {
   // Said only once nothing of the session runs here: then its client may go elsewhere. Best effort: a node that dies says
   // nothing either, and the state ends up the same (semantics.md A3).
   private async sayAway(session: OwnedSession, connection: number): Promise<void> {
+    // A node that leaves is about to give all its sessions away, which brings them back sooner than this would.
+    if (this.core.leaving) await sleep(this.core.options.runtime.scheduler, LEAVING_MS);
     await session.running.drained();
     await this.core.holds.giveAllBack(session);
     if (session.gone || session.channels.size > 0) return;
