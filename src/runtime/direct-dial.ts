@@ -1,5 +1,5 @@
 import { EventEmitter } from "node:events";
-import { connect, isIP, type Socket, type TcpNetConnectOpts } from "node:net";
+import { connect, isIP, type OnReadOpts, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls, type SecureContext } from "node:tls";
 import { parseAddress } from "../wire/address.js";
 import type { ChannelSecurity } from "../wire/channels.js";
@@ -39,8 +39,8 @@ export interface DirectTarget {
   readonly signal: AbortSignal;
 }
 
-/** All lines read into it, and copy what they keep before the next read. */
-const scratch = Buffer.allocUnsafeSlow(256 * 1024);
+/** All lines read into it between messages, and copy what they keep before the next read. */
+const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
 /**
  * Opens a call on a direct line. Null: what answers there knows none, as an older node or a proxy for gRPC, and is to be called by
@@ -73,7 +73,14 @@ export function dialDirect<Out>(
       greeted += data.length;
       if (greeted === GREETING.length) settle((call = new DirectCall(socket, method, target.silence)));
     };
-    const socket = openSocket(place, parseAddress(address)?.host ?? address, context, take);
+    const onread: OnReadOpts = {
+      buffer: () => call?.line.reader.room() ?? scratch,
+      callback(length, into) {
+        take((into as Buffer).subarray(0, length));
+        return true;
+      },
+    };
+    const socket = openSocket(place, parseAddress(address)?.host ?? address, context, onread);
     const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, "no connection in time");
     const timer = setTimeout(late, timerDelay(target.connectMs));
     signal.addEventListener("abort", giveUp);
@@ -92,13 +99,9 @@ function openSocket(
   { host, port }: { readonly host: string; readonly port: number },
   name: string,
   secureContext: SecureContext | null,
-  take: (data: Buffer) => void,
+  onread: OnReadOpts,
 ): Socket {
-  const callback = (length: number) => {
-    take(scratch.subarray(0, length));
-    return true;
-  };
-  const options = { host, port, onread: { buffer: scratch, callback } } satisfies TcpNetConnectOpts;
+  const options = { host, port, onread };
   if (secureContext === null) return connect(options);
   return connectTls({
     ...options,

@@ -33,7 +33,7 @@ export interface LineEvents {
 
 /** Either side of a direct line, after the greeting. */
 export class DirectLine {
-  private readonly reader: MessageReader;
+  readonly reader: MessageReader;
   private timer: Timer | undefined;
   private sentMs = 0;
   private silentPulses = 0;

@@ -24,6 +24,11 @@ export class MessageReader {
     private readonly bytesMax: number = limits.messageBytesMax,
   ) {}
 
+  /** Where the rest of a message belongs that has begun: what is read there, and then taken, is not copied. */
+  room(): Buffer | undefined {
+    return this.body?.subarray(this.filled);
+  }
+
   take(data: Buffer): void {
     for (let at = 0; at < data.length; ) {
       if (this.body === null) {
