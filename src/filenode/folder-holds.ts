@@ -64,6 +64,8 @@ interface Filling {
 export class FolderHolds {
   private readonly byEffect = new Map<number, FolderHold>();
   private readonly filling = new WeakMap<OwnedSession, Filling>();
+  /** The folder that a session made after it had filled another: it copies a tree, and will fill this one too. */
+  private readonly madeLast = new WeakMap<OwnedSession, string>();
   private readonly refusedUntilMs = new WeakMap<OwnedSession, number>();
 
   constructor(private readonly core: NodeCore) {}
@@ -72,18 +74,24 @@ export class FolderHolds {
     return this.byEffect.get(effectId);
   }
 
-  /** A new file was made on record. */
-  noteCreated(session: OwnedSession, share: string, path: string): void {
+  /** A new file or folder was made on record. */
+  noteCreated(session: OwnedSession, share: string, path: string, isFolder: boolean): void {
     const folder = folderOf(share, path);
     const known = this.filling.get(session);
+    if (isFolder && known?.hold) this.madeLast.set(session, `${share}:${path}`);
     if (known?.folder === folder) known.files += 1;
     else this.filling.set(session, { folder, files: 1, hold: null });
   }
 
   /** The hold under which a new file at this path can be made; null: it goes on record. */
   async of(session: OwnedSession, share: string, path: string): Promise<FolderHold | null> {
+    const folder = folderOf(share, path);
+    if (this.madeLast.get(session) === folder) {
+      this.madeLast.delete(session);
+      this.filling.set(session, { folder, files: FILES_BEFORE, hold: null });
+    }
     const filling = this.filling.get(session);
-    if (filling?.folder !== folderOf(share, path) || filling.files < FILES_BEFORE) return null;
+    if (filling?.folder !== folder || filling.files < FILES_BEFORE) return null;
     const hold = await (filling.hold ??= this.begin(session, share, parentOf(path)));
     if (hold !== null && hold.ended === null) return hold;
     await hold?.ended;

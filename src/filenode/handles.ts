@@ -84,7 +84,9 @@ function closeDescriptor(core: NodeCore, handle: OpenHandle): void {
   const file = handle.file;
   handle.file = null;
   core.descriptors.delete(handle);
-  if (file !== null) file.then((open) => open.close()).catch(() => {});
+  // The answer leaves first.
+  if (file !== null)
+    core.options.runtime.scheduler.soon(() => void file.then((open) => open.close()).catch(() => {}));
 }
 
 /**

@@ -29,7 +29,8 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
   await refuseOtherSpelling(vfs, asked);
   if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
   if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
-  const wish = { ...request, desiredAccess: accessFor(core, call.session, request) };
+  const desiredAccess = accessFor(core, call.session, request);
+  const wish = desiredAccess === request.desiredAccess ? request : { ...request, desiredAccess };
   const ignoreCase = request.ignoreCase ?? false;
   const askedPath = ignoreCase && (await core.hasLevel(2)) ? asked : "";
   const handleId = request.handleId?.length
@@ -128,7 +129,7 @@ async function opened(
     const how = open.handle?.kind === v1.HandleKind.PLAIN ? "unsynced" : "first";
     open = (await perform(core, open.effect, call.session, { take, how })).open ?? open;
     if (open.handle?.createAction === v1.CreateAction.CREATED)
-      core.holds.noteCreated(call.session, open.handle.share ?? "", path);
+      core.holds.noteCreated(call.session, open.handle.share ?? "", path, open.handle.directory ?? false);
     now = null;
   }
   const record = open.handle;

@@ -1,4 +1,4 @@
-import { fchmod, ftruncate } from "node:fs";
+import { fchmod, fstatSync, ftruncate } from "node:fs";
 import type { FileAttributes, VfsFile, VfsStat } from "../api.js";
 import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, readAt, statFd, writeAt } from "./posix-calls.js";
@@ -17,6 +17,8 @@ export class PosixFile implements VfsFile {
     private readonly what: string,
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
+    /** What a local file system knows of an open file is in memory, and needs no thread to wait for it. */
+    private readonly isLocal: boolean,
     private readonly onStale: () => void = () => {},
   ) {}
 
@@ -70,7 +72,9 @@ export class PosixFile implements VfsFile {
   }
 
   stat(): Promise<VfsStat> {
-    return this.run("stat", async () => toVfsStat(await statFd(this.fd)));
+    return this.run("stat", async () =>
+      toVfsStat(this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd)),
+    );
   }
 
   async close(): Promise<void> {

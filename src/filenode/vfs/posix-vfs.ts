@@ -86,7 +86,7 @@ export class PosixVfs implements Vfs {
       try {
         const stats = await statFd(fd);
         checkKind(stats, this.walk.device, what);
-        return new PosixFile(fd, path, this.guard, this.setTimes, options.onStale);
+        return new PosixFile(fd, path, this.guard, this.setTimes, this.walk.isLocal, options.onStale);
       } catch (error) {
         await closeFd(fd);
         throw error;
@@ -98,7 +98,13 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | OPEN_FLAGS;
     return this.at(path, `create ${path}`, async (name) => {
-      return new PosixFile(await openFd(name, flags, 0o666), path, this.guard, this.setTimes);
+      return new PosixFile(
+        await openFd(name, flags, 0o666),
+        path,
+        this.guard,
+        this.setTimes,
+        this.walk.isLocal,
+      );
     });
   }
 

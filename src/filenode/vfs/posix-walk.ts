@@ -1,7 +1,8 @@
 import { type BigIntStats, closeSync, constants } from "node:fs";
-import { lstat, readFile } from "node:fs/promises";
+import { lstat, readFile, statfs } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { EFFECTS_FOLDER } from "../paths.js";
+import { LOCAL_TYPES } from "./local-storage.js";
 import { closeFd, openFd, statFd } from "./posix-calls.js";
 import { errnoOf, fileError } from "./posix-errors.js";
 
@@ -25,6 +26,8 @@ export class PosixWalk {
     private readonly rootFd: number,
     /** Device of the root: what is mounted inside the share is another file system, where names cannot be linked to. */
     readonly device: bigint,
+    /** No other host has this storage. */
+    readonly isLocal: boolean,
   ) {}
 
   static async open(root: string): Promise<PosixWalk> {
@@ -32,7 +35,8 @@ export class PosixWalk {
       // With the dot the kernel mounts what is mounted on demand; the path alone would name the empty place for it.
       const rootFd = await openFd(`${root}/.`, O_PATH | constants.O_DIRECTORY);
       const stats = await lstat(`/proc/self/fd/${rootFd}/.`, { bigint: true });
-      return new PosixWalk(rootFd, stats.dev);
+      const { type } = await statfs(`/proc/self/fd/${rootFd}/.`).catch(() => ({ type: 0 }));
+      return new PosixWalk(rootFd, stats.dev, LOCAL_TYPES.has(type));
     } catch (error) {
       throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share folder ${root}: ${errnoOf(error)}`, {
         next: "create the folder or mount the storage, then start the node again",

@@ -1,13 +1,11 @@
 import { createHash } from "node:crypto";
 import { statfsSync } from "node:fs";
+import { LOCAL_TYPES } from "../../filenode/vfs/local-storage.js";
 import type { Replica } from "../../replica/api.js";
 import type { Random } from "../../runtime/api.js";
 import type { NodeConfig } from "../config.js";
 import { CompanionLink } from "./link.js";
 import type { NodeWord } from "./word.js";
-
-/** File systems of this host alone, whose cache dies with no process: ext, XFS, Btrfs, tmpfs, overlay, ZFS, F2FS. */
-const LOCAL = new Set([0xef53, 0x58465342, 0x9123683e, 0x01021994, 0x794c7630, 0x2fc12fc1, 0xf2f52010]);
 
 /** What lets a companion report the end of this process. */
 export interface Companionship {
@@ -49,9 +47,10 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
   };
 }
 
+/** The cache of a local file system dies with no process. */
 function mayWriteBack(path: string): boolean {
   try {
-    return !LOCAL.has(statfsSync(path).type);
+    return !LOCAL_TYPES.has(statfsSync(path).type);
   } catch {
     return true;
   }

@@ -188,11 +188,7 @@ export class Connection {
       if (request.header.command === Command.CREATE) request.chain.refused = request.status;
       body = this.errorBody(thrown instanceof SmbError ? thrown.data : Buffer.alloc(0));
     }
-    const { command, status } = { command: request.header.command, status: request.status };
-    this.server.runtime.meter.count("smb_requests_total", 1, {
-      command: String(command),
-      status: status.toString(16),
-    });
+    const { status } = request;
     return { head: { status }, body: Buffer.isBuffer(body) ? [body] : body, request };
   }
 
@@ -256,7 +252,12 @@ export class Connection {
     for (const [i, answer] of answers.entries())
       message.push(...this.piecesOf(answer, i, i === answers.length - 1, sealer));
     if (!this.ended) this.wire.send(sealer?.seals ? sealer.seals.seal(message) : message);
-    for (const { request, head } of answers) if (head.status !== Status.PENDING) request?.onAnswer?.(message);
+    for (const { request, head } of answers) {
+      if (request === null || head.status === Status.PENDING) continue;
+      request.onAnswer?.(message);
+      const labels = { command: String(request.header.command), status: request.status.toString(16) };
+      this.server.runtime.meter.count("smb_requests_total", 1, labels);
+    }
   }
 
   private piecesOf(

@@ -22,8 +22,9 @@ export class Framer {
   }
 
   private begin(chunk: Buffer): Buffer {
-    const copied = chunk.copy(this.head, this.headBytes);
-    this.headBytes += copied;
+    let copied = 0;
+    while (this.headBytes < HEAD && copied < chunk.length)
+      this.head[this.headBytes++] = chunk[copied++] as number;
     if (this.headBytes < HEAD) return chunk.subarray(copied);
     this.headBytes = 0;
     const length = this.head.readUInt32BE();

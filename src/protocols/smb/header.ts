@@ -1,3 +1,4 @@
+import { SmbError, Status } from "./errors.js";
 import { part, struct, u16, u32, u64 } from "./layout.js";
 
 /** The commands by their numbers. */
@@ -61,6 +62,27 @@ export const header = struct(HEADER, {
 
 export type Header = ReturnType<typeof header.read>;
 
+/** As `header.read`, at a fraction of its cost: each request has one. */
+function readHeader(from: Buffer): Header {
+  if (from.length < HEADER) throw new SmbError(Status.INVALID_PARAMETER);
+  const { fields } = header;
+  return {
+    protocol: fields.protocol.read(from),
+    size: fields.size.read(from),
+    creditCharge: fields.creditCharge.read(from),
+    status: fields.status.read(from),
+    channelSequence: fields.channelSequence.read(from),
+    command: fields.command.read(from),
+    credits: fields.credits.read(from),
+    flags: fields.flags.read(from),
+    next: fields.next.read(from),
+    messageId: fields.messageId.read(from),
+    asyncId: fields.asyncId.read(from),
+    treeId: fields.treeId.read(from),
+    sessionId: fields.sessionId.read(from),
+  };
+}
+
 /** The header of an answer or a notice. */
 export function writeHeader(values: Parameters<typeof header.write>[0]): Buffer {
   const written = header.write(values);
@@ -80,7 +102,7 @@ export function partsOf(message: Buffer): Part[] {
   const parts: Part[] = [];
   for (let at = 0; ; ) {
     const rest = message.subarray(at);
-    const head = header.read(rest);
+    const head = readHeader(rest);
     const length = head.next === 0 ? rest.length : head.next;
     if (head.protocol !== Protocol.SMB2 || head.size !== HEADER || head.next % 8 !== 0 || length < HEADER)
       throw new MalformedMessage("no SMB 2 header");

@@ -44,7 +44,7 @@ export const bytes = (at: number, length: number): Field<Buffer> => ({
 export class Layout<F extends Fields> {
   constructor(
     private readonly length: number,
-    private readonly fields: F,
+    readonly fields: F,
     /** What the first two bytes say; zero: they say nothing. */
     private readonly size = 0,
   ) {}

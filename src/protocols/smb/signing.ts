@@ -1,4 +1,5 @@
 import { type CipherGCM, createCipheriv, createHmac, createSecretKey, timingSafeEqual } from "node:crypto";
+import { afterThis } from "../../runtime/wait.js";
 import { cmacUnder } from "./cmac.js";
 import { Command, Flag, type Header, type Part, SIGNATURE_AT } from "./header.js";
 
@@ -38,7 +39,7 @@ function gmacUnder(secret: Buffer): Sign {
     const cipher = prepared[kind] ?? cipherOf(messageId, kind);
     prepared[kind] = undefined;
     // Making a cipher costs more than signing a small message: those for the next request are made while the client reads this answer.
-    if (kind === Flag.ANSWER) queueMicrotask(() => prepare(BigInt.asUintN(64, messageId + 1n)));
+    if (kind === Flag.ANSWER) afterThis(() => prepare(BigInt.asUintN(64, messageId + 1n)));
     for (const piece of pieces) cipher.setAAD(piece);
     cipher.final();
     return cipher.getAuthTag();
@@ -59,7 +60,7 @@ export function signed(
   sign: Sign,
   head: Parameters<Sign>[1],
 ): void {
-  sign(pieces, head).copy(pieces[0], SIGNATURE_AT);
+  pieces[0].set(sign(pieces, head), SIGNATURE_AT);
 }
 
 /** Whether the signature of a request is right. */
