@@ -3,6 +3,7 @@ import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
 import { ErrorCode, HoldfastError } from "./errors.js";
 import { limits } from "./limits.js";
+import { frameMemory } from "./piece.js";
 
 /** Before each message: its kind in one byte (for gRPC, 1 means packed), and its length in four. */
 const HEAD_BYTES = 5;
@@ -36,7 +37,7 @@ export class MessageReader {
         if (this.headed < HEAD_BYTES) return;
         const length = this.head.readUInt32BE(1);
         if (length > this.bytesMax) return this.refuse(tooLarge(`it brings a message of ${length} bytes`));
-        this.body = Buffer.allocUnsafe(length);
+        this.body = frameMemory(length);
         this.filled = 0;
       }
       const taken = data.copy(this.body, this.filled, at);

@@ -1,3 +1,5 @@
+import { limits } from "./limits.js";
+
 /** What stands before the data of a frame: ids, paths, tokens. Longer ones are rare. */
 const HEAD_BYTES = 1_024;
 
@@ -26,4 +28,23 @@ export function withHead(heads: readonly Uint8Array[], data: Uint8Array): Buffer
     at += head.length;
   }
   return whole;
+}
+
+const FULL_FRAME_BYTES = HEAD_BYTES + limits.pieceBytesMax;
+const SPARE_MAX = 8;
+const spare: ArrayBufferLike[] = [];
+const lent = new WeakSet<ArrayBufferLike>();
+
+/** Memory for a frame that comes in. */
+export function frameMemory(length: number): Buffer {
+  if (length < limits.pieceBytesMax || length > FULL_FRAME_BYTES) return Buffer.allocUnsafe(length);
+  const memory = spare.pop() ?? Buffer.allocUnsafeSlow(FULL_FRAME_BYTES).buffer;
+  lent.add(memory);
+  return Buffer.from(memory, 0, length);
+}
+
+/** Nothing looks at this piece any more: the next frame may have its memory. New memory for each makes the engine collect all the time. */
+export function doneWith(piece: Uint8Array): void {
+  if (piece.length === limits.pieceBytesMax && lent.delete(piece.buffer) && spare.length < SPARE_MAX)
+    spare.push(piece.buffer);
 }

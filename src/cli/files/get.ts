@@ -5,6 +5,7 @@ import type { v1 } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { num } from "../../wire/format.js";
+import { doneWith } from "../../wire/piece.js";
 import { type LocalFile, openLocalFile } from "./local-file.js";
 import { type OnInterrupt, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
@@ -105,6 +106,7 @@ async function download(
       for await (const piece of session.readFile(from, options)) {
         watcher.take(piece);
         await file.add(piece);
+        doneWith(piece);
       }
       return info;
     } catch (error) {

@@ -21,10 +21,11 @@ import { dirname, join } from "node:path";
 import type { HoldfastError } from "../../client/index.js";
 import { isZeros } from "../../wire/same-bytes.js";
 import { usageError } from "../context.js";
+import { PastCache } from "./past-cache.js";
 
 /** Where a download goes, written as `cp` would and seen only when it is whole. */
 export interface LocalFile {
-  /** Adds a piece behind the ones before. */
+  /** Adds a piece behind the ones before. Its memory is not needed after that. */
   add(piece: Uint8Array): Promise<void>;
   /** True if these bytes stand at this place; a device does not know. */
   readonly holds?: (offset: number, piece: Uint8Array) => Promise<boolean>;
@@ -54,6 +55,8 @@ export async function openLocalFile(to: string): Promise<LocalFile> {
 const USER_MODE = 0o777;
 /** Smaller pieces are written sooner than another thread would be asked. */
 const SMALL = 64 * 1024;
+/** So much of a file goes into the cache, where whatever reads it next finds it. */
+const CACHED = 64 * 1024 * 1024;
 /** Two processes may have the same number, one after the other. */
 const STARTED = Date.now().toString(36);
 let parts = 0;
@@ -68,6 +71,7 @@ class PartFile implements LocalFile {
   private readonly fd: number;
   private length = 0;
   private over = false;
+  private bulk: PastCache | null = null;
 
   constructor(
     to: string,
@@ -85,27 +89,31 @@ class PartFile implements LocalFile {
   }
 
   async add(piece: Uint8Array): Promise<void> {
+    if (this.length >= CACHED) this.bulk ??= new PastCache(this.part, (rest, at) => this.write(rest, at));
     // Places that hold nothing but zeros take no room.
-    if (!isZeros(piece)) await this.write(piece);
+    if (!isZeros(piece)) await (this.bulk?.write(piece, this.length) ?? this.write(piece, this.length));
     this.length += piece.length;
   }
 
-  readonly holds = (offset: number, piece: Uint8Array): Promise<boolean> => {
+  readonly holds = async (offset: number, piece: Uint8Array): Promise<boolean> => {
+    await this.endBulk();
     // Zeros at the end are not written yet.
     const there = Buffer.alloc(piece.length);
     for (let done = 0, read = 1; read > 0 && done < there.length; done += read)
       read = readSync(this.fd, there, done, there.length - done, offset + done);
-    return Promise.resolve(there.equals(piece));
+    return there.equals(piece);
   };
 
-  restart(): Promise<boolean> {
+  async restart(): Promise<boolean> {
+    await this.endBulk();
     ftruncateSync(this.fd, 0);
     this.length = 0;
-    return Promise.resolve(true);
+    return true;
   }
 
-  finish({ mode, modifiedMs }: { readonly mode: number; readonly modifiedMs: number }): Promise<void> {
+  async finish({ mode, modifiedMs }: { readonly mode: number; readonly modifiedMs: number }): Promise<void> {
     const { there, part, target, fd } = this;
+    await this.endBulk();
     ftruncateSync(fd, this.length);
     if (there !== undefined && process.getuid?.() === 0) chownSync(part, there.uid, there.gid);
     fchmodSync(
@@ -120,18 +128,24 @@ class PartFile implements LocalFile {
       copyFileSync(part, target);
       rmSync(part);
     } else renameSync(part, target);
-    return Promise.resolve();
   }
 
   discard(): void {
     // The descriptor stays open: another thread may be writing to it. It goes with the process, soon.
     if (!this.over) rmSync(this.part, { force: true });
     this.over = true;
+    this.bulk?.close().catch(() => undefined);
   }
 
-  private async write(piece: Uint8Array): Promise<void> {
+  private async endBulk(): Promise<void> {
+    await this.bulk?.written();
+    await this.bulk?.close();
+    this.bulk = null;
+  }
+
+  private async write(piece: Uint8Array, offset: number): Promise<void> {
     for (let done = 0; done < piece.length; ) {
-      const [left, at] = [piece.length - done, this.length + done];
+      const [left, at] = [piece.length - done, offset + done];
       done +=
         left < SMALL ? writeSync(this.fd, piece, done, left, at) : await writeAside(this.fd, piece, done, at);
     }
