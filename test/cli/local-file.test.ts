@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openLocalFile } from "../../src/cli/files/local-file.js";
+import { PastCache } from "../../src/cli/files/past-cache.js";
+
+const MIB = 1024 * 1024;
 
 describe("a download on its way", () => {
   let folder: string;
@@ -10,6 +13,28 @@ describe("a download on its way", () => {
     folder = mkdtempSync(join(tmpdir(), "holdfast-local-"));
   });
   afterEach(() => rmSync(folder, { recursive: true }));
+
+  it("is whole far into a large file, also after a new start, though the memory of each piece is used again", async () => {
+    const file = await openLocalFile(join(folder, "f"));
+    const [hole, memory] = [Buffer.alloc(64 * MIB), Buffer.alloc(MIB)];
+    const pieces = [1, 2, 3, 0, 4, 5, 6, 7].map((byte) => Buffer.alloc(MIB, byte));
+    pieces.push(Buffer.from("odd"), Buffer.alloc(MIB, 8));
+    await file.add(hole);
+    for (let i = 0; i < 5; i++) await file.add(memory.fill(9));
+    assert.equal(await file.holds?.(68 * MIB, memory), true);
+    await file.add(memory);
+    await file.restart();
+    await file.add(hole);
+    for (const piece of pieces) await file.add(memory.subarray(0, piece.copy(memory)));
+    await file.finish({ mode: 0o644, modifiedMs: 0 });
+    assert.ok(readFileSync(join(folder, "f")).equals(Buffer.concat([hole, ...pieces])));
+  });
+
+  it("goes the usual way where the system takes nothing past its cache, and tells what fails there", async () => {
+    const bulk = new PastCache(join(folder, "none"), () => Promise.reject(new Error("no room")));
+    await assert.rejects(bulk.write(Buffer.alloc(MIB), 0), /no room/);
+    await bulk.close();
+  });
 
   it("knows what it holds, zeros that take no room among it", async () => {
     const file = await openLocalFile(join(folder, "f"));

@@ -52,6 +52,18 @@ describe("a folder that is held by one node", () => {
     assert.equal(new TextDecoder().decode(await file.read(0, 10)), "d/9");
   });
 
+  it("is held from its first file on where its client has made it after filling another", async () => {
+    const made = await alice.openFile("e", {
+      ...plain,
+      disposition: v1.Disposition.CREATE,
+      wantDirectory: true,
+    });
+    await alice.must({ close: { handle: made.handle ?? null } });
+    sent.length = 0;
+    for (const name of ["1", "2"]) await save(`e/${name}`);
+    assert.deepEqual(sent, ["beginEffect"]);
+  });
+
   it("is given back when another node opens a file in it, which is shared as its handle says", async () => {
     const open = await alice.openFile("d/5", { ...plain, shareMode: { read: true } });
     const reader = { createGuid: guidOf("bob"), disposition: v1.Disposition.OPEN };

@@ -185,6 +185,25 @@ describe("the keeper of the node lease", () => {
     keeper.stop();
   });
 
+  it("tries the share rarely without sessions, and as ever from the first one on", async () => {
+    let [inUse, hung, syncs] = [false, false, 0];
+    const { keeper, pass } = await setup(
+      (operation, _path, phase) => {
+        if (operation !== "sync" || phase !== "before") return;
+        syncs += 1;
+        return hung ? new Promise<void>(() => undefined) : undefined;
+      },
+      () => inUse,
+    );
+    syncs = 0;
+    await pass(6_000);
+    assert.deepEqual([syncs, keeper.withheld], [2, ""]);
+    [inUse, hung] = [true, true];
+    await pass(1_550);
+    assert.equal(keeper.withheld, "a share does not answer");
+    keeper.stop();
+  });
+
   it("stops beating while the event loop is stuck again and again", async () => {
     const { time, keeper, pass } = await setup();
     for (let i = 0; i < 3; i++) {
