@@ -81,7 +81,7 @@ export function dialDirect<Out>(
       },
     };
     const socket = openSocket(place, parseAddress(address)?.host ?? address, context, onread);
-    const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, "no connection in time");
+    const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, `no answer within ${target.connectMs} ms`);
     const timer = setTimeout(late, timerDelay(target.connectMs));
     signal.addEventListener("abort", giveUp);
     // What breaks a socket also closes it.
