@@ -28,6 +28,7 @@ export interface Opener {
       readonly access: AccessOption;
       readonly disposition?: DispositionOption;
       readonly directory?: boolean;
+      readonly timeoutMs?: number;
     },
   ): Promise<Handle>;
 }

@@ -1,10 +1,10 @@
 import { crc32 } from "node:zlib";
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
-import type { Handle, Opener } from "./handle.js";
+import type { Opener } from "./handle.js";
 import { parsePath } from "./paths.js";
+import { changedWhileRead, openReading, type Reading } from "./reading.js";
 
 /** How to read a whole file. */
 export interface ReadContentOptions extends CallOptions {
@@ -40,7 +40,7 @@ export async function* readContent(
   options: ReadContentOptions,
 ): AsyncGenerator<Uint8Array> {
   const small = client.session.putsWhole ? await fetched(client.engine, file, options) : null;
-  if (small === null) return yield* readOpen(client.session, file, options);
+  if (small === null) return yield* readOpen(client, file, options);
   const chunk = options.chunkBytes ?? small.length;
   for (let at = 0; at < small.length; at += chunk) yield small.subarray(at, at + chunk);
 }
@@ -81,12 +81,12 @@ export async function readTogether(
 
 /** Any file, through a handle, with several pieces under way. */
 async function* readOpen(
-  session: Opener,
+  { session, engine }: ReadingClient,
   file: string,
   options: ReadContentOptions,
 ): AsyncGenerator<Uint8Array> {
   const { holds } = options;
-  const handle = await session.open(file, { ...callOptions(options), access: "read", directory: false });
+  const handle = await openReading(session, engine, file, callOptions(options));
   try {
     options.onOpened?.(handle.info);
     let length = 0;
@@ -96,7 +96,7 @@ async function* readOpen(
       if (holds === undefined) sum = crc32(piece, sum);
       yield piece;
     }
-    if (!(await isChanged(handle, options))) return;
+    if (!(await isChanged(handle))) return;
     let same = 0;
     let again = 0;
     for await (const piece of pieces(handle, session, options, length)) {
@@ -105,25 +105,23 @@ async function* readOpen(
       same += piece.length;
     }
     if (same === length && again === sum) return;
-    throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${file} was changed while it was read`, {
-      next: "read it again",
-    });
+    throw changedWhileRead(file);
   } finally {
-    await handle.close(callOptions(options));
+    await handle.close();
   }
 }
 
 /** What tells one content of a file from another. */
 const VERSION = ["fileId", "size", "modifiedMs", "modifiedTicks", "beforeEpochMs"] as const;
 
-async function isChanged(handle: Handle, options: CallOptions): Promise<boolean> {
-  const now = await handle.stat(callOptions(options));
+async function isChanged(handle: Reading): Promise<boolean> {
+  const now = await handle.stat();
   return VERSION.some((field) => now[field] !== handle.info[field]);
 }
 
 /** The pieces of the first `end` bytes. */
 async function* pieces(
-  handle: Handle,
+  handle: Reading,
   session: Opener,
   options: ReadContentOptions,
   end: number,
@@ -134,7 +132,7 @@ async function* pieces(
   const window: Promise<Uint8Array>[] = [];
   let asked = 0;
   const ask = () => {
-    const piece = handle.read(asked, Math.min(chunk, end - asked), callOptions(options));
+    const piece = handle.read(asked, Math.min(chunk, end - asked));
     // A reader that stops early leaves pieces that are not awaited.
     piece.catch(() => undefined);
     window.push(piece);

@@ -86,6 +86,28 @@ describe(`client: whole files (SEED=${SEED})`, () => {
       await assert.rejects(world.settle(changed), /changed while it was read/);
     });
 
+  for (const wasAway of [true, false])
+    it(`reads with a handle that ends soon, and ${wasAway ? "goes on when it was away for longer" : "not beyond its close by others"}`, async () => {
+      const { world, cluster, session, read } = await start();
+      const data = Buffer.from(world.runtime.random.bytes(300_000));
+      await world.settle(session.writeFile("demo:/f", data));
+      const opensBefore = cluster.requests("open").length;
+      cluster.link("n1").delayMs = 5;
+      const reading = read("demo:/f");
+      await world.until(() => cluster.requests("read").length > 0);
+      for (const fake of cluster.handles.values()) fake.open = false;
+      if (!wasAway) return assert.rejects(world.settle(reading), { codeName: "FILE_CLOSED" });
+      cluster.kill("n1");
+      world.after(6_000, () => cluster.giveTo("n2"));
+      assert.deepEqual(await world.settle(reading), data);
+      const opens = cluster.requests("open").slice(opensBefore);
+      assert.deepEqual(
+        opens.map(({ request }) => request.open?.timeoutMs),
+        [5_000, 5_000],
+      );
+      assert.ok([...cluster.handles.values()].every((fake) => !fake.open));
+    });
+
   it("closes its handle when the reader stops early", async () => {
     const { world, cluster, session } = await start();
     await world.settle(session.writeFile("demo:/f", Buffer.alloc(100_000, 1)));

@@ -1,0 +1,70 @@
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import type { CallOptions } from "./call.js";
+import type { SessionEngine } from "./engine.js";
+import type { Handle, Opener } from "./handle.js";
+
+/** While its client is away, a handle keeps everybody from the file. A reader that was killed does so for this long. */
+const AWAY_MS_MAX = 5_000;
+
+/** A file that is read from its start to its end. */
+export interface Reading {
+  /** What it was when it was opened. */
+  readonly info: v1.IFileInfo;
+  read(offset: number, length: number): Promise<Uint8Array>;
+  stat(): Promise<v1.IFileInfo>;
+  close(): Promise<unknown>;
+}
+
+/** Opens it with a handle that ends soon without its client. A client that comes back later opens the same file again. */
+export async function openReading(
+  session: Opener,
+  engine: SessionEngine,
+  file: string,
+  options: CallOptions,
+): Promise<Reading> {
+  const open = async () => ({
+    handle: await session.open(file, {
+      ...options,
+      access: "read",
+      directory: false,
+      timeoutMs: AWAY_MS_MAX,
+    }),
+    sequence: engine.calls.channelSequence,
+  });
+  let latest = open();
+  let closed = false;
+  const { info } = (await latest).handle;
+  const call = async <T>(use: (handle: Handle) => Promise<T>): Promise<T> => {
+    for (;;) {
+      const opened = latest;
+      const { handle, sequence } = await opened;
+      if (handle.info.fileId !== info.fileId) throw changedWhileRead(file);
+      try {
+        return await use(handle);
+      } catch (error) {
+        const lost = handle.lost.reason as HoldfastError | undefined;
+        const wasAway = engine.calls.channelSequence !== sequence;
+        if (closed || !wasAway || lost === undefined || lost.code === ErrorCode.FILE_FORCED_CLOSED)
+          throw error;
+        if (latest === opened) latest = open();
+      }
+    }
+  };
+  return {
+    info,
+    read: (offset, length) => call((handle) => handle.read(offset, length, options)),
+    stat: () => call((handle) => handle.stat(options)),
+    async close() {
+      closed = true;
+      await (await latest.catch(() => null))?.handle.close(options);
+    },
+  };
+}
+
+/** What was read is not one version of the file. */
+export function changedWhileRead(file: string): HoldfastError {
+  return new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${file} was changed while it was read`, {
+    next: "read it again",
+  });
+}
