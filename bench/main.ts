@@ -13,7 +13,7 @@ import { isInstalled } from "./h2load.js";
 import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
-import { writeMarkdown } from "./markdown.js";
+import { writeMarkdown } from "./files/figures.js";
 import { machine, print, ratios } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
 
@@ -52,7 +52,7 @@ try {
       values.json,
       `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows, claims }, null, 2)}\n`,
     );
-  if (values.markdown !== undefined) writeMarkdown(values.markdown, rows, claims, where);
+  if (values.markdown !== undefined) writeMarkdown(values.markdown, "measured", claims, where);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
   // A figure below its target is a result; an operation that failed is not.
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;

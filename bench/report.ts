@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { cpus, loadavg, totalmem } from "node:os";
 import Table from "cli-table3";
 import type { Row } from "./cpu-cost.js";
+import type { Claim } from "./files/figures.js";
 import { PLACES } from "./holdfast-load.js";
 import { median } from "./samples.js";
 
@@ -34,24 +35,16 @@ export function machineText({ cores, cpu, memoryGb, node, kernel, loadBefore }: 
   return `${cores} x ${cpu}, ${memoryGb} GB, Node ${node}, ${kernel}. Load average before the run: ${loadBefore}.`;
 }
 
-/** One claim that the figures are held against. */
-export interface Ratio {
-  readonly what: string;
-  readonly value: number;
-  readonly wanted: string;
-  readonly met: boolean;
-}
-
 /** In flight. */
 const LEVELS = [1, 16, 64, 256];
 
 /** The comparisons that can be made from what was measured. */
-export function ratios(rows: readonly Row[]): Ratio[] {
+export function ratios(rows: readonly Row[]): Claim[] {
   const find = (target: string, operation: string, inFlight: number) =>
     rows.find(
       (row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight,
     );
-  const found: Ratio[] = [];
+  const found: Claim[] = [];
   /** Round by round, for what else runs on the machine changes; then the middle of it. */
   const compare = (
     what: string,
@@ -67,7 +60,8 @@ export function ratios(rows: readonly Row[]): Ratio[] {
     });
     if (ratios.length === 0) return;
     const value = median(ratios);
-    found.push({ what, value, wanted: `at least ${atLeast}`, met: value >= atLeast });
+    const rates = by === "rate" ? `${a?.opsPerSecond.toFixed(0)} and ${b?.opsPerSecond.toFixed(0)}` : "";
+    found.push({ what, value, rates, wanted: `at least ${atLeast}`, met: value >= atLeast });
   };
   const atMost = (what: string, ms: number | undefined, limitMs: number) => {
     if (ms === undefined) return;
@@ -106,7 +100,7 @@ export function ratios(rows: readonly Row[]): Ratio[] {
 }
 
 /** For the terminal. */
-export function print(rows: readonly Row[], claims: readonly Ratio[], where: Machine): void {
+export function print(rows: readonly Row[], claims: readonly Claim[], where: Machine): void {
   const table = new Table({
     head: [
       "target",

@@ -3,8 +3,8 @@ import { TestCluster } from "../../test/integration/cluster.js";
 
 /** The kernel counts processor time in hundredths of a second. */
 const TICKS_PER_SECOND = 100;
-/** Until nodes that have just met are through with all that they do only once. */
-const SETTLE_MS = 60_000;
+/** Until nodes are through with all that they do only once; the compiler takes minutes for code that runs so rarely. */
+const SETTLE_MS = 1_000 * Number(process.env["SETTLE"] || 600);
 const WATCHED_MS = 30_000;
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -20,12 +20,15 @@ export interface Claim {
   readonly value: number;
   readonly wanted: string;
   readonly met: boolean;
+  /** The two rates of a comparison. */
+  readonly rates?: string;
 }
 
 /** How many times as quick as the other one: each round by itself, for what else runs on the machine changes. */
 export function against(what: string, one: Series, other: Series, atLeast: number): Claim {
   const value = median(one.runs.map((run, i) => (other.runs[i]?.seconds ?? Number.NaN) / run.seconds));
-  return { what, value, wanted: `at least ${atLeast}`, met: value >= atLeast };
+  const rates = `${Math.round(rate(one))} and ${Math.round(rate(other))} ${one.unit}`;
+  return { what, value, rates, wanted: `at least ${atLeast}`, met: value >= atLeast };
 }
 
 /** Processor time of the client for a gigabyte. */
@@ -72,7 +75,6 @@ export function print(series: readonly Series[], claims: readonly Claim[], where
 export function writeMarkdown(
   document: string,
   name: string,
-  series: readonly Series[],
   claims: readonly Claim[],
   where: Machine,
 ): void {
@@ -80,14 +82,10 @@ export function writeMarkdown(
   rewriteBetween(document, name, [
     machineText(where),
     "",
-    row(HEAD),
-    "| --- | --- | ---: | ---: | ---: |",
-    ...series.map((each) => row(cells(each))),
-    "",
-    "| figure | measured | wanted | |",
+    "| figure | measured | wanted | a second, ours and theirs |",
     "| --- | ---: | --- | --- |",
-    ...claims.map(({ what, value, wanted, met }) =>
-      row([what, value.toFixed(2), wanted, met ? "met" : "missed"]),
+    ...claims.map(({ what, value, wanted, met, rates = "" }) =>
+      row([what, value.toFixed(2), met ? wanted : `${wanted} (missed)`, rates]),
     ),
   ]);
 }

@@ -5,6 +5,7 @@
  * processor profiles of nodes and clients), JSON (file), MARKDOWN
  * (document whose table between the markers is rewritten).
  */
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -53,7 +54,7 @@ try {
   print(series, claims, where);
   if (process.env["JSON"])
     writeFileSync(process.env["JSON"], `${JSON.stringify({ machine: where, series, claims }, null, 2)}\n`);
-  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "files", series, claims, where);
+  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "files", claims, where);
 } finally {
   await samba?.stop();
   await cluster.stop();
@@ -94,6 +95,8 @@ async function inTurns(taking: readonly (Series | null)[]): Promise<void> {
   for (let round = 0; round < rounds; round++)
     for (const one of taking) {
       if (one === null) continue;
+      // What the one before has left in the cache would be written in the time of this one.
+      execFileSync("sync");
       const took = await one.run(round);
       one.runs.push(took);
       // Shows that it goes on, and is left when somebody breaks it off.
@@ -218,7 +221,10 @@ async function overSmb(samba: Samba): Promise<void> {
   const own = { port: cluster.smbPort, share: "demo", user: "bench", password: PASSWORD };
   const open = add("holdfast over SMB", opens, OPENS, "files", () => opensAndCloses(own, OPENS));
   const sambaOpen = add("Samba", opens, OPENS, "files", () => opensAndCloses(samba.durable, OPENS));
-  await inTurns([...put, ...get, ...mput, open, sambaOpen]);
+  await inTurns([...put, ...get]);
+  // Not counted: a server runs for weeks, and its compiler takes seconds.
+  for (const one of [...mput, open, sambaOpen]) await one.run(rounds);
+  await inTurns([...mput, open, sambaOpen]);
   claims.push(
     against("put over SMB against Samba", ...put, 0.6),
     against("get over SMB against Samba", ...get, 0.6),

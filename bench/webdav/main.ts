@@ -102,7 +102,7 @@ try {
     met: grown <= GROWTH_MB_MAX,
   });
   print(all.flat(), claims, where);
-  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "webdav", all.flat(), claims, where);
+  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "webdav", claims, where);
 } finally {
   await apache?.stop();
   await holdfast.stop();
