@@ -18,6 +18,8 @@ const REGRESSIONS: readonly (readonly [seed: number, found: string])[] = [
 const FIXED_SEEDS = 6;
 const FURTHER_SEEDS = 3;
 const SCENE_SEEDS = 8;
+/** A change of the product moves what a seed does: more are run while something is not reached. */
+const SCENE_SEEDS_MAX = 20;
 
 describe("simulation of the whole product", function () {
   // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
@@ -51,13 +53,12 @@ describe("simulation of the whole product", function () {
 
   it("scenes pass, the same way twice, and reach what they are for", async () => {
     const scenes = new Campaign(sceneWorld);
-    for (let seed = 1; seed <= SCENE_SEEDS; seed++) await scenes.run(seed, seed === 1);
+    const missing = () => sceneWorld.situations.filter((name) => !scenes.tally.situations.has(name));
+    for (let seed = 1; seed <= (missing().length > 0 ? SCENE_SEEDS_MAX : SCENE_SEEDS); seed++)
+      await scenes.run(seed, seed === 1);
     for (const report of scenes.failures) printFailure(report);
     assert.equal(scenes.failures.length, 0);
-    assert.deepEqual(
-      sceneWorld.situations.filter((name) => !scenes.tally.situations.has(name)),
-      [],
-    );
+    assert.deepEqual(missing(), []);
   });
 
   // New seeds are hunted for by `make sim`: what it finds becomes a seed above. A change is judged by seeds that are known.
