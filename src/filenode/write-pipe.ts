@@ -56,10 +56,7 @@ export class WritePipe {
         () => this.env.admit(),
         async () => {
           const file = await this.env.file();
-          for (const write of batch) {
-            this.env.admit();
-            await writeOne(file, write, written);
-          }
+          for (const row of rowsOf(batch)) await this.writeRow(file, row, written);
           crashPoint("write.written");
           if (this.env.writeThrough && written.length > 0) await file.sync();
           crashPoint("write.synced");
@@ -71,15 +68,37 @@ export class WritePipe {
       for (const write of batch) write.failed(error);
     }
   }
+
+  private async writeRow(file: VfsFile, row: Row, written: QueuedWrite[]): Promise<void> {
+    const [first] = row;
+    const data = row.length === 1 ? first.data : Buffer.concat(row.map((write) => write.data));
+    this.env.admit();
+    try {
+      await file.write(first.offset, data);
+      written.push(...row);
+    } catch (error) {
+      // A failed device concerns all that follow; a full disk only the writes that do not fit.
+      if (!(error instanceof HoldfastError) || error.code === ErrorCode.STORAGE_FAILED) throw error;
+      if (row.length === 1) first.failed(error);
+      else for (const write of row) await this.writeRow(file, [write], written);
+    }
+  }
 }
 
-async function writeOne(file: VfsFile, write: QueuedWrite, written: QueuedWrite[]): Promise<void> {
-  try {
-    await file.write(write.offset, write.data);
-    written.push(write);
-  } catch (error) {
-    // A full disk concerns this write; a failed device all that follow too.
-    write.failed(error);
-    if (!(error instanceof HoldfastError) || error.code === ErrorCode.STORAGE_FAILED) throw error;
+/** Small writes of which each begins where the one before ends. They go to the kernel as one. */
+type Row = [QueuedWrite, ...QueuedWrite[]];
+
+/** Up to here a copy costs less than another way to a thread and back. */
+const ROW_BYTES_MAX = 256 * 1024;
+
+function rowsOf(batch: readonly QueuedWrite[]): Row[] {
+  const rows: Row[] = [];
+  let end = -1;
+  for (const write of batch) {
+    const row = write.offset === end ? rows.at(-1) : undefined;
+    end = write.offset + write.data.length;
+    if (row !== undefined && end - row[0].offset <= ROW_BYTES_MAX) row.push(write);
+    else rows.push([write]);
   }
+  return rows;
 }

@@ -80,6 +80,34 @@ describe("the writes of a handle", () => {
     assert.equal(new TextDecoder().decode(await file.read(0, 9)), "bca");
   });
 
+  it("that are small and follow on each other go to the kernel as one", async () => {
+    const { pipe, calls, syncs, file } = await setup();
+    const writes = [pipe.write(0, data("-"))];
+    await settle();
+    writes.push(pipe.write(0, data("ab")), pipe.write(2, data("cd")), pipe.write(4, data("e")));
+    writes.push(pipe.write(3, data("X")), pipe.write(4, new Uint8Array(256 * 1024).fill(0x59)));
+    syncs.shift()?.();
+    await settle();
+    assert.deepEqual(calls.slice(2), ["write", "write", "write", "sync"]);
+    syncs.shift()?.();
+    await Promise.all(writes);
+    assert.equal(new TextDecoder().decode(await file.read(0, 6)), "abcXYY");
+  });
+
+  it("that find no room together are tried alone, and each hears of its own end", async () => {
+    const { pipe, syncs, file } = await setup();
+    const write = file.write.bind(file);
+    file.write = async (offset, bytes) => {
+      await write(offset, bytes.subarray(0, 3 - offset));
+      if (offset + bytes.length > 3) throw new HoldfastError(ErrorCode.DISK_FULL, "injected");
+    };
+    const fitting = [pipe.write(0, data("a")), pipe.write(1, data("bc"))];
+    const beyond = refuses(ErrorCode.DISK_FULL, pipe.write(3, data("d")));
+    for (const _ of fitting) await settle().then(() => syncs.shift()?.());
+    await Promise.all([...fitting, beyond]);
+    assert.equal(new TextDecoder().decode(await file.read(0, 9)), "abc");
+  });
+
   it("that wait are turned away when the lease goes; what is in the kernel is not recalled", async () => {
     let held = true;
     const { pipe, syncs, file } = await setup({ leaseHeld: () => held });

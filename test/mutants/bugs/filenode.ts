@@ -22,11 +22,7 @@ export const FILENODE_BUGS = {
         "function admitStill(core, session, incarnation) { return;",
       ],
       ["filenode/write-pipe.js", "() => this.env.admit()", "() => undefined"],
-      [
-        "filenode/write-pipe.js",
-        "for (const write of batch) { this.env.admit();",
-        "for (const write of batch) {",
-      ],
+      ["filenode/write-pipe.js", "this.env.admit(); try {", "try {"],
     ],
   },
   skipResolution: {
