@@ -145,6 +145,7 @@ export class Member {
         tick(this);
       },
       stalled: (ms) => stalled(this, ms),
+      isExact: () => this.rest.ticks === 1,
     });
     this.transport = deps.createTransport(peerEvents(this), introductions(this));
   }

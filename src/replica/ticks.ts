@@ -99,6 +99,8 @@ export interface Ticked {
   tick(lateMs: number): void;
   /** The loop was blocked for `lateMs`: messages that arrived meanwhile have not been read yet. */
   stalled(lateMs: number): void;
+  /** The next tick counts as its whole pause, and so must not come early. */
+  isExact?(): boolean;
 }
 
 /**
@@ -143,7 +145,7 @@ export class Ticker {
     this.timer = this.scheduler.after(
       Math.max(0, this.dueMs - this.clock.monotonicMs()),
       () => this.fire(),
-      "routine",
+      this.target.isExact?.() ? undefined : "routine",
     );
   }
 

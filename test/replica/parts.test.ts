@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { realClock, realScheduler } from "../../src/runtime/index.js";
 import { ApplyQueue } from "../../src/replica/apply.js";
 import { ForwardFilter } from "../../src/replica/forwarding.js";
 import { ClusterTime } from "../../src/replica/leader-duties.js";
@@ -211,6 +212,24 @@ describe("apply queue", () => {
 });
 
 describe("ticker", () => {
+  it("lets no tick come early that counts as its whole pause", async () => {
+    const beganMs = realClock.monotonicMs();
+    let ticks = 0;
+    await new Promise<void>((resolve) => {
+      const ticker = new Ticker(realClock, realScheduler, () => 190, Infinity, {
+        tick() {
+          if (++ticks < 2) return;
+          ticker.stop();
+          resolve();
+        },
+        stalled: () => undefined,
+        isExact: () => true,
+      });
+      ticker.start();
+    });
+    assert.ok(realClock.monotonicMs() - beganMs > 370);
+  });
+
   it("keeps its rate over late timers, and after a stall tells of it and lets one phase pass before it ticks", async () => {
     const world = new World();
     const said: string[] = [];
