@@ -82,7 +82,7 @@ export const optionsSchema = z.strictObject({
     5_000,
     100,
     600_000,
-    "A connection whose other end leaves a probe unanswered for this long is given up, with its calls.",
+    "A connection whose other end leaves a probe unanswered for this long is given up, with its calls. On a direct line it is rounded up to whole pulses of 3 s.",
   ),
   logBufferBytesMax: int(
     4 * MIB,

@@ -125,13 +125,14 @@ export class PeerLink {
     this.#dial();
   }
 
-  /** Ends the link. What was queued still leaves, if the stream takes it at once: it may hand leadership over. */
+  /** Ends the link. What was queued still leaves, unless the stream is full: it may hand leadership over. */
   close(reason = "closed"): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#closing.abort();
     this.#timer?.cancel();
-    this.flush();
+    while (this.#connected && !this.#congested && !this.#queue.empty)
+      this.#stream?.write(this.#queue.take().frame);
     this.#drop(reason, true);
     this.#context.meter.forget("peer_connected", this.#labels);
   }
