@@ -10,6 +10,8 @@ export async function closeOpen(
 ): Promise<v1.IFileInfo | null> {
   session.opens.remove(open);
   if (open.pipe !== null) return null;
+  // A time is put back through the handle.
+  if (open.keptTime !== null) await open.keptTime.settled();
   const { close } = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });
   return close?.info ?? null;
 }

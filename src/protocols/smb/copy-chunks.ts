@@ -1,6 +1,7 @@
 import { access } from "../../wire/access.js";
 import { fromBigInt } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { changeData } from "./kept-time.js";
 import { bytes, part, struct, u32, u64 } from "./layout.js";
 import type { Open } from "./opens.js";
 import type { Request } from "./request.js";
@@ -48,11 +49,13 @@ export function copyInto(needed: number) {
     }
     const done = { chunks: 0, bytes: 0 };
     try {
-      for (const chunk of chunks) {
-        await copyOne(request, source, target, chunk);
-        done.chunks += 1;
-        done.bytes += chunk.length;
-      }
+      await changeData(request, target, async () => {
+        for (const chunk of chunks) {
+          await copyOne(request, source, target, chunk);
+          done.chunks += 1;
+          done.bytes += chunk.length;
+        }
+      });
     } catch (thrown) {
       // With how far it came.
       request.status = statusOf(thrown);

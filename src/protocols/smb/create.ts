@@ -205,8 +205,8 @@ function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access 
     kind: reply.kind ?? v1.HandleKind.PLAIN,
     leaseKey: granted === null ? "" : Buffer.from(granted.key ?? []).toString("hex"),
     leaseVersion: version,
-    position: wishes.reconnect === null ? 0n : connection.server.positions.take(fileIdOf(handle)),
   });
+  if (wishes.reconnect !== null) Object.assign(open, connection.server.leftOpens.take(open.id));
   const outlives = reply.kind !== v1.HandleKind.PLAIN && wishes.durable !== null && !unasked;
   const contexts = writeContexts([
     ...(granted !== null && !isOplock ? [leaseContext(granted, lease?.parentKey ?? null, version)] : []),
@@ -239,6 +239,7 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
     cursor: null,
     listed: Promise.resolve(),
     position: 0n,
+    keptTime: null,
     watch: null,
   };
 }

@@ -3,6 +3,7 @@ import { limits } from "../../wire/limits.js";
 import { closeOpen } from "./close.js";
 import { factsOf } from "./facts.js";
 import { HEADER } from "./header.js";
+import { changeData } from "./kept-time.js";
 import { body, bytes, part, u16, u32, u64, u8 } from "./layout.js";
 import type { Body, Request } from "./request.js";
 import { SmbError, Status } from "./errors.js";
@@ -90,9 +91,8 @@ export async function write(request: Request): Promise<Body> {
       throw new SmbError(Status.INVALID_PARAMETER);
     // It may have to wait until others have given up what they cache. No file reaches beyond, where nothing may be written.
     if (length > 0 || offset <= BigInt(Number.MAX_SAFE_INTEGER))
-      await request.ask(
-        { write: { handle: open.handle, offset: fromBigInt(offset), data } },
-        { waits: true },
+      await changeData(request, open, () =>
+        request.ask({ write: { handle: open.handle, offset: fromBigInt(offset), data } }, { waits: true }),
       );
   }
   return writeAnswer.write({ written: length });

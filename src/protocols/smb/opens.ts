@@ -1,5 +1,6 @@
 import type { v1 } from "../../wire/index.js";
 import type { Lease } from "./clients.js";
+import type { KeptTime } from "./kept-time.js";
 import type { Watch } from "./notify.js";
 import type { Pipe } from "./pipes.js";
 import type { Session } from "./session.js";
@@ -36,6 +37,8 @@ export interface Open {
   listed: Promise<unknown>;
   /** Where the last read ended, or what the client has set. */
   position: bigint;
+  /** Null: its writes move the write time. */
+  keptTime: KeptTime | null;
   /** Ends what waits for changes of the folder. */
   watch: Watch | null;
 }
@@ -76,24 +79,26 @@ export class Opens {
   }
 }
 
-const POSITIONS_MAX = 1_000;
+const LEFT_MAX = 1_000;
 
-/** Where clients were in the files that wait for them here. */
-export class Positions {
-  private readonly byHandle = new Map<string, bigint>();
+type Left = Pick<Open, "position" | "keptTime">;
 
-  keep({ id, position }: Open): void {
-    if (position === 0n) return;
-    this.byHandle.set(persistentOf(id).toString("latin1"), position);
+/** What only this node knows of the opens that wait for their clients. */
+export class LeftOpens {
+  private readonly byHandle = new Map<string, Left>();
+
+  keep({ id, position, keptTime }: Open): void {
+    if (position === 0n && keptTime === null) return;
+    this.byHandle.set(persistentOf(id).toString("latin1"), { position, keptTime });
     const [oldest] = this.byHandle.keys();
-    if (this.byHandle.size > POSITIONS_MAX && oldest !== undefined) this.byHandle.delete(oldest);
+    if (this.byHandle.size > LEFT_MAX && oldest !== undefined) this.byHandle.delete(oldest);
   }
 
-  take(id: Buffer): bigint {
+  take(id: Buffer): Left | undefined {
     const name = persistentOf(id).toString("latin1");
-    const position = this.byHandle.get(name) ?? 0n;
+    const left = this.byHandle.get(name);
     this.byHandle.delete(name);
-    return position;
+    return left;
   }
 }
 

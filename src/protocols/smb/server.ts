@@ -8,7 +8,7 @@ import type { GuessGuard } from "../users/guess-guard.js";
 import type { Users } from "../users/users.js";
 import { Clients } from "./clients.js";
 import { Connection } from "./connection.js";
-import { Positions } from "./opens.js";
+import { LeftOpens } from "./opens.js";
 import { Framer, frameOf } from "./frames.js";
 
 /** What the connections of a node share. */
@@ -24,7 +24,7 @@ export interface SmbServer {
   readonly encrypt: boolean;
   readonly guid: Buffer;
   readonly clients: Clients;
-  readonly positions: Positions;
+  readonly leftOpens: LeftOpens;
   /** The node stops: what runs is answered, and nothing else. */
   draining: boolean;
 }
@@ -37,7 +37,7 @@ const COPIED_MAX = 16 * 1024;
 
 /** SMB 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
-  parts: Omit<SmbServer, "guid" | "clients" | "positions" | "draining">,
+  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "draining">,
   door: Door,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
@@ -45,7 +45,7 @@ export function smbProtocol(
     ...parts,
     guid,
     clients: new Clients(),
-    positions: new Positions(),
+    leftOpens: new LeftOpens(),
     draining: false,
   };
   const links = new Map<Connection, Socket>();

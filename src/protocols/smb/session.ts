@@ -144,7 +144,7 @@ export class Session {
     if (this.closed) return;
     this.closed = true;
     for (const open of this.opens) {
-      this.connection.server.positions.keep(open);
+      this.connection.server.leftOpens.keep(open);
       this.opens.remove(open);
     }
     this.channel?.close();

@@ -1,6 +1,8 @@
+import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
 import type { v1 } from "../../wire/index.js";
 import { factsOf } from "./facts.js";
+import { changeData, KeptTime } from "./kept-time.js";
 import { body, bytes, part, struct, u16, u32, u64, u8 } from "./layout.js";
 import { pathOf } from "./names.js";
 import type { Open } from "./opens.js";
@@ -63,18 +65,28 @@ function set(
   return request.ask({ setInfo: { handle: open.handle, ...change } }, { once: true, waits });
 }
 
+/** In place of a time: changes through this open do not move it (-1), or do so again (-2). */
+const FREEZE = 2n ** 64n - 1n;
+const THAW = 2n ** 64n - 2n;
 /** Times that say "leave it as it is". */
-const UNTOUCHED: ReadonlySet<bigint> = new Set([0n, 2n ** 64n - 1n, 2n ** 64n - 2n]);
+const UNTOUCHED: ReadonlySet<bigint> = new Set([0n, FREEZE, THAW]);
 
 async function setBasic(request: Request, open: Open, data: Buffer): Promise<void> {
   const { created, accessed, written, attributes } = basic.read(data);
   if (open.directory && attributes & Attribute.TEMPORARY) throw new SmbError(Status.INVALID_PARAMETER);
+  if (written !== 0n && (open.access & access.writeAttributes) === 0)
+    throw new SmbError(Status.ACCESS_DENIED);
   const change: v1.IBasicInfo = { attributes };
   if (!UNTOUCHED.has(written)) change.modified = fileTime(written);
   if (!UNTOUCHED.has(accessed)) change.accessed = fileTime(accessed);
   if (!UNTOUCHED.has(created)) change.created = fileTime(created);
-  if (attributes !== 0 || change.modified || change.accessed || change.created)
-    await set(request, open, { basic: change });
+  const apply = () => set(request, open, { basic: change });
+  if (change.modified && open.keptTime !== null) await open.keptTime.replace(change.modified, apply);
+  else if (attributes !== 0 || change.modified || change.accessed || change.created) await apply();
+  if (written === THAW) {
+    await open.keptTime?.settled();
+    open.keptTime = null;
+  } else if (written !== 0n) open.keptTime ??= new KeptTime();
 }
 
 /** Of what is kept here: a client that has lost a connection may have sent it before. */
@@ -106,7 +118,7 @@ function link(request: Request, open: Open, data: Buffer): Promise<v1.IFileRespo
 
 function setEnd(request: Request, open: Open, end: bigint): Promise<v1.IFileResponse> {
   if (end > BigInt(Number.MAX_SAFE_INTEGER)) throw new SmbError(Status.INVALID_PARAMETER);
-  return set(request, open, { endOfFile: Number(end) }, true);
+  return changeData(request, open, () => set(request, open, { endOfFile: Number(end) }, true));
 }
 
 /** Room is given out when data is written: only what is cut off changes something. */

@@ -1,6 +1,6 @@
 import type { ShareRight } from "../../../src/filenode/api.js";
 import { Clients } from "../../../src/protocols/smb/clients.js";
-import { Positions } from "../../../src/protocols/smb/opens.js";
+import { LeftOpens } from "../../../src/protocols/smb/opens.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
 import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
@@ -18,7 +18,7 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
     encrypt: false,
     guid: Buffer.alloc(16, number),
     clients: new Clients(),
-    positions: new Positions(),
+    leftOpens: new LeftOpens(),
     draining: false,
   };
 }
