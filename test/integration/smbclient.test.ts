@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { isFree } from "../../src/cli/free-port.js";
@@ -84,6 +92,49 @@ describe("holdfast up, for the user demo", function () {
       assert.match(await page.text(), /<title>.*Holdfast/i);
     }),
   );
+
+  describe("rclone over SMB", () => {
+    before(function () {
+      if (spawnSync("rclone", ["--version"]).status !== 0) {
+        console.log("\nSKIPPED: rclone is not installed (Debian: apt-get install rclone)");
+        this.skip();
+      }
+    });
+
+    async function rclone(...args: string[]) {
+      const env = { ...process.env, HOME: folder, RCLONE_CONFIG: join(folder, "rclone.conf") };
+      const result = await ended(spawn("rclone", args, { cwd: folder, env }));
+      assert.equal(result.code, 0, result.stderr);
+      return result;
+    }
+
+    it(
+      "moves nothing in a second copy at another node, and then only what has changed",
+      undisturbed(async () => {
+        const local = mkdtempSync(join(folder, "mirror-"));
+        mkdirSync(join(local, "sub folder"));
+        const sizes = { empty: 0, large: 3_000_000, old: 10, "sub folder/Grüße.txt": 6 };
+        for (const [name, size] of Object.entries(sizes)) writeFileSync(join(local, name), randomBytes(size));
+        utimesSync(join(local, "old"), 1e9, 1e9 + 0.123456);
+        const secret = (await rclone("obscure", "--", password)).stdout.trim();
+        /** Answers the files that it did anything to. */
+        const sync = async (node: number) => {
+          const { stderr } = await rclone(
+            ...["sync", local, `:smb:demo/${basename(local)}`, "-v", "--use-json-log", "--retries=1"],
+            ...["--smb-host=127.0.0.1", `--smb-port=${base + Offset.SMB + node}`],
+            ...["--smb-user=demo", `--smb-pass=${secret}`],
+          );
+          return Object.keys(sizes).filter((name) => stderr.includes(`"object":"${name}"`));
+        };
+        assert.deepEqual(await sync(0), Object.keys(sizes));
+        assert.deepEqual(await sync(1), []);
+        // Of the same size: only its time tells.
+        writeFileSync(join(local, "old"), randomBytes(sizes.old));
+        assert.deepEqual(await sync(2), ["old"]);
+        assert.deepEqual(await sync(0), []);
+      }),
+    );
+  });
 
   describe("smbclient", () => {
     const SHARE = "//127.0.0.1/demo";
