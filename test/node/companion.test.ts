@@ -1,9 +1,21 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type Server as SocketServer, type Socket } from "node:net";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { connect, createServer, type Server as SocketServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { Server, ServerCredentials, status, type UntypedServiceImplementation } from "@grpc/grpc-js";
 import { startCompanion } from "../../src/node/companion/companion.js";
 import { CompanionLink } from "../../src/node/companion/link.js";
@@ -14,6 +26,8 @@ import { until } from "../until.js";
 
 const LINK = new URL("../../src/node/companion/link.js", import.meta.url).href;
 const WITHIN_MS = 60_000;
+/** Longer than from one look of a node at its companion to the next. */
+const REST_MS = 2_500;
 
 /** A coordinator that only hears reports. The first `deaf` of them it refuses. */
 async function coordinator(deaf = 0) {
@@ -105,7 +119,6 @@ describe("the companion of a node", function () {
     const ended = new Promise((resolve) => child.once("exit", resolve));
     child.kill("SIGUSR2");
     await ended;
-    const { connect } = await import("node:net");
     const stranger = connect(join(folder, "companion.sock"));
     stranger.write("no word of a node\n");
     await new Promise((resolve) => stranger.once("close", resolve));
@@ -128,6 +141,113 @@ describe("the companion of a node", function () {
     }
   });
 
+  /** A coordinator, and the word of a node that knows it. */
+  async function cluster(...writesBack: string[]) {
+    const { heard, address, stop } = await coordinator();
+    stops.push(stop);
+    return { heard, word: { node: "n1", secret: "00", coordinators: [address], writesBack } };
+  }
+
+  /** Puts a process in the companion's place, with the command of its unit. Programs in `folder` come first for it. */
+  async function deployed(log: "pipe" | number = "pipe"): Promise<ChildProcess> {
+    await new Promise((resolve) => companion.close(resolve));
+    const unit = readFileSync("deploy/holdfast-companion.service", "utf8");
+    const [, line = ""] = /^ExecStart=\S+node (.*)$/m.exec(unit) ?? assert.fail(unit);
+    const args = line
+      .split(" ")
+      .map((arg) => arg.replace("/opt/holdfast", ".").replace("/var/lib/holdfast", folder));
+    const env = { PATH: `${folder}:${process.env["PATH"]}` };
+    const child = spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", log] });
+    children.push(child);
+    if (child.stderr) createInterface(child.stderr).on("line", (text) => said.push(text));
+    await until("it listens", WITHIN_MS, () => existsSync(companionSocket(folder)));
+    return child;
+  }
+
+  it("reports the end when the data disk is full", async () => {
+    const { heard, word } = await cluster();
+    const child = await node(word);
+    symlinkSync("/dev/full", endedFile(folder));
+    child.kill("SIGKILL");
+    await until("it is reported", WITHIN_MS, () => heard.length > 0);
+    assert.match(said.join("\n"), /not noted for keepalived.*ENOSPC/);
+  });
+
+  it("reports the end when its log cannot be written", async () => {
+    const { heard, word } = await cluster();
+    const full = openSync("/dev/full", "w");
+    stops.push(() => closeSync(full));
+    const child = await deployed(full);
+    await until("it is reported", WITHIN_MS, () => {
+      connect(companionSocket(folder))
+        .on("error", () => undefined)
+        .end(`${JSON.stringify(word)}\n`);
+      return heard.length > 0 || child.exitCode !== null;
+    });
+    assert.equal(child.exitCode, null);
+  });
+
+  it("outlives connections that it cannot take", () => {
+    for (const code of ["ENFILE", "ENOMEM"]) companion.emit("error", new Error(code));
+    assert.match(said.join(), /ENFILE.*ENOMEM/);
+  });
+
+  it("does not stop a node that cannot remove the mark of its last end", async () => {
+    const { word } = await cluster();
+    mkdirSync(endedFile(folder));
+    const link = new CompanionLink(folder, () => word);
+    await until("they have met", WITHIN_MS, () => said.includes("n1 is here"));
+    assert.match(link.problem(), /keepalived may take it for ended/);
+    rmSync(endedFile(folder), { recursive: true });
+    link.look();
+    assert.equal(link.problem(), "");
+    link.leave();
+    await until("it has left", WITHIN_MS, () => existsSync(endedFile(folder)));
+  });
+
+  for (const [what, code, outcome, reported] of [
+    ["reports only after the share is synced", 0, "n1 ended: 1 of 1", ["n2", "n1"]],
+    ["reports nothing when the share's sync fails", 1, "its end was not reported", ["n2"]],
+  ] as const)
+    it(what, async () => {
+      const { heard, word } = await cluster("/the/share");
+      const running = join(folder, "sync.runs");
+      const script = `#!/bin/sh\necho "$@" >"$0.runs"\nwhile [ -e "$0.runs" ]; do sleep 0.02; done\nexit ${code}\n`;
+      writeFileSync(join(folder, "sync"), script, { mode: 0o755 });
+      await deployed();
+      (await node(word)).kill("SIGKILL");
+      await until("the sync runs", WITHIN_MS, () => readFileSync(running, "utf8") === "-f /the/share\n");
+      // A report that did not wait would come before that of a later end.
+      (await node({ ...word, node: "n2", writesBack: [] })).kill("SIGKILL");
+      await until("the later end is reported", WITHIN_MS, () => said.join().includes("n2 ended"));
+      rmSync(running);
+      await until("it says what came of it", WITHIN_MS, () => said.join().includes(outcome));
+      assert.deepEqual(
+        heard.map((report) => report.node),
+        reported,
+      );
+    });
+
+  it("takes at most 50 MB, and does no work while nothing happens", async () => {
+    const { word } = await cluster();
+    const { pid } = await deployed();
+    await node(word);
+    // Load can delay a thread, but it wakes none that waits for nothing.
+    let last = { work: "", sinceMs: 0 };
+    await until("it rests", WITHIN_MS, () => {
+      const work = workOf(pid);
+      if (work !== last.work) last = { work, sinceMs: performance.now() };
+      return performance.now() - last.sinceMs >= REST_MS;
+    });
+    const memory = readFileSync(`/proc/${pid}/smaps_rollup`, "utf8");
+    const mb = (name: string) =>
+      (Number(new RegExp(`^${name}: +(\\d+)`, "m").exec(memory)?.[1]) * 1024) / 1e6;
+    const told = ["Pss", "Rss", "Anonymous"].map((name) => `${name} ${mb(name).toFixed(1)} MB`).join(", ");
+    console.log(`      ${told}`);
+    // Most of what is resident is the code of Node.js, which it shares with its node. Pss counts its part of that.
+    assert.ok(mb("Pss") <= 50, told);
+  });
+
   it("is missed by its node when it was there and does not come back", async () => {
     companion.close();
     let met: Socket | undefined;
@@ -142,6 +262,15 @@ describe("the companion of a node", function () {
     link.leave();
   });
 });
+
+/** Changes whenever a thread of the process has run: its processor time, and how often it has left the processor. */
+function workOf(pid: number | undefined): string {
+  const ticks = readFileSync(`/proc/${pid}/stat`, "utf8").split(" ").slice(13, 15);
+  const switches = readdirSync(`/proc/${pid}/task`).map((thread) =>
+    readFileSync(`/proc/${pid}/task/${thread}/status`, "utf8").match(/ctxt_switches:.*/g),
+  );
+  return JSON.stringify([ticks, switches]);
+}
 
 async function isStopped(child: ChildProcess): Promise<boolean> {
   const { readFile } = await import("node:fs/promises");

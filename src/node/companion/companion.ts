@@ -20,7 +20,12 @@ export async function startCompanion(folder: string, say: (line: string) => void
       rehearse(word).catch(() => undefined);
     };
     follow(socket, here, (word) => {
-      writeFileSync(endedFile(folder), "1\n");
+      try {
+        writeFileSync(endedFile(folder), "1\n");
+      } catch (error) {
+        // A full or read-only disk may be why the node has ended. The report needs no disk.
+        say(`the end of the node was not noted for keepalived: ${String(error)}`);
+      }
       // It has given its sessions away in order: there is no end to report.
       if (word === null) return;
       reportEnd(word).then(
@@ -33,8 +38,14 @@ export async function startCompanion(folder: string, say: (line: string) => void
     server.once("error", reject);
     server.listen(path, resolve);
   });
-  // Another program that connects as the node could have its end reported while it lives.
-  if (process.platform !== "win32") chmodSync(path, 0o600);
+  server.on("error", (error) => say(`a connection was not taken: ${String(error)}`));
+  try {
+    // Another program that connects as the node could have its end reported while it lives.
+    if (process.platform !== "win32") chmodSync(path, 0o600);
+  } catch (error) {
+    server.close();
+    throw error;
+  }
   return server;
 }
 

@@ -20,19 +20,22 @@ export class CompanionLink {
   private said = "";
   /** When it was there last; null: never. */
   private seenMs: number | null = null;
+  /** Why the mark of the last end is still there; empty: it is gone. */
+  private marked = "";
 
   constructor(
-    folder: string,
+    private readonly folder: string,
     private readonly word: () => NodeWord,
   ) {
-    rmSync(endedFile(folder), { force: true });
+    this.unmark();
     this.path = companionSocket(folder);
     this.endLooks = every(realScheduler, LOOK_MS, () => this.look());
     this.look();
   }
 
-  /** What an operator should know; empty where the companion is there, or never was. */
+  /** What an operator should know; empty when nothing is wrong. A companion that never was there is not missed. */
   problem(): string {
+    if (this.marked !== "") return `keepalived may take it for ended: ${this.marked}`;
     if (this.seenMs === null || this.said !== "" || performance.now() - this.seenMs < MISSED_AFTER_MS)
       return "";
     return "its companion has ended: should this node die, clients wait for its lease (start holdfast-companion)";
@@ -40,6 +43,7 @@ export class CompanionLink {
 
   /** Looks for the companion, and tells it what has changed. */
   look(): void {
+    if (this.marked !== "") this.unmark();
     if (this.socket !== null) return this.say();
     const socket = connect(this.path);
     this.socket = socket;
@@ -52,6 +56,15 @@ export class CompanionLink {
       this.socket = null;
       this.said = "";
     });
+  }
+
+  private unmark(): void {
+    try {
+      rmSync(endedFile(this.folder), { force: true });
+      this.marked = "";
+    } catch (error) {
+      this.marked = String(error);
+    }
   }
 
   private say(): void {

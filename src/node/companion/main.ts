@@ -3,6 +3,8 @@ import { startCompanion } from "./companion.js";
 // `holdfast-companion FOLDER`, FOLDER being the data folder of a node of this host. It runs beside the node, not below it: what ends the
 // node must not end it.
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
+// Its log may lie on a full disk, or have lost its reader.
+process.stderr.on("error", () => undefined);
 const folder = process.argv[2];
 if (folder === undefined || folder.startsWith("-")) {
   say("holdfast-companion: name the data folder of a node. Next: holdfast-companion /var/lib/holdfast");
