@@ -12,6 +12,8 @@ export interface ReadContentOptions extends CallOptions {
   readonly chunkBytes?: number;
   /** Pieces asked for ahead. */
   readonly ahead?: number;
+  /** As in `OpenOptions`: so long a reader that is away, or dead, keeps others from the file. */
+  readonly timeoutMs?: number;
   /** Called before the first piece, with what the file is that is read. */
   readonly onOpened?: (info: v1.IFileInfo) => void;
   /**
@@ -86,7 +88,7 @@ async function* readOpen(
   options: ReadContentOptions,
 ): AsyncGenerator<Uint8Array> {
   const { holds } = options;
-  const handle = await openReading(session, engine, file, callOptions(options));
+  const handle = await openReading(session, engine, file, callOptions(options), options.timeoutMs);
   try {
     options.onOpened?.(handle.info);
     let length = 0;

@@ -4,8 +4,15 @@ import type { CallOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
 import type { Handle, Opener } from "./handle.js";
 
-/** While its client is away, a handle keeps everybody from the file. A reader that was killed does so for this long. */
-const AWAY_MS_MAX = 5_000;
+/** What a second open hears when others have moved, removed or taken the file. */
+const TAKEN: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
+  ErrorCode.OBJECT_PATH_NOT_FOUND,
+  ErrorCode.NOT_A_DIRECTORY,
+  ErrorCode.FILE_IS_A_DIRECTORY,
+  ErrorCode.DELETE_PENDING,
+  ErrorCode.SHARING_VIOLATION,
+]);
 
 /** A file that is read from its start to its end. */
 export interface Reading {
@@ -16,22 +23,32 @@ export interface Reading {
   close(): Promise<unknown>;
 }
 
-/** Opens it with a handle that ends soon without its client. A client that comes back later opens the same file again. */
+/** Opens it. A client that was away for longer than its handle lasts opens the same file again. */
 export async function openReading(
   session: Opener,
   engine: SessionEngine,
   file: string,
   options: CallOptions,
+  timeoutMs?: number,
 ): Promise<Reading> {
   const open = async () => ({
     handle: await session.open(file, {
       ...options,
       access: "read",
       directory: false,
-      timeoutMs: AWAY_MS_MAX,
+      ...(timeoutMs === undefined ? {} : { timeoutMs }),
     }),
     sequence: engine.calls.channelSequence,
   });
+  const openAgain = () =>
+    open().catch((error: unknown) => {
+      if (!(error instanceof HoldfastError) || !TAKEN.has(error.code)) throw error;
+      throw new HoldfastError(
+        ErrorCode.FILE_NOT_AVAILABLE,
+        `${file} was moved, removed or taken while it was read`,
+        { next: "read it again", cause: error },
+      );
+    });
   let latest = open();
   let closed = false;
   const { info } = (await latest).handle;
@@ -47,7 +64,7 @@ export async function openReading(
         const wasAway = engine.calls.channelSequence !== sequence;
         if (closed || !wasAway || lost === undefined || lost.code === ErrorCode.FILE_FORCED_CLOSED)
           throw error;
-        if (latest === opened) latest = open();
+        if (latest === opened) latest = openAgain();
       }
     }
   };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { connectOver } from "../../src/client/index.js";
-import { address, FakeCluster } from "./fake-cluster.js";
+import { connectOver, ErrorCode } from "../../src/client/index.js";
+import { address, FakeCluster, refuse } from "./fake-cluster.js";
 import { SEED, World } from "./world.js";
 
 describe(`client: whole files (SEED=${SEED})`, () => {
@@ -10,9 +10,9 @@ describe(`client: whole files (SEED=${SEED})`, () => {
     const session = await world.settle(
       connectOver(cluster.network, world.runtime, { nodes: [address("n1")], witness: false }),
     );
-    const read = async (file: string) => {
+    const read = async (file: string, options: { timeoutMs?: number } = {}) => {
       const parts: Uint8Array[] = [];
-      for await (const piece of session.readFile(file)) parts.push(piece);
+      for await (const piece of session.readFile(file, options)) parts.push(piece);
       return Buffer.concat(parts);
     };
     return { world, cluster, session, read };
@@ -93,7 +93,7 @@ describe(`client: whole files (SEED=${SEED})`, () => {
       await world.settle(session.writeFile("demo:/f", data));
       const opensBefore = cluster.requests("open").length;
       cluster.link("n1").delayMs = 5;
-      const reading = read("demo:/f");
+      const reading = read("demo:/f", { timeoutMs: 5_000 });
       await world.until(() => cluster.requests("read").length > 0);
       for (const fake of cluster.handles.values()) fake.open = false;
       if (!wasAway) return assert.rejects(world.settle(reading), { codeName: "FILE_CLOSED" });
@@ -107,6 +107,47 @@ describe(`client: whole files (SEED=${SEED})`, () => {
       );
       assert.ok([...cluster.handles.values()].every((fake) => !fake.open));
     });
+
+  it("reads with a handle that lasts as long as any other", async () => {
+    const { world, cluster, session, read } = await start();
+    await world.settle(session.open("demo:/f"));
+    await world.settle(read("demo:/f"));
+    const [usual, ofReader] = cluster.requests("open").map(({ request }) => request.open?.timeoutMs);
+    assert.equal(ofReader, usual);
+  });
+
+  for (const refusal of [
+    "OBJECT_NAME_NOT_FOUND",
+    "OBJECT_PATH_NOT_FOUND",
+    "SHARING_VIOLATION",
+    "ACCESS_DENIED",
+  ] as const) {
+    const codeName = refusal === "ACCESS_DENIED" ? refusal : "FILE_NOT_AVAILABLE";
+    it(`ends with ${codeName} when it comes back to ${refusal}`, async () => {
+      const { world, cluster, read } = await start();
+      cluster.files.set("f", Buffer.alloc(300_000));
+      cluster.link("n1").delayMs = 5;
+      const reading = read("demo:/f");
+      await world.until(() => cluster.requests("read").length > 0);
+      for (const fake of cluster.handles.values()) fake.open = false;
+      cluster.interfere = ({ open }) => (open ? refuse(ErrorCode[refusal], "no") : null);
+      cluster.kill("n1");
+      world.after(6_000, () => cluster.giveTo("n2"));
+      await assert.rejects(world.settle(reading), { codeName });
+      await assert.rejects(world.settle(read("demo:/f")), { codeName: refusal });
+    });
+  }
+
+  it("notices a change that keeps the size and the millisecond", async () => {
+    const { world, cluster, read } = await start();
+    cluster.files.set("f", Buffer.alloc(3_000, 1));
+    cluster.interfere = ({ stat }) => {
+      if (!stat) return null;
+      cluster.files.set("f", Buffer.alloc(3_000, 2));
+      return { stat: { info: { size: 3_000, modifiedTicks: 1 } } };
+    };
+    await assert.rejects(world.settle(read("demo:/f")), /changed while it was read/);
+  });
 
   it("closes its handle when the reader stops early", async () => {
     const { world, cluster, session } = await start();

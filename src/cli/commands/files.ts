@@ -2,13 +2,14 @@ import { ErrorCode, HoldfastError } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { COLUMNS, type FileRow, toRow } from "../files/rows.js";
-import { inFolder, remote, withSession } from "../files/session.js";
+import { inFolder, READER_AWAY_MS, remote, withSession } from "../files/session.js";
 import { printListing } from "../output.js";
 
 /** `holdfast files cat share:/path`: bytes on stdout and nothing else. */
 export async function cat(context: CliContext, source: string): Promise<number> {
   return withSession(context, async (session) => {
-    for await (const piece of session.readFile(remote(source), { deadlineMs: context.fileTimeoutMs })) {
+    const options = { deadlineMs: context.fileTimeoutMs, timeoutMs: READER_AWAY_MS };
+    for await (const piece of session.readFile(remote(source), options)) {
       if (!process.stdout.write(piece)) await new Promise((resolve) => process.stdout.once("drain", resolve));
     }
     return EXIT.ok;

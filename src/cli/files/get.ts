@@ -7,7 +7,7 @@ import { EXIT } from "../exit-codes.js";
 import { num } from "../../wire/format.js";
 import { doneWith } from "../../wire/piece.js";
 import { type LocalFile, openLocalFile } from "./local-file.js";
-import { type OnInterrupt, remote, withSession } from "./session.js";
+import { type OnInterrupt, READER_AWAY_MS, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
 
 /** A file that is written anew again and again is given up after so many looks. */
@@ -100,6 +100,7 @@ async function download(
     try {
       const options = {
         deadlineMs: context.fileTimeoutMs,
+        timeoutMs: READER_AWAY_MS,
         onOpened: (opened: v1.IFileInfo) => (info = opened),
         ...(file.holds === undefined ? {} : { holds: file.holds }),
       };

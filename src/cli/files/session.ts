@@ -10,6 +10,9 @@ export type OnInterrupt = (undo: () => void) => () => void;
 /** What ends a command from outside, with the number that its exit code has above 128. */
 const INTERRUPTS = { SIGHUP: 1, SIGINT: 2, SIGTERM: 15 } as const;
 
+/** While its client is away, a handle keeps everybody from the file. A download that was killed does so for this long. */
+export const READER_AWAY_MS = 5_000;
+
 /** Runs with a session and closes it whatever happens. */
 export async function withSession<T>(
   context: CliContext,
