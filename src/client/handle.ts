@@ -192,7 +192,11 @@ export class Handle {
   /** Sets what is given; needs the right to write attributes, which "read-write" includes. */
   async setAttributes(attributes: FileAttributes, options?: CallOptions): Promise<void> {
     const { readOnly, modifiedMs } = attributes;
-    if (modifiedMs !== undefined) await this.#setInfo({ modifiedMs }, options);
+    if (modifiedMs !== undefined)
+      await this.#setInfo(
+        modifiedMs < 0 ? { basic: { modified: { beforeEpochMs: -modifiedMs } } } : { modifiedMs },
+        options,
+      );
     if (readOnly !== undefined)
       await this.#setInfo({ attributes: readOnly ? Attribute.READ_ONLY : 0 }, options);
   }

@@ -15,6 +15,13 @@ export interface NewFile {
   readonly modifiedMs?: number;
 }
 
+/** What a new folder is to be. Nodes of an earlier version take no notice of it. */
+export interface FolderWishes {
+  /** Permission bits, less what its parent does not allow. The owner keeps all rights. */
+  readonly mode?: number;
+  readonly modifiedMs?: number;
+}
+
 /** What making a folder needs: a session's engine, and what one message may carry. */
 export interface FolderMaker {
   readonly engine: SessionEngine;
@@ -30,7 +37,7 @@ export async function makeFilledFolder(
   { engine, runtime, chunkBytesMax }: FolderMaker,
   folder: string,
   files: Iterable<NewFile>,
-  options: CallOptions & { readonly parentLeaseKey?: Uint8Array | null } = {},
+  options: CallOptions & FolderWishes & { readonly parentLeaseKey?: Uint8Array | null } = {},
 ): Promise<void> {
   const at = parsePath(folder);
   const staged = runtime.random.bytes(16);
@@ -42,6 +49,7 @@ export async function makeFilledFolder(
       bytes,
       options: callOptions(options),
     });
+  const wish = stagedFolder(options);
   const underWay = new Set<Promise<unknown>>();
   const errors: unknown[] = [];
   let isStaged = false;
@@ -51,13 +59,18 @@ export async function makeFilledFolder(
       if (errors.length > 0) break;
       isStaged = true;
       const bytes = pack.reduce((sum, { content }) => sum + content.length, 0);
-      const sent: Promise<unknown> = stage({ files: pack.map(stagedFile) }, bytes)
+      const sent: Promise<unknown> = stage({ files: pack.map(stagedFile), folder: wish }, bytes)
         .catch((error: unknown) => errors.push(error))
         .finally(() => underWay.delete(sent));
       underWay.add(sent);
     }
     await Promise.all(underWay);
     if (errors.length > 0) throw errors[0];
+    if (!isStaged && wish !== null) {
+      isStaged = Boolean((await stage({ folder: wish })).done);
+      // A node of an earlier version has staged an empty file.
+      if (!isStaged) await stage({ discard: true });
+    }
     const { parentLeaseKey = null } = options;
     const body = { makeDirectory: { ...at, parentLeaseKey, ...(isStaged ? { staged } : {}) } };
     await engine.call({ body, mutating: true, options });
@@ -67,6 +80,15 @@ export async function makeFilledFolder(
     if (isStaged && !open) void stage({ discard: true }).catch(() => undefined);
     throw error;
   }
+}
+
+function stagedFolder({ mode, modifiedMs }: FolderWishes): v1.IStagedFolder | null {
+  if (mode === undefined && modifiedMs === undefined) return null;
+  const ms = Math.round(modifiedMs ?? 0);
+  return {
+    mode: mode === undefined ? 0 : mode | 0o700,
+    modified: modifiedMs === undefined ? null : { ms: Math.max(0, ms), beforeEpochMs: Math.max(0, -ms) },
+  };
 }
 
 function stagedFile({ name, content, mode = 0, modifiedMs = 0 }: NewFile): v1.IStagedFile {

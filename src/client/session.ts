@@ -10,7 +10,7 @@ import type { SessionEngine } from "./engine.js";
 import type { SessionEvents } from "./events.js";
 import { type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
-import { makeFilledFolder, type NewFile } from "./new-folder.js";
+import { type FolderWishes, makeFilledFolder, type NewFile } from "./new-folder.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
 import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";
@@ -194,7 +194,7 @@ export class Session {
    */
   async mkdir(
     directory: string,
-    options: CallOptions & InDirectory & { readonly files?: Iterable<NewFile> } = {},
+    options: CallOptions & InDirectory & FolderWishes & { readonly files?: Iterable<NewFile> } = {},
   ): Promise<void> {
     const { parentLeaseKey = null, files = [] } = options;
     const maker = { engine: this.#engine, runtime: this.#runtime, chunkBytesMax: this.chunkBytesMax };

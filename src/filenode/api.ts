@@ -63,7 +63,8 @@ export interface Vfs {
   /** Atomic; replaces what stands at `to`. */
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
-  makeDirectory(path: string): Promise<void>;
+  /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
+  makeDirectory(path: string, mode?: number): Promise<void>;
   removeDirectory(path: string): Promise<void>;
   /** The names behind `after`, sorted, at most `limit`. */
   list(

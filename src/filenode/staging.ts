@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Vfs, VfsFile } from "./api.js";
 import type { NodeCore } from "./core.js";
+import { msOf } from "./effects/attributes.js";
 import { birthplace, makeAsIn } from "./effects/birth.js";
 import { ensureEffectsFolder, removeTemporary, sessionOfStaged, stagedName } from "./effects/names.js";
 import { attributesOf } from "./effects/put.js";
@@ -56,12 +57,16 @@ export class Staging {
   }
 
   /** Whole files of a folder that is to be made; on stable storage when it resolves. */
-  async fill(session: OwnedSession, vfs: Vfs, { share, path, staged, files }: StagedFiles): Promise<void> {
+  async fill(
+    session: OwnedSession,
+    vfs: Vfs,
+    { share, path, staged, files, wish }: StagedFiles,
+  ): Promise<void> {
     const name = stagedName(session.id, staged);
     const key = `${share}:${name}`;
     let folder = this.folders.get(key);
     if (folder === undefined) {
-      folder = { made: makeStagedFolder(vfs, path, name), filling: new Set() };
+      folder = { made: makeStagedFolder(vfs, path, name, wish.mode || 0o777), filling: new Set() };
       this.folders.set(key, folder);
       folder.made.catch(() => this.folders.delete(key));
     }
@@ -78,6 +83,10 @@ export class Staging {
     } finally {
       folder.filling.delete(filling);
     }
+    // Each new file moves the time, and any message may be the last.
+    const { modified } = wish;
+    if (modified)
+      await vfs.setAttributes(name, { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 });
     await vfs.syncDirectory(name);
   }
 
@@ -158,6 +167,7 @@ export interface StagedFiles {
   readonly path: string;
   readonly staged: Uint8Array;
   readonly files: readonly v1.StagedFile[];
+  readonly wish: v1.IStagedFolder;
 }
 
 interface StagedFolder {
@@ -165,9 +175,10 @@ interface StagedFolder {
   readonly filling: Set<Promise<unknown>>;
 }
 
-async function makeStagedFolder(vfs: Vfs, path: string, name: string): Promise<void> {
+async function makeStagedFolder(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
   await ensureEffectsFolder(vfs);
-  await makeAsIn(vfs, path, name, "folder");
+  // The node has to fill it and move it.
+  await makeAsIn(vfs, path, name, "folder", (mode & 0o777) | 0o700);
   await vfs.syncDirectory(EFFECTS_FOLDER);
 }
 

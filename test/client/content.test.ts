@@ -149,6 +149,15 @@ describe(`client: whole files (SEED=${SEED})`, () => {
     await assert.rejects(world.settle(read("demo:/f")), /changed while it was read/);
   });
 
+  it("makes a plain folder at a node that stages no empty one", async () => {
+    const { world, cluster, session } = await start();
+    Object.defineProperty(session, "putsWhole", { value: true });
+    cluster.interfere = ({ stage }) => (stage ? { write: {} } : null);
+    await world.settle(session.mkdir("demo:/d", { mode: 0o700 }));
+    assert.equal(cluster.requests("stage").at(-1)?.request.stage?.discard, true);
+    assert.equal(cluster.requests("makeDirectory")[0]?.request.makeDirectory?.staged?.length, 0);
+  });
+
   it("closes its handle when the reader stops early", async () => {
     const { world, cluster, session } = await start();
     await world.settle(session.writeFile("demo:/f", Buffer.alloc(100_000, 1)));

@@ -50,6 +50,10 @@ describe("the command line's files", function () {
   });
 
   const files = (...args: string[]): Promise<Ended> => cluster.cli("files", ...args);
+  const context = () => {
+    const quiet = () => undefined;
+    return { ...makeContext({ endpoints: cluster.endpoints }, {}), out: quiet, say: quiet };
+  };
   const local = (name: string, content: string): string => {
     writeFileSync(join(folder, name), content);
     return join(folder, name);
@@ -160,6 +164,47 @@ describe("the command line's files", function () {
     await refused(/tree: the folder holds "one", "sub"/, "rm", "-d", "demo:/tree");
   });
 
+  const TREES = [
+    { verb: "put", copy: putTree, ends: (name: string) => [join(folder, name), `demo:/${name}`] as const },
+    { verb: "get", copy: getTree, ends: (name: string) => [`demo:/${name}`, join(folder, name)] as const },
+  ];
+  const onDisk = (path: string) => path.replace("demo:", cluster.share);
+  const modeOf = (...path: string[]) => (statSync(join(...path)).mode & 0o7777).toString(8);
+
+  for (const { verb, copy, ends } of TREES)
+    it(`keep modes and times of folders with ${verb} -r, also the second time`, async () => {
+      const [source, target] = ends(`${verb}-modes/top`);
+      const [from, to] = [onDisk(source), onDisk(target)];
+      const modes = { "": "700", empty: "710", locked: "500", "locked/leaf": "750" };
+      const paths = Object.keys(modes);
+      const timesIn = (top: string) => paths.map((path) => Math.round(statSync(join(top, path)).mtimeMs));
+      mkdirSync(join(to, ".."));
+      chmodSync(join(to, ".."), 0o2775);
+      for (const path of paths) mkdirSync(join(from, path), { recursive: true });
+      writeFileSync(join(from, "locked/large"), Buffer.alloc(100_000, 1));
+      writeFileSync(join(from, "locked/leaf/small"), "small");
+      for (const [i, [path, mode]] of Object.entries(modes).entries()) {
+        chmodSync(join(from, path), mode);
+        utimesSync(join(from, path), new Date(), new Date((i - 1.5) * 100_000_250));
+      }
+      try {
+        await copy(context(), source, target);
+        assert.deepEqual(
+          paths.map((path) => modeOf(to, path)),
+          ["2700", "2710", "2500", "2750"],
+        );
+        assert.deepEqual(timesIn(to), timesIn(from));
+        chmodSync(to, 0o755);
+        writeFileSync(join(from, "locked/large"), "anew");
+        await copy(context(), source, target);
+        assert.deepEqual([modeOf(to), modeOf(to, "locked")], ["755", "2500"]);
+        assert.deepEqual(timesIn(to), timesIn(from));
+        execFileSync("diff", ["-r", from, to]);
+      } finally {
+        execFileSync("chmod", ["-R", "u+w", from, to]);
+      }
+    });
+
   it("keep a read-only file until it is writable again", async () => {
     await fine("put", local("kept", "kept"), "demo:/kept");
     await fine("put", local("other", "other"), "demo:/other");
@@ -178,10 +223,6 @@ describe("the command line's files", function () {
     const FILE = /file"?:? (it )?is a file|^file: something stands there$/;
     const FOLDER =
       /^folder: (it is a folder|something stands there)$|^folder is a folder|^demo:folder exists/;
-    const context = () => {
-      const quiet = () => undefined;
-      return { ...makeContext({ endpoints: cluster.endpoints }, {}), out: quiet, say: quiet };
-    };
     type Verb = readonly [verb: string, run: (path: string) => Promise<unknown>, other: string | null];
     /** `other`: a folder where the verb wants a file, or a file where it wants a folder. */
     const finding: readonly Verb[] = [

@@ -2,11 +2,11 @@ import { statSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import type { Session } from "../../client/index.js";
+import type { Session, v1 } from "../../client/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { num } from "../../wire/format.js";
 
-/** A file or folder below the top of a tree; folders come before what they hold. */
+/** A file or folder of a tree, whose top has the empty path; folders come before what they hold. */
 export interface Entry {
   readonly path: string;
   readonly folder: boolean;
@@ -18,7 +18,25 @@ export interface Entry {
 /** Local files are looked at in one go, this many before others have their turn. */
 const AT_A_TIME = 1_000;
 
-/** What a local folder holds, at any depth. */
+/** What stands at a path below `top`. */
+export function localEntry(top: string, path: string): Entry {
+  const stats = statSync(join(top, path));
+  const modifiedMs = Math.round(stats.mtimeMs);
+  return { path, folder: stats.isDirectory(), bytes: stats.size, mode: stats.mode & 0o777, modifiedMs };
+}
+
+/** What a node tells of a path. */
+export function remoteEntry(path: string, info: v1.IFileInfo): Entry {
+  const modifiedMs = num(info.modifiedMs) - num(info.beforeEpochMs);
+  return { path, folder: info.directory === true, bytes: num(info.size), mode: info.mode ?? 0, modifiedMs };
+}
+
+/** The path of the folder that holds it. */
+export function folderOf({ path }: Entry): string {
+  return path.slice(0, Math.max(0, path.lastIndexOf("/")));
+}
+
+/** A local folder and what it holds, at any depth. */
 export async function localEntries(context: CliContext, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
   const visit = async (folder: string): Promise<void> => {
@@ -29,9 +47,7 @@ export async function localEntries(context: CliContext, top: string): Promise<En
         context.say(`${join(top, path)} is no file and no folder: left out`);
         continue;
       }
-      const { size: bytes, mode, mtimeMs } = statSync(join(top, path));
-      const modifiedMs = Math.round(mtimeMs);
-      found.push({ path, folder: entry.isDirectory(), bytes, mode: mode & 0o777, modifiedMs });
+      found.push(localEntry(top, path));
       if (entry.isDirectory()) await visit(path);
     }
   };
@@ -41,23 +57,21 @@ export async function localEntries(context: CliContext, top: string): Promise<En
       error.code === "ENOTDIR" ? "leave out -r" : "check the path",
     );
   });
-  return found;
+  return [localEntry(top, ""), ...found];
 }
 
-/** What a folder of a share holds, at any depth. */
+/** A folder of a share and what it holds, at any depth. */
 export async function remoteEntries(session: Session, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
   const visit = async (folder: string): Promise<void> => {
     const folders: string[] = [];
     for await (const info of session.list(`${top}/${folder}`)) {
       const path = folder === "" ? (info.name ?? "") : `${folder}/${info.name}`;
-      const modifiedMs = num(info.modifiedMs) - num(info.beforeEpochMs);
-      const isFolder = info.directory === true;
-      found.push({ path, folder: isFolder, bytes: num(info.size), mode: info.mode ?? 0, modifiedMs });
-      if (isFolder) folders.push(path);
+      found.push(remoteEntry(path, info));
+      if (info.directory === true) folders.push(path);
     }
     for (const path of folders) await visit(path);
   };
   await visit("");
-  return found;
+  return [remoteEntry("", await session.stat(top)), ...found];
 }

@@ -1,6 +1,6 @@
 import { basename } from "node:path";
 import { packsOf } from "../../wire/packs.js";
-import type { Entry } from "./entries.js";
+import { type Entry, folderOf } from "./entries.js";
 
 /** Files up to this size go together, and are read in one go. */
 export const SMALL = 64 * 1024;
@@ -10,7 +10,7 @@ export function smallByFolder(files: readonly Entry[]): Map<string, Entry[]> {
   const folders = new Map<string, Entry[]>();
   for (const file of files) {
     if (file.bytes > SMALL) continue;
-    const folder = file.path.slice(0, Math.max(0, file.path.lastIndexOf("/")));
+    const folder = folderOf(file);
     const there = folders.get(folder);
     if (there === undefined) folders.set(folder, [file]);
     else there.push(file);

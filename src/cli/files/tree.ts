@@ -1,6 +1,6 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { mkdir, open } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { ErrorCode, HoldfastError, type NewFile, type Session, type SmallFile } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -8,6 +8,7 @@ import { duration, size } from "../../wire/format.js";
 import { printAnswer } from "../document.js";
 import { fetchFile, keepFile } from "./get.js";
 import { type Entry, localEntries, remoteEntries } from "./entries.js";
+import { FolderFinish, localFolders, remoteFolders, type TargetFolders } from "./folders.js";
 import { nameOf, pack, packs, SMALL, smallByFolder } from "./packs.js";
 import { sideBySide } from "./side-by-side.js";
 import { inFolder, type OnInterrupt, remote, withSession } from "./session.js";
@@ -21,8 +22,9 @@ interface Journey {
   readonly entries: readonly Entry[];
   /** What stands at the target already. */
   readonly there: readonly Entry[];
-  /** Makes a folder; it may bring its small files along: answers those that came. */
-  makeFolder(path: string, small: readonly Entry[]): Promise<readonly Entry[]>;
+  readonly folders: TargetFolders;
+  /** Makes a folder with its mode, but open to its owner. Answers the small files that came along; null: it was there. */
+  makeFolder(folder: Entry, small: readonly Entry[]): Promise<readonly Entry[] | null>;
   /** Copies small files of one folder together; answers those that came. */
   copyTogether?(folder: string, small: readonly Entry[]): Promise<readonly Entry[]>;
   /** `onBytes` hears how many bytes of the entry are through. */
@@ -35,18 +37,19 @@ export async function putTree(context: CliContext, local: string, target: string
   const entries = await localEntries(context, local);
   const deadlineMs = context.fileTimeoutMs;
   return withSession(context, async (session, onInterrupt) => {
-    const at = (path: string) => (path === "" ? to : `${to}/${path}`);
+    const folders = remoteFolders(session, to, deadlineMs);
     return travel(context, onInterrupt, {
       verb: "put",
       from: local,
       to,
-      entries: [TOP, ...entries],
+      entries,
+      folders,
       there: await thereAlready(session, to),
-      makeFolder: async (path, small) => {
+      makeFolder: async ({ path, mode, modifiedMs }, small) => {
         // Where they cannot come with the folder they go side by side, after it.
         const along = session.putsWhole ? small : [];
-        const isMine = await makeRemoteFolder(session, at(path), contents(local, along), deadlineMs);
-        return isMine ? along : [];
+        const options = { files: contents(local, along), mode, modifiedMs, deadlineMs };
+        return (await makeRemoteFolder(session, folders.name(path), options)) ? along : null;
       },
       copy: async ({ path, bytes, mode, modifiedMs }, onProgress) => {
         const options = { deadlineMs, mode, modifiedMs, onProgress };
@@ -67,12 +70,9 @@ export async function putTree(context: CliContext, local: string, target: string
   });
 }
 
-/** The folder itself. */
-const TOP: Entry = { path: "", folder: true, bytes: 0, modifiedMs: 0, mode: 0 };
-
 async function thereAlready(session: Session, top: string): Promise<Entry[]> {
   try {
-    return [TOP, ...(await remoteEntries(session, top))];
+    return await remoteEntries(session, top);
   } catch (error) {
     if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return [];
     throw error;
@@ -96,16 +96,19 @@ export async function getTree(context: CliContext, source: string, target: strin
   const deadlineMs = context.fileTimeoutMs;
   return withSession(context, async (session, onInterrupt) => {
     const entries = await remoteEntries(session, from);
-    await mkdir(to, { recursive: true });
+    await mkdir(dirname(to), { recursive: true });
     return travel(context, onInterrupt, {
       verb: "get",
       from,
       to,
       entries,
-      there: await localEntries(context, to),
-      makeFolder: async (path) => {
-        await mkdir(join(to, path), { recursive: true });
-        return [];
+      folders: localFolders(to),
+      there: existsSync(`${to}/`) ? await localEntries(context, to) : [],
+      makeFolder: async ({ path, mode }) => {
+        // Nodes of an earlier version tell no mode.
+        const allowed = mode === 0 && !session.putsWhole ? 0o777 : (mode & 0o777) | 0o700;
+        const made = await mkdir(join(to, path), { recursive: true, mode: allowed });
+        return made === undefined ? null : [];
       },
       copyTogether: async (folder, small) => {
         const came = await session.readFiles(`${from}/${folder}`, small.map(nameOf), { deadlineMs });
@@ -134,6 +137,11 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   const total = missing.reduce((sum, entry) => sum + entry.bytes, 0);
   const progress = progressOf(context, from, total);
   onInterrupt(() => progress.end());
+  const finish = new FolderFinish(
+    context,
+    journey.folders,
+    entries.filter((entry) => entry.folder),
+  );
   let through = 0;
   try {
     const small = smallByFolder(missing);
@@ -146,10 +154,16 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
       progress.at(through);
     };
     const folders = entries.filter(({ path, folder }) => folder && there.get(path)?.folder !== true);
+    await finish.unlock(there, [...folders, ...missing]);
     for (const level of byDepth(folders))
       await sideBySide(
-        level.map(({ path }) => pack(path, small.get(path) ?? [])),
-        async (folder) => take(await journey.makeFolder(folder.path, folder.files)),
+        level.map((folder) => ({ folder, ...pack(folder.path, small.get(folder.path) ?? []) })),
+        async ({ folder, files }) => {
+          const along = await journey.makeFolder(folder, files);
+          if (along === null) return;
+          finish.made(folder);
+          take(along);
+        },
       );
     if (journey.copyTogether)
       await sideBySide(packs(small), async ({ path, files }) =>
@@ -167,9 +181,11 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   } catch (error) {
     progress.end();
     context.say(`broken off after ${size(through)} of ${size(total)}; the same command goes on from there`);
+    await finish.lock().catch(() => undefined);
     throw error;
   }
   progress.end();
+  await finish.finish();
   const done = { files: missing.length, unchanged: files.length - missing.length, bytes: through };
   const tookMs = Math.round(performance.now() - beganMs);
   printAnswer(
@@ -196,11 +212,10 @@ function isSame(entry: Entry, there: Entry | undefined): boolean {
 async function makeRemoteFolder(
   session: Session,
   path: string,
-  files: Iterable<NewFile>,
-  deadlineMs: number,
+  options: Parameters<Session["mkdir"]>[1],
 ): Promise<boolean> {
   try {
-    await session.mkdir(path, { files, deadlineMs });
+    await session.mkdir(path, options);
     return true;
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.OBJECT_NAME_COLLISION) throw error;

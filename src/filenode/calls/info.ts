@@ -51,7 +51,8 @@ export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRe
   return { space };
 }
 
-function checkTime(time: v1.IFileTime | null | undefined): void {
+/** Refuses what is no time. */
+export function checkTime(time: v1.IFileTime | null | undefined): void {
   position(time?.ms, "time");
   position(time?.beforeEpochMs, "time before 1970");
   if ((time?.ticks ?? 0) > TICKS_MAX)

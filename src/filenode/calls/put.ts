@@ -10,6 +10,7 @@ import { dropHandle, takeHandle } from "../handles.js";
 import { clientName, refuseOtherSpelling } from "../paths.js";
 import { type Call, handleOf, needAccess, onHandle, position, type Reply } from "./call.js";
 import { type EffectWish, effectOnce, untilNotOvertaken } from "./effect.js";
+import { checkTime } from "./info.js";
 import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions.js";
 import { shareFor } from "./rights.js";
@@ -27,14 +28,18 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   }
   const path = clientName(request.path ?? "").join("/");
   await refuseOtherSpelling(vfs, path);
-  if (request.files?.length) {
+  if (request.files?.length || request.folder) {
+    const wish = request.folder ?? {};
+    checkTime(wish.modified);
     // Where it has no place, this says so of the folder that the client means.
     await vfs.stat(path);
-    const files = request.files.map(stagedFile);
+    const files = (request.files ?? []).map(stagedFile);
     const bytes = checkedLength(files.reduce((sum, { content }) => sum + content.length, 0));
-    await queued(core, bytes, () => core.staging.fill(call.session, vfs, { share, path, staged, files }));
+    await queued(core, bytes, () =>
+      core.staging.fill(call.session, vfs, { share, path, staged, files, wish }),
+    );
     core.admitReply(call.session);
-    return { write: { written: bytes } };
+    return files.length === 0 ? { done: {} } : { write: { written: bytes } };
   }
   if (request.copy) return copyCall(core, call, vfs, { share, path, staged }, request.copy);
   const data = request.data ?? new Uint8Array(0);

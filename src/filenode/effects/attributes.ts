@@ -40,7 +40,8 @@ function wantedOf(change: v1.SetInfoRequest): VfsAttributes {
   };
 }
 
-function msOf({ ms, beforeEpochMs }: v1.IFileTime): number {
+/** Below zero before 1970. */
+export function msOf({ ms, beforeEpochMs }: v1.IFileTime): number {
   return (ms ?? 0) - (beforeEpochMs ?? 0);
 }
 

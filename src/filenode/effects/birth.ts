@@ -13,10 +13,17 @@ export function birthplace(path: string, own: string): string {
  * Makes something new under the name `own`, with the group, access list and mode that the folder gives in which it is to
  * stand: so it is made there and moved away. A second run finds it at either place.
  */
-export async function makeAsIn(vfs: Vfs, path: string, own: string, kind: "file" | "folder"): Promise<void> {
+export async function makeAsIn(
+  vfs: Vfs,
+  path: string,
+  own: string,
+  kind: "file" | "folder",
+  folderMode?: number,
+): Promise<void> {
   if ((await vfs.stat(own)) !== null) return;
   const made = birthplace(path, own);
-  const make = kind === "folder" ? vfs.makeDirectory(made) : vfs.create(made).then((file) => file.close());
+  const make =
+    kind === "folder" ? vfs.makeDirectory(made, folderMode) : vfs.create(made).then((file) => file.close());
   await unless(ErrorCode.OBJECT_NAME_COLLISION, make);
   try {
     await vfs.rename(made, own);

@@ -25,7 +25,7 @@ export function guardedVfs(vfs: Vfs, change: Gate, sync: Gate): Vfs {
     link: async (from, to) => change(() => vfs.link(from, to)),
     rename: async (from, to) => change(() => vfs.rename(from, to)),
     unlink: async (path) => change(() => vfs.unlink(path)),
-    makeDirectory: async (path) => change(() => vfs.makeDirectory(path)),
+    makeDirectory: async (path, mode) => change(() => vfs.makeDirectory(path, mode)),
     removeDirectory: async (path) => change(() => vfs.removeDirectory(path)),
     list: (path, after, limit) => vfs.list(path, after, limit),
     names: (path) => vfs.names(path),

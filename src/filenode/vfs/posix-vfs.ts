@@ -121,11 +121,9 @@ export class PosixVfs implements Vfs {
     return this.at(path, `delete ${path}`, unlink);
   }
 
-  async makeDirectory(path: string): Promise<void> {
+  async makeDirectory(path: string, mode = 0o777): Promise<void> {
     this.guard.check();
-    await this.at(path, `make folder ${path}`, (name) =>
-      mkdir(name, path === EFFECTS_FOLDER ? 0o700 : 0o777),
-    );
+    await this.at(path, `make folder ${path}`, (name) => mkdir(name, path === EFFECTS_FOLDER ? 0o700 : mode));
   }
 
   removeDirectory(path: string): Promise<void> {
@@ -137,10 +135,7 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const what = `set attributes of ${path}`;
     return this.pinned(path, what, async (name, stats) => {
-      if (attributes.readOnly !== undefined) {
-        const mode = Number(stats.mode & 0o777n);
-        await chmod(name, attributes.readOnly ? mode & ~0o222 : mode | 0o200);
-      }
+      if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { marks, createdMs, createdTicks } = attributes;
       if (marks !== undefined || createdMs !== undefined)
@@ -360,6 +355,16 @@ async function openWritable(name: string, flags: number, before: BigIntStats): P
       await closeFd(pinned);
     }
   }
+}
+
+/** A folder goes on handing down its group, unless the service is forbidden to name that bit (RestrictSUIDSGID). */
+async function setReadOnly(name: string, stats: BigIntStats, readOnly: boolean): Promise<void> {
+  const before = Number(stats.mode & (stats.isDirectory() ? 0o3777n : 0o777n));
+  const mode = readOnly ? before & ~0o222 : before | 0o200;
+  await chmod(name, mode).catch((error: unknown) => {
+    if (errnoOf(error) !== "EPERM") throw error;
+    return chmod(name, mode & ~0o2000);
+  });
 }
 
 /** Entries that one call of the kernel reads. */

@@ -53,8 +53,8 @@ export class ReplaceableVfs implements Vfs {
     return this.on((vfs) => vfs.unlink(path));
   }
 
-  makeDirectory(path: string): Promise<void> {
-    return this.on((vfs) => vfs.makeDirectory(path));
+  makeDirectory(path: string, mode?: number): Promise<void> {
+    return this.on((vfs) => vfs.makeDirectory(path, mode));
   }
 
   removeDirectory(path: string): Promise<void> {
