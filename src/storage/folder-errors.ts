@@ -1,4 +1,5 @@
 import { REBUILD_FROM_PEERS, StorageError, storageFailed, type StorageTrouble } from "./errors.js";
+import { errnoOf } from "../wire/errno.js";
 
 interface Reason {
   /** The system's names for it, and its words, which are all that RocksDB passes on. */
@@ -152,7 +153,7 @@ function reasonOf(error: Error): Reason | undefined {
 }
 
 function codeOf(error: Error): string | undefined {
-  return (error as NodeJS.ErrnoException).code;
+  return errnoOf(error) || undefined;
 }
 
 /** RocksDB ends its text with what the system said, behind the path. */

@@ -1,4 +1,5 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { errnoOf } from "../../wire/errno.js";
 
 const CODES: Record<string, ErrorCode> = {
   ENOENT: ErrorCode.OBJECT_NAME_NOT_FOUND,
@@ -36,11 +37,7 @@ const WORDS: Record<string, string> = {
   ENOTEMPTY: "the folder is not empty",
 };
 
-/** The errno name of something thrown by node:fs, or the empty string. */
-export function errnoOf(thrown: unknown): string {
-  const code = (thrown as { code?: unknown } | null)?.code;
-  return typeof code === "string" ? code : "";
-}
+export { errnoOf };
 
 /** A descriptor of storage that was mounted anew (ESTALE), or whose server process ended (ENOTCONN): it never works again. */
 export function isStale(thrown: unknown): boolean {

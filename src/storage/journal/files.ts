@@ -1,6 +1,7 @@
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
+import { errnoOf } from "../../wire/errno.js";
 
 /** The calls by which the store changes files. Tests put a disk in their place that forgets what was not synced. */
 export type Files = Pick<
@@ -30,7 +31,7 @@ export class Damage extends Error {
 
 /** Whether a call failed because the disk, or a quota on it, is used up. */
 export function isFull(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
+  const code = errnoOf(error);
   return code === "ENOSPC" || code === "EDQUOT";
 }
 
