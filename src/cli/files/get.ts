@@ -9,6 +9,7 @@ import { doneWith } from "../../wire/piece.js";
 import { type LocalFile, openLocalFile } from "./local-file.js";
 import { type OnInterrupt, READER_AWAY_MS, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
+import { errnoOf } from "../../wire/errno.js";
 
 /** A file that is written anew again and again is given up after so many looks. */
 const TRIES_MAX = 5;
@@ -65,7 +66,7 @@ export async function fetchFile(
     await file.finish(attributesOf(await download(context, fetch, file, watcher)));
   } catch (error) {
     file.discard();
-    throw error;
+    throw explained(error, fetch.to);
   } finally {
     whole();
   }
@@ -79,8 +80,16 @@ export async function keepFile(to: string, { info, content }: SmallFile): Promis
     await file.finish(attributesOf(info));
   } catch (error) {
     file.discard();
-    throw error;
+    throw explained(error, to);
   }
+}
+
+/** The system does not say which file has found no room. */
+function explained(error: unknown, to: string): unknown {
+  const errno = errnoOf(error);
+  if (errno !== "ENOSPC" && errno !== "EDQUOT") return error;
+  const why = errno === "ENOSPC" ? "there is no room left" : "the quota is used up";
+  return new HoldfastError(ErrorCode.DISK_FULL, `${to} cannot be written: ${why}`, { cause: error });
 }
 
 function attributesOf({ mode, modifiedMs, beforeEpochMs }: v1.IFileInfo) {
