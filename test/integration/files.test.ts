@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import {
   chmodSync,
   lstatSync,
@@ -17,6 +17,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { askAny } from "../../src/admin/ask.js";
 import { makeContext } from "../../src/cli/context.js";
 import * as names from "../../src/cli/commands/files.js";
 import { attrib } from "../../src/cli/files/attrib.js";
@@ -24,7 +25,7 @@ import { get } from "../../src/cli/files/get.js";
 import { put } from "../../src/cli/files/put.js";
 import { getTree, putTree } from "../../src/cli/files/tree.js";
 import { connect, HoldfastError } from "../../src/client/index.js";
-import { type Ended, TestCluster, until } from "./cluster.js";
+import { bin, type Ended, ended, TestCluster, until } from "./cluster.js";
 
 /** `holdfast files` as people type it, on one cluster. */
 describe("the command line's files", function () {
@@ -204,6 +205,65 @@ describe("the command line's files", function () {
         execFileSync("chmod", ["-R", "u+w", from, to]);
       }
     });
+
+  const started = (...args: string[]) =>
+    spawn(process.execPath, [bin, "--endpoints", cluster.endpoints, "files", ...args]);
+
+  for (const { verb, copy, ends } of TREES)
+    it(`go on after ${verb} -r was killed, without what had arrived`, async () => {
+      const [source, target] = ends(`${verb}-killed`);
+      const [from, to] = [onDisk(source), onDisk(target)];
+      mkdirSync(from, 0o700);
+      const small = ["a", "b", "c"];
+      for (const name of small) writeFileSync(join(from, name), name);
+      // Small files go first. This hole takes no room, and far longer than the kill.
+      writeFileSync(join(from, "endless"), "");
+      truncateSync(join(from, "endless"), 2 ** 38);
+      const identities = () =>
+        small.map((name) => statSync(join(to, name))).map(({ ino, ctimeMs }) => [ino, ctimeMs]);
+      const child = started(verb, "-r", source, target);
+      const end = ended(child);
+      await until("the small files have arrived", 60_000, identities).finally(() => child.kill("SIGKILL"));
+      assert.equal((await end).signal, "SIGKILL");
+      assert.equal(modeOf(to), "700");
+      assert.ok(!readdirSync(to).includes("endless"));
+      const before = identities();
+      // Under another name, so that nothing waits for the handle of the dead.
+      writeFileSync(join(from, "rest"), "rest");
+      rmSync(join(from, "endless"));
+      let said = "";
+      await copy({ ...context(), out: (text) => void (said += text) }, source, target);
+      assert.match(said, /1 files.*3 were there already/);
+      assert.deepEqual(identities(), before);
+      execFileSync("diff", ["-r", "-x", "*.part", from, to]);
+    });
+
+  it("are fetched into devices, and a full one is told in one line", async () => {
+    writeFileSync(join(cluster.share, "for-devices"), "text");
+    await get(context(), "demo:/for-devices", "/dev/null");
+    const { code, stderr } = await files("get", "demo:/for-devices", "/dev/full");
+    assert.equal(code, 1);
+    assert.match(stderr, /^holdfast: DISK_FULL: \/dev\/full cannot be written: there is no room left\n$/);
+    for (const device of ["/dev/null", "/dev/full"]) assert.ok(statSync(device).isCharacterDevice());
+  });
+
+  it("are read by get and cat with a handle that ends soon without them", async () => {
+    writeFileSync(join(cluster.share, "long"), "");
+    truncateSync(join(cluster.share, "long"), 2 ** 38);
+    const readers = [started("cat", "demo:/long"), started("get", "demo:/long", "/dev/null")];
+    const timeouts = await until("both have it open", 60_000, async () => {
+      const { handles } = await askAny(
+        { endpoints: cluster.endpoints.split(","), timeoutMs: 5_000 },
+        "ListHandles",
+        {},
+      );
+      const open = (handles ?? []).filter(({ path }) => path === "long");
+      return open.length === 2 && open.map(({ timeoutMs }) => timeoutMs);
+    }).finally(() => {
+      for (const reader of readers) reader.kill("SIGKILL");
+    });
+    assert.deepEqual(timeouts, [5_000, 5_000]);
+  });
 
   it("keep a read-only file until it is writable again", async () => {
     await fine("put", local("kept", "kept"), "demo:/kept");
