@@ -27,6 +27,7 @@ const FLOORS = {
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["raft", "replica", "runtime", "state", "wire"],
   filenode: ["coordinator", "runtime", "wire"],
+  memory: ["coordinator", "filenode", "runtime", "state", "wire"],
   protocols: ["filenode", "runtime", "wire"],
   client: ["runtime", "wire"],
   admin: ["client", "wire"],

@@ -21,6 +21,8 @@ import { openNodeStorage } from "./open-storage.js";
 import { openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
+import { isCrashArmed } from "../filenode/crash-points.js";
+import { rehearseTakeover } from "./rehearsal.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
 import { version } from "./version.js";
@@ -147,6 +149,11 @@ async function assemble(
   storage.onFailure((error) => fatal(diskFailure(config, error)));
   undo.add("pid file", writePidFile(config.data));
   log.info({ roles: config.roles, options: config.options }, "starting");
+  // It passes crash points, which are meant for real calls.
+  if (!isCrashArmed)
+    await rehearseTakeover().catch((error: unknown) =>
+      log.warn({ error: String(error) }, "the rehearsal of a takeover failed"),
+    );
 
   const grpc = new GrpcServer(config, certificates?.server());
   // After the replica: it hands leadership over, and answers what it has taken, while others can reach it.

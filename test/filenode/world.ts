@@ -6,9 +6,9 @@ import { createFileNode, type FileNodeImpl } from "../../src/filenode/file-node.
 import type { Runtime } from "../../src/runtime/api.js";
 import { nullMeter } from "../../src/runtime/null.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../src/state/index.js";
-import { LocalCoordinator, type LocalJournal } from "../../src/testing/local-coordinator.js";
-import { MemoryShare } from "../../src/testing/memory-share.js";
-import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory-vfs.js";
+import { LocalCoordinator, type LocalJournal } from "../../src/memory/local-coordinator.js";
+import { MemoryShare } from "../../src/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../src/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

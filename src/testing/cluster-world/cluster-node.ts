@@ -15,7 +15,7 @@ import { loadExit, refusedExit, replicaExit, storageExit } from "../../node/stor
 import { DiskGuard, type NodeStorage } from "../../storage/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { LogOracle } from "../log-oracle/index.js";
-import type { MemoryShare } from "../memory-share.js";
+import type { MemoryShare } from "../../memory/memory-share.js";
 import {
   SimClock,
   SimDisk,

@@ -4,7 +4,7 @@ import { LockExclusion } from "../checkers/index.js";
 import { LogOracle } from "../log-oracle/index.js";
 import type { ReplicaNode } from "../../replica/replica.js";
 import { NODE_EXIT } from "../../node/exit-codes.js";
-import { MemoryShare } from "../memory-share.js";
+import { MemoryShare } from "../../memory/memory-share.js";
 import {
   CALM,
   SimClock,

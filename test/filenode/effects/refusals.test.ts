@@ -3,8 +3,8 @@ import type { Vfs } from "../../../src/filenode/api.js";
 import { birthplace } from "../../../src/filenode/effects/birth.js";
 import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
 import { sessionOfStaged } from "../../../src/filenode/effects/names.js";
-import { MemoryShare } from "../../../src/testing/memory-share.js";
-import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory-vfs.js";
+import { MemoryShare } from "../../../src/memory/memory-share.js";
+import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { build, type Operation, operations, readTree } from "./operations.js";
 

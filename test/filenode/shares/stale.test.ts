@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../../src/filenode/api.js";
-import { MemoryVfs } from "../../../src/testing/memory-vfs.js";
+import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { TestClient, World } from "../world.js";
 

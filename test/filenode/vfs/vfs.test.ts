@@ -2,8 +2,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
-import { MemoryShare } from "../../../src/testing/memory-share.js";
-import { MemoryVfs } from "../../../src/testing/memory-vfs.js";
+import { MemoryShare } from "../../../src/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { vfsConformance } from "../../../src/testing/vfs-conformance.js";
 
 describe("a share in memory", () => {

@@ -11,9 +11,9 @@ import type { Log, Runtime } from "../../../src/runtime/api.js";
 import { realClock, realRandom, realScheduler } from "../../../src/runtime/index.js";
 import { nullLog, nullMeter } from "../../../src/runtime/null.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../../src/state/index.js";
-import { LocalCoordinator } from "../../../src/testing/local-coordinator.js";
-import { MemoryShare } from "../../../src/testing/memory-share.js";
-import { MemoryVfs } from "../../../src/testing/memory-vfs.js";
+import { LocalCoordinator } from "../../../src/memory/local-coordinator.js";
+import { MemoryShare } from "../../../src/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { PASSWORD } from "./client.js";
 
 const TICK_MS = 20;

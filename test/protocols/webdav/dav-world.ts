@@ -14,7 +14,7 @@ import { Users } from "../../../src/protocols/users/users.js";
 import { webdavProtocol } from "../../../src/protocols/webdav/server.js";
 import { realClock, realRandom, realScheduler, type Runtime } from "../../../src/runtime/index.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../../src/state/index.js";
-import { LocalCoordinator } from "../../../src/testing/local-coordinator.js";
+import { LocalCoordinator } from "../../../src/memory/local-coordinator.js";
 import { memoryLog, memoryMeter } from "../../../src/testing/memory-runtime.js";
 import { TestLease } from "../../filenode/world.js";
 

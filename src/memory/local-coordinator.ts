@@ -12,7 +12,7 @@ export interface LocalJournal {
 
 /**
  * A coordinator of one member in this process: the real state machine without consensus. For tests of file nodes, and
- * for trying the state by hand. Commands pass through their wire form, as they do in the log.
+ * for the rehearsal of a takeover. Commands pass through their wire form, as they do in the log.
  */
 export class LocalCoordinator {
   private readonly watches = new Set<{ readonly node: string; readonly events: CoordinatorEvents }>();
