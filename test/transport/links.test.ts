@@ -156,6 +156,16 @@ describe("peer links", () => {
     await until("the last words", () => commitsOf(b).length === 50);
   });
 
+  it("say them also behind frames that fill the line", async () => {
+    const [a, b] = await joined();
+    const entries = [{ index: 1, term: 1, data: Buffer.alloc(32 * 1024) }];
+    for (let commit = 1; commit < 50; commit++)
+      a.transport.send(2, { raft: { messages: [{ from: 1, to: 2, term: 1, commit, entries }] } });
+    a.transport.send(2, heartbeat(1, 2, 50));
+    await a.stop();
+    await until("the last words", () => commitsOf(b).length === 50);
+  });
+
   it("are dialled until the peer is there", async () => {
     const port = await freePort();
     const a = await start(1);
