@@ -6,6 +6,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { num } from "../../wire/format.js";
 import { doneWith } from "../../wire/piece.js";
+import { remoteEntry } from "./entries.js";
 import { type LocalFile, openLocalFile } from "./local-file.js";
 import { type OnInterrupt, READER_AWAY_MS, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
@@ -63,7 +64,7 @@ export async function fetchFile(
   const file = await openLocalFile(fetch.to);
   const whole = onInterrupt(() => file.discard());
   try {
-    await file.finish(attributesOf(await download(context, fetch, file, watcher)));
+    await file.finish(remoteEntry(fetch.to, await download(context, fetch, file, watcher)));
   } catch (error) {
     file.discard();
     throw explained(error, fetch.to);
@@ -77,7 +78,7 @@ export async function keepFile(to: string, { info, content }: SmallFile): Promis
   const file = await openLocalFile(to);
   try {
     await file.add(content);
-    await file.finish(attributesOf(info));
+    await file.finish(remoteEntry(to, info));
   } catch (error) {
     file.discard();
     throw explained(error, to);
@@ -90,10 +91,6 @@ function explained(error: unknown, to: string): unknown {
   if (errno !== "ENOSPC" && errno !== "EDQUOT") return error;
   const why = errno === "ENOSPC" ? "there is no room left" : "the quota is used up";
   return new HoldfastError(ErrorCode.DISK_FULL, `${to} cannot be written: ${why}`, { cause: error });
-}
-
-function attributesOf({ mode, modifiedMs, beforeEpochMs }: v1.IFileInfo) {
-  return { mode: mode ?? 0, modifiedMs: num(modifiedMs) - num(beforeEpochMs) };
 }
 
 /** Answers what the file is whose content came. */

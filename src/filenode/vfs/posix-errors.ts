@@ -37,8 +37,6 @@ const WORDS: Record<string, string> = {
   ENOTEMPTY: "the folder is not empty",
 };
 
-export { errnoOf };
-
 /** A descriptor of storage that was mounted anew (ESTALE), or whose server process ended (ENOTCONN): it never works again. */
 export function isStale(thrown: unknown): boolean {
   const errno = errnoOf(thrown);

@@ -2,7 +2,8 @@ import { fchmod, fstatSync, ftruncate } from "node:fs";
 import type { FileAttributes, VfsFile, VfsStat } from "../api.js";
 import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, readAt, statFd, writeAt } from "./posix-calls.js";
-import { errnoOf, fileError, isStale } from "./posix-errors.js";
+import { errnoOf } from "../../wire/errno.js";
+import { fileError, isStale } from "./posix-errors.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
 import type { SyncGuard } from "./sync-guard.js";
 

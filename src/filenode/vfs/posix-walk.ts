@@ -4,7 +4,8 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { EFFECTS_FOLDER } from "../paths.js";
 import { LOCAL_TYPES } from "./local-storage.js";
 import { closeFd, openFd, statFd } from "./posix-calls.js";
-import { errnoOf, fileError } from "./posix-errors.js";
+import { errnoOf } from "../../wire/errno.js";
+import { fileError } from "./posix-errors.js";
 
 /** Not in node:fs: a descriptor that only names a place, which needs no permission to read and opens no device. */
 export const O_PATH = 0o10000000;
