@@ -54,7 +54,10 @@ export interface RaftStatus {
     readonly state: "probe" | "replicate" | "snapshot";
     readonly match: Index;
     readonly next: Index;
+    /** Heard from since the last check of the quorum, so false for all just after one. */
     readonly recentActive: boolean;
+    /** The leader itself, or heard from within an election timeout. */
+    readonly answers: boolean;
     readonly isLearner: boolean;
     readonly inflightMessages: number;
     readonly inflightBytes: number;

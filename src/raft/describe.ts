@@ -152,7 +152,11 @@ export function describeBatch(batch: PersistBatch): string {
 
 /** `StateReplicate match=14 next=15 paused inflight=3[full]`, from the status of a leader. */
 export function describeProgress(
-  progress: RaftStatus["progress"][number] & { paused?: boolean; full?: boolean; pendingSnapshot?: number },
+  progress: Omit<RaftStatus["progress"][number], "answers"> & {
+    paused?: boolean;
+    full?: boolean;
+    pendingSnapshot?: number;
+  },
 ): string {
   let text = `${PROGRESS_NAMES[progress.state]} match=${progress.match} next=${progress.next}`;
   if (progress.isLearner) text += " learner";

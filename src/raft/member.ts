@@ -202,17 +202,18 @@ function statusOf(core: Core): RaftStatus {
     confIndex: core.confIndex,
     transferTarget: lead?.transfer?.target ?? NONE,
     progress:
-      lead === null ? [] : tracker.ids.map((id, i) => progressStatus(id, tracker.items[i] as Progress)),
+      lead === null ? [] : tracker.ids.map((id, i) => progressStatus(core, id, tracker.items[i] as Progress)),
   };
 }
 
-function progressStatus(id: RaftId, progress: Progress): RaftStatus["progress"][number] {
+function progressStatus(core: Core, id: RaftId, progress: Progress): RaftStatus["progress"][number] {
   return {
     id,
     state: STATE_NAMES[progress.state],
     match: progress.match,
     next: progress.next,
     recentActive: progress.recentActive,
+    answers: id === core.id || progress.silentTicks < core.options.electionTicks,
     isLearner: progress.isLearner,
     inflightMessages: progress.inflights.count,
     inflightBytes: progress.inflights.bytes,

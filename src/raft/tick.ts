@@ -23,6 +23,7 @@ function tickElection(core: Core): void {
 }
 
 function tickLeader(core: Core): void {
+  for (const progress of core.tracker.items) progress.silentTicks++;
   core.heartbeatElapsed++;
   core.electionElapsed++;
   if (core.electionElapsed >= core.options.electionTicks) {

@@ -68,8 +68,8 @@ function bestSuccessor({ raft, connected }: Member): RaftId {
   const status = raft.status();
   let best = 0;
   let bestMatch = -1;
-  for (const { id, isLearner, recentActive, match } of status.progress) {
-    if (id === status.id || isLearner || !recentActive || !connected.has(id)) continue;
+  for (const { id, isLearner, answers, match } of status.progress) {
+    if (id === status.id || isLearner || !answers || !connected.has(id)) continue;
     if (match > bestMatch) [best, bestMatch] = [id, match];
   }
   return best;
@@ -213,7 +213,7 @@ function spread(member: Member): void {
     const { index, deadlineMs, done } = change;
     const told = () => done(null);
     if (clock.monotonicMs() >= deadlineMs || !role.isLeader) told();
-    else if (progress.some((p) => !p.isLearner && p.recentActive && p.match < index)) waiting.push(change);
+    else if (progress.some((p) => !p.isLearner && p.answers && p.match < index)) waiting.push(change);
     else readBarrier(member, deadlineMs).then(told, told);
   }
   waits.spreading = waiting;

@@ -127,7 +127,7 @@ const LAG_MAX = 1_000;
 function lagProblem(id: number, name: string, status: RaftStatus): v1.IErrorDetail | null {
   const progress = status.progress.find((p) => p.id === id);
   const lag = status.lastIndex - (progress?.match ?? 0);
-  const follows = progress?.recentActive === true && progress.state === "replicate";
+  const follows = progress?.answers === true && progress.state === "replicate";
   if (follows && lag <= LAG_MAX) return null;
   const state = follows
     ? `lacks ${lag} entries (at most ${LAG_MAX})`
@@ -139,9 +139,7 @@ function lagProblem(id: number, name: string, status: RaftStatus): v1.IErrorDeta
 function quorumProblem(id: number, name: string, status: RaftStatus): v1.IErrorDetail | null {
   const remaining = status.config.voters.filter((voter) => voter !== id);
   if (remaining.length === 0) return precondition(`${name} is the last voter`, "promote another one first");
-  const alive = remaining.filter(
-    (voter) => voter === status.id || status.progress.find((p) => p.id === voter)?.recentActive === true,
-  );
+  const alive = status.progress.filter((p) => p.answers && remaining.includes(p.id));
   if (alive.length > remaining.length / 2) return null;
   return precondition(
     `without ${name} only ${alive.length} of ${remaining.length} voters would answer: the quorum would be lost`,

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { listMembers } from "../../src/node/admin/members.js";
 import { FOUNDED_AT } from "../../src/storage/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
@@ -62,6 +63,26 @@ describe("replica, a voter goes", () => {
     cluster.crash(gone);
     cluster.crash(leader.raftId);
     await serves(cluster);
+  });
+
+  it("the leader counts the living rightly at any moment, also just after it has checked its quorum", async () => {
+    const cluster = await clusterOf(3);
+    const leader = await cluster.ready();
+    const dead = cluster.follower().raftId;
+    cluster.crash(dead);
+    cluster.network.latencyMs = 5;
+    await cluster.world.pass(2_000);
+    const living = [1, 2, 3].filter((id) => id !== dead);
+    const removal = { action: "remove", member: memberRecord(leader.raftId) } as const;
+    for (let ms = 0; ms < 1_000; ms++) {
+      assert.match((await leader.changeMembers(removal))?.message ?? "", /only 1 of 2 voters/);
+      const active = listMembers(leader).progress?.filter((each) => each.active);
+      assert.deepEqual(
+        active?.map(({ raftId }) => raftId),
+        living,
+      );
+      await cluster.world.pass(1);
+    }
   });
 
   it("a leader that nobody can follow stays, and says so", async () => {

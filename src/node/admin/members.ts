@@ -19,7 +19,7 @@ export function listMembers(replica: Replica): v1.IListMembersReply {
         voter: voters.has(raftId),
         state: known === undefined ? "" : raftId === raft.id ? "leader" : known.state,
         match: known?.match ?? 0,
-        active: known !== undefined && (raftId === raft.id || known.recentActive),
+        active: known?.answers ?? false,
       };
     }),
   };
@@ -113,7 +113,7 @@ function bestFollower(replica: Replica): number {
   const { raft } = replica.status();
   const leader = replica.leader().leaderId;
   const others = raft.config.voters.filter((id) => id !== leader);
-  const match = new Map(raft.progress.map((each) => [each.id, each.recentActive ? each.match : -1]));
+  const match = new Map(raft.progress.map((each) => [each.id, each.answers ? each.match : -1]));
   const [best] = others.sort((a, b) => (match.get(b) ?? 0) - (match.get(a) ?? 0) || a - b);
   if (best === undefined) {
     throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, "there is no other voter to lead", {
@@ -172,8 +172,8 @@ const LOOK_AGAIN_MS = 500;
 const LOOK_EVERY_MS = 25;
 
 /**
- * The same for an operator. After its election, and after each election timeout, the leader counts anew which members answer.
- * Asked right then, it takes living members for dead and refuses what the next heartbeats allow.
+ * The same for an operator. Right after its election a leader has not heard from all members yet: it takes living ones
+ * for dead, and refuses what the next heartbeats allow.
  */
 export async function changeMembersPatiently(
   replica: Replica,

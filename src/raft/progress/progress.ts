@@ -25,6 +25,8 @@ export class Progress {
   pendingSnapshot: Index = 0;
   /** Heard from since the last check of the quorum. */
   recentActive = false;
+  /** Since it was last heard from. For `status` alone: no rule of the protocol reads it. */
+  silentTicks = Number.POSITIVE_INFINITY;
   /** No append until the next heartbeat response. */
   paused = false;
   inflights: Inflights;
@@ -50,6 +52,11 @@ export class Progress {
     this.pendingSnapshot = 0;
     this.state = state;
     this.inflights = new Inflights(this.messagesMax, this.bytesMax);
+  }
+
+  heard(): void {
+    this.recentActive = true;
+    this.silentTicks = 0;
   }
 
   /** Looks for the point of agreement: after match, or after the snapshot that was just delivered. */
@@ -135,6 +142,7 @@ export class Progress {
     copy.sentCommit = this.sentCommit;
     copy.pendingSnapshot = this.pendingSnapshot;
     copy.recentActive = this.recentActive;
+    copy.silentTicks = this.silentTicks;
     copy.paused = this.paused;
     copy.inflights = this.inflights.clone();
     return copy;

@@ -62,7 +62,7 @@ export function stepLeader(core: Core, lead: LeaderState, message: Message): voi
 }
 
 function handleAppendResponse(core: Core, lead: LeaderState, message: Message, progress: Progress): void {
-  progress.recentActive = true;
+  progress.heard();
   // From before the peer was removed and added again: it tells nothing about the log that it has now (lesson L13).
   if (message.session !== progress.session && message.from !== core.id) return;
   if (message.reject) handleReject(core, message, progress);
@@ -122,7 +122,7 @@ function handleAck(core: Core, lead: LeaderState, message: Message, progress: Pr
 }
 
 function handleHeartbeatResponse(core: Core, lead: LeaderState, message: Message, progress: Progress): void {
-  progress.recentActive = true;
+  progress.heard();
   progress.paused = false;
   // For a full window this is the empty append that may bring an answer; for a probe that is caught up it is what lets
   // it go back to replicating.
