@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openLocalFile } from "../../src/cli/files/local-file.js";
@@ -34,6 +35,21 @@ describe("a download on its way", () => {
     const bulk = new PastCache(join(folder, "none"), () => Promise.reject(new Error("no room")));
     await assert.rejects(bulk.write(Buffer.alloc(MIB), 0), /no room/);
     await bulk.close();
+  });
+
+  it("removes what a killed one has left, but not what one that lives or runs on another host writes", async () => {
+    const module = new URL("../../src/cli/files/local-file.js", import.meta.url).href;
+    const script = `const { openLocalFile } = await import(${JSON.stringify(module)});
+      await openLocalFile(${JSON.stringify(join(folder, "f"))});
+      process.kill(process.pid, "SIGKILL");`;
+    const { pid } = spawnSync(process.execPath, ["--input-type=module", "-e", script]);
+    const [left = ""] = readdirSync(folder);
+    assert.match(left, /\.part$/);
+    const others = [left.replace(`-${pid}-`, `-${process.ppid}-`), left.replace(/-\w+/, "-00000000")];
+    for (const name of others) writeFileSync(join(folder, name), "");
+    const file = await openLocalFile(join(folder, "f"));
+    await file.finish({ mode: 0o644, modifiedMs: 0 });
+    assert.deepEqual(readdirSync(folder).sort(), [...others, "f"].sort());
   });
 
   it("knows what it holds, zeros that take no room among it", async () => {

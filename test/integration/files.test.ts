@@ -235,7 +235,7 @@ describe("the command line's files", function () {
       await copy({ ...context(), out: (text) => void (said += text) }, source, target);
       assert.match(said, /1 files.*3 were there already/);
       assert.deepEqual(identities(), before);
-      execFileSync("diff", ["-r", "-x", "*.part", from, to]);
+      execFileSync("diff", ["-r", from, to]);
     });
 
   it("are fetched into devices, and a full one is told in one line", async () => {

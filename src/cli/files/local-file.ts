@@ -17,10 +17,11 @@ import {
   writeSync,
 } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import type { HoldfastError } from "../../client/index.js";
 import { isZeros } from "../../wire/same-bytes.js";
 import { usageError } from "../context.js";
+import { newPart } from "./part-names.js";
 import { PastCache } from "./past-cache.js";
 
 /** Where a download goes, written as `cp` would and seen only when it is whole. */
@@ -57,9 +58,6 @@ const USER_MODE = 0o777;
 const SMALL = 64 * 1024;
 /** So much of a file goes into the cache, where whatever reads it next finds it. */
 const CACHED = 64 * 1024 * 1024;
-/** Two processes may have the same number, one after the other. */
-const STARTED = Date.now().toString(36);
-let parts = 0;
 
 /**
  * A file that grows under another name. The calls that only touch names and attributes are made at once: for a folder of small
@@ -78,9 +76,7 @@ class PartFile implements LocalFile {
     private readonly there: Stats | undefined,
   ) {
     this.target = there === undefined ? to : realpathSync(to);
-    // The name is short, for the target's own may be as long as a name can be; other programs do not read what is not there
-    // yet.
-    this.part = join(dirname(this.target), `.holdfast-${process.pid}-${STARTED}-${++parts}.part`);
+    this.part = newPart(dirname(this.target));
     try {
       this.fd = openSync(this.part, "wx+", 0o600);
     } catch (error) {
