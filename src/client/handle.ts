@@ -197,8 +197,10 @@ export class Handle {
         modifiedMs < 0 ? { basic: { modified: { beforeEpochMs: -modifiedMs } } } : { modifiedMs },
         options,
       );
-    if (readOnly !== undefined)
-      await this.#setInfo({ attributes: readOnly ? Attribute.READ_ONLY : 0 }, options);
+    if (readOnly === undefined) return;
+    // The call sets all attributes at once.
+    const others = ((await this.stat(options)).attributes ?? 0) & (Attribute.HIDDEN | Attribute.SYSTEM);
+    await this.#setInfo({ attributes: others | (readOnly ? Attribute.READ_ONLY : 0) }, options);
   }
 
   /** Marks or unmarks the file for deletion when its last handle closes. */

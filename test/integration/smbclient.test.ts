@@ -197,6 +197,18 @@ describe("holdfast up, for the user demo", function () {
     );
 
     it(
+      "hides a file, which stays hidden when holdfast files attrib switches read-only",
+      undisturbed(async () => {
+        writeFileSync(join(folder, "marked"), "marked");
+        await smbclient(0, SHARE, "-c", "put marked; setmode marked +hs");
+        await cli("files", "attrib", "--read-only", "demo:/marked");
+        assert.match(await smbclient(1, SHARE, "-c", "ls marked"), /marked +AHSR /);
+        await cli("files", "attrib", "--writable", "demo:/marked");
+        assert.match(await smbclient(2, SHARE, "-c", "ls marked"), /marked +AHS /);
+      }),
+    );
+
+    it(
       "holds a file, and holdfast handles shows who",
       undisturbed(async () => {
         writeFileSync(join(folder, "held.txt"), "held");
