@@ -187,6 +187,22 @@ describe("the companion of a node", function () {
     assert.equal(child.exitCode, null);
   });
 
+  it("reports no end where it has hung up itself", async () => {
+    const { heard, word } = await cluster();
+    for (const [node, nonsense] of [
+      ["garbled", "no word\n"],
+      ["endless", "x".repeat(100_000)],
+    ] as const) {
+      const living = connect(companionSocket(folder)).on("error", () => undefined);
+      living.write(`${JSON.stringify({ ...word, node })}\n`);
+      await until("they have met", WITHIN_MS, () => said.includes(`${node} is here`));
+      await new Promise((resolve) => living.once("close", resolve).write(nonsense));
+    }
+    (await node(word)).kill("SIGKILL");
+    await until("a later end is reported", WITHIN_MS, () => said.join().includes("n1 ended"));
+    assert.deepEqual(heard, [{ node: "n1", secret: "00" }]);
+  });
+
   it("outlives connections that it cannot take", () => {
     for (const code of ["ENFILE", "ENOMEM"]) companion.emit("error", new Error(code));
     assert.match(said.join(), /ENFILE.*ENOMEM/);

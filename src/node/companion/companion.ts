@@ -57,12 +57,17 @@ function follow(
 ): void {
   let text = "";
   let word: NodeWord | null | undefined;
+  // Not a node of ours. That the connection ends now says nothing of its process.
+  const hangUp = (): void => {
+    word = undefined;
+    socket.destroy();
+  };
   socket.setEncoding("utf8");
   socket.on("data", (part: string) => {
     text += part;
     const end = text.lastIndexOf("\n");
     if (end < 0) {
-      if (text.length > WORD_BYTES_MAX) socket.destroy();
+      if (text.length > WORD_BYTES_MAX) hangUp();
       return;
     }
     const line = text.slice(text.lastIndexOf("\n", end - 1) + 1, end);
@@ -72,8 +77,7 @@ function follow(
       word = JSON.parse(line) as NodeWord | null;
       if (before === undefined && word !== null) here(word);
     } catch {
-      // Not a node of ours: nothing is reported for it.
-      socket.destroy();
+      hangUp();
     }
   });
   socket.on("error", () => socket.destroy());
