@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -246,6 +246,8 @@ describe("holdfast up", function () {
     const base = await freeBase();
     const endpoints = [0, 1, 2].map((i) => `127.0.0.1:${base + i}`).join(",");
     for (const round of [1, 2]) {
+      // As on a file system that has no sockets.
+      if (round === 2) mkdirSync(join(data, "n2", "companion.sock"));
       const child = spawn(process.execPath, [bin, "up", "--base-port", String(base), "--data", data], {
         stdio: ["ignore", "pipe", "pipe"],
       });
@@ -266,6 +268,10 @@ describe("holdfast up", function () {
       assert.deepEqual([result.code, result.signal], [0, null], result.stderr);
       const stops = result.stderr.split("\n").filter((line) => /^n\d stopped$/.test(line));
       assert.deepEqual(stops, ["n1 stopped", "n2 stopped", "n3 stopped"]);
+      assert.deepEqual(
+        result.stderr.match(/^n\d has no companion/gm),
+        round === 2 ? ["n2 has no companion"] : null,
+      );
       for (const pid of pids) assert.throws(() => process.kill(pid, 0), /ESRCH/);
     }
     const elsewhere = await run(["up", "--base-port", String(base + 1), "--data", data]);

@@ -1,3 +1,4 @@
+import type { Server } from "node:net";
 import { join, resolve } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import { NODE_EXIT } from "../../node/exit-codes.js";
@@ -61,7 +62,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
   process.on("SIGHUP", onSignal);
   context.say(`starting ${nodes.map((node) => node.name).join(", ")}, data in ${shown(data)}`);
   // This process is the companion of its nodes: it learns of their end from the kernel.
-  const companions = await Promise.all(nodes.map((node) => startCompanion(node.data, () => {})));
+  const companions = await Promise.all(nodes.map((node) => accompany(context, node)));
   for (const node of nodes) started.push(start(context, node));
   try {
     const outcome = await Promise.race([asked, ready(started)]);
@@ -88,11 +89,19 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
     await stopAll(context, started);
     return EXIT.ok;
   } finally {
-    for (const companion of companions) companion.close();
+    for (const companion of companions) companion?.close();
     process.removeListener("SIGINT", onSignal);
     process.removeListener("SIGTERM", onSignal);
     process.removeListener("SIGHUP", onSignal);
   }
+}
+
+/** Some file systems have no sockets. A node does without its companion. */
+function accompany(context: CliContext, node: LocalNode): Promise<Server | null> {
+  return startCompanion(node.data, () => {}).catch((error: unknown) => {
+    context.say(`${node.name} has no companion, so clients wait for its lease if it dies: ${String(error)}`);
+    return null;
+  });
 }
 
 function start(context: CliContext, node: LocalNode): NodeProcess {
