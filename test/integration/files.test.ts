@@ -238,6 +238,14 @@ describe("the command line's files", function () {
       execFileSync("diff", ["-r", from, to]);
     });
 
+  it("are listed and fetched with a name that begins with a byte order mark", async () => {
+    const [from, to] = [join(cluster.share, "marked-names"), join(folder, "marked-names")];
+    mkdirSync(from);
+    for (const name of ["\ufeffplan", "plan", "\ufeffalone"]) writeFileSync(join(from, name), name);
+    await getTree(context(), "demo:/marked-names", to);
+    execFileSync("diff", ["-r", from, to]);
+  });
+
   it("are fetched into devices, and a full one is told in one line", async () => {
     writeFileSync(join(cluster.share, "for-devices"), "text");
     await get(context(), "demo:/for-devices", "/dev/null");

@@ -368,8 +368,8 @@ async function setReadOnly(name: string, stats: BigIntStats, readOnly: boolean):
   });
 }
 
-/** Entries that one call of the kernel reads. */
-const ENTRIES_AT_ONCE = 1024;
+/** Entries that are read in one go; the event loop is held while it takes them in. */
+const ENTRIES_AT_ONCE = 128;
 /** So many files are looked at without another thread. */
 const FEW = 16;
 

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import type { Dirent } from "node:fs";
 import { RESERVED_PREFIX } from "../paths.js";
 import { PART_NAMES } from "./sorted-parts.js";
@@ -20,20 +21,10 @@ export async function* servedNames(
 
 /** Null for what is not listed: names that are not UTF-8 cannot be asked for, links and special files cannot be opened. */
 export function servedName(entry: Dirent<Buffer>): string | null {
-  return isFile(entry) ? decoded(entry.name) : null;
+  return isFile(entry) && isUtf8(entry.name) ? entry.name.toString() : null;
 }
 
 export function isFile(entry: Dirent<Buffer>): boolean {
   if (entry.isSymbolicLink() || entry.isFIFO() || entry.isSocket()) return false;
   return !entry.isBlockDevice() && !entry.isCharacterDevice();
-}
-
-const decoder = new TextDecoder("utf-8", { fatal: true });
-
-function decoded(name: Buffer): string | null {
-  try {
-    return decoder.decode(name);
-  } catch {
-    return null;
-  }
 }
