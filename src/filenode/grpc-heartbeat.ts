@@ -71,6 +71,11 @@ class Link {
   private redial: Timer | null = null;
   /** Nothing joins heartbeats that wait: an old one is useless. */
   private congested = false;
+  /**
+   * The last one that found no stream goes first on the next. A coordinator that has just started believes this node's companion
+   * only after a heartbeat.
+   */
+  private missed: v1.IHeartbeatRequest | null = null;
 
   constructor(
     readonly address: string,
@@ -83,6 +88,7 @@ class Link {
   }
 
   send(request: v1.IHeartbeatRequest): void {
+    this.missed = this.stream === null ? request : null;
     if (this.stream !== null && !this.congested) this.congested = !this.stream.write(request);
   }
 
@@ -117,6 +123,7 @@ class Link {
     stream.on("data", this.onResponse).on("error", lost).on("end", lost);
     stream.on("drain", () => (this.congested = false));
     if (this.closing.signal.aborted) stream.cancel();
+    else if (this.missed !== null) this.send(this.missed);
   }
 
   /** Where no coordinator was `found`, the next address of its name has its turn. */

@@ -22,7 +22,7 @@ async function serve(port: number): Promise<Server> {
   const server = new Server();
   server.addService(services.Coordinator, {
     heartbeat: (call: Beats) => {
-      call.on("data", () => call.write({}));
+      call.on("data", ({ sequence }: v1.HeartbeatRequest) => call.write({ sequence }));
       call.on("error", () => undefined);
     },
   });
@@ -65,6 +65,20 @@ describe("connections of a file node", () => {
       if (before[name] === undefined) delete process.env[name];
       else process.env[name] = before[name];
     server.forceShutdown();
+  });
+
+  it("bring a coordinator the last heartbeat that it has missed, without waiting for the next", async () => {
+    const heartbeats = new GrpcHeartbeats(runtime, noSecurity, { name: "n1", heartbeat: () => ({}) });
+    const answered: unknown[] = [];
+    heartbeats.onResponse((_, { sequence }) => answered.push(sequence));
+    heartbeats.setCoordinators([{ name: "n2", address: `127.0.0.1:${port}` }]);
+    try {
+      for (const sequence of [1, 2]) heartbeats.send("n2", { node: "n1", sequence });
+      await until("an answer", () => answered.length > 0);
+      assert.deepEqual(answered, [2]);
+    } finally {
+      heartbeats.close();
+    }
   });
 
   it("carry heartbeats past the proxies of the environment, and again as soon after the tenth failed dial as after the first", async () => {
