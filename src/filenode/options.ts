@@ -2,6 +2,8 @@
 export const filenodeLimits = {
   /** Writes and syncs that are in the kernel at once: what a lease cannot recall any more (guarantees.md). */
   writesInKernelMax: 4,
+  /** Small writes that follow each other in a file are one of these, up to so many bytes: a copy costs less than a thread. */
+  joinedWriteBytesMax: 256 * 1024,
   /** Reads in the kernel at once: a hung share must leave threads for the node's own disk. */
   readsInKernelMax: 8,
   /** Bytes of writes that wait at one node before further ones are refused with OVERLOADED. */

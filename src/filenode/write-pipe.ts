@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { VfsFile } from "./api.js";
 import { crashPoint } from "./crash-points.js";
 import type { KernelGate } from "./kernel-gate.js";
+import { filenodeLimits } from "./options.js";
 
 interface QueuedWrite {
   readonly offset: number;
@@ -88,16 +89,13 @@ export class WritePipe {
 /** Small writes of which each begins where the one before ends. They go to the kernel as one. */
 type Row = [QueuedWrite, ...QueuedWrite[]];
 
-/** Up to here a copy costs less than another way to a thread and back. */
-const ROW_BYTES_MAX = 256 * 1024;
-
 function rowsOf(batch: readonly QueuedWrite[]): Row[] {
   const rows: Row[] = [];
   let end = -1;
   for (const write of batch) {
     const row = write.offset === end ? rows.at(-1) : undefined;
     end = write.offset + write.data.length;
-    if (row !== undefined && end - row[0].offset <= ROW_BYTES_MAX) row.push(write);
+    if (row !== undefined && end - row[0].offset <= filenodeLimits.joinedWriteBytesMax) row.push(write);
     else rows.push([write]);
   }
   return rows;

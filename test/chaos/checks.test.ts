@@ -230,16 +230,20 @@ describe("checks of a chaos run", () => {
   });
 
   it("allows no more late writes after one stop than the kernel can have had", async () => {
-    const held: OpRecord = { ...painting(1, 0, 0, []), from: "n1", returnUs: 50 };
-    const next = painting(2, 0, 60, blocks(stampOf(1, 0)));
-    const stops = [{ node: "n1", fromUs: 10, toUs: 80 }];
-    await leave([...blocks(stampOf(1, 0)).slice(2), stampOf(2, 0), stampOf(2, 0)]);
-    assert.equal(await violations([held, next], { fence: "none", stops }), "");
-    await leave([...blocks(stampOf(1, 0)).slice(1), stampOf(2, 0)]);
-    assert.match(
-      await violations([held, next], { fence: "none", stops }),
-      /^5 late writes after one stop of n1/,
-    );
+    const fencing: Fencing = { fence: "none", stops: [{ node: "n1", fromUs: 10, toUs: 80 }] };
+    const history: OpRecord[] = [];
+    for (const client of [1, 2, 3, 4, 5]) {
+      assert.equal(await violations(history, fencing), "");
+      const target = `wall-${client}`;
+      const stamp = stampOf(client, 0);
+      history.push(
+        { ...painting(client, 0, 0, []), target, from: "n1", returnUs: 50 },
+        { ...painting(client, 1, 60, blocks(stamp)), target },
+      );
+      // All blocks of the older painting, joined into one write.
+      await leave(blocks(stamp), target);
+    }
+    assert.match(await violations(history, fencing), /^5 late writes after one stop of n1/);
   });
 
   it("sees a client that did not finish", () => {

@@ -10,7 +10,8 @@ const KERNEL_WRITES_MAX = 4;
  */
 export class LateWrites {
   readonly found: string[] = [];
-  readonly #perStop = new Map<Stop, number>();
+  /** The blocks of one painting may be one write in the kernel, so each painting counts once. */
+  readonly #perStop = new Map<Stop, Set<OpRecord>>();
 
   constructor(private readonly fencing: Fencing) {}
 
@@ -28,7 +29,7 @@ export class LateWrites {
         each.toUs <= seenUs,
     );
     if (stop === undefined) return false;
-    this.#perStop.set(stop, (this.#perStop.get(stop) ?? 0) + 1);
+    this.#perStop.set(stop, (this.#perStop.get(stop) ?? new Set<OpRecord>()).add(write));
     this.found.push(
       `${what}: a write of client ${write.client} at ${stop.node}, which was stopped meanwhile`,
     );
@@ -38,10 +39,10 @@ export class LateWrites {
   /** Stops that would have had to leave more behind than the kernel can have had. */
   tooMany(): string[] {
     return [...this.#perStop]
-      .filter(([, count]) => count > KERNEL_WRITES_MAX)
+      .filter(([, writes]) => writes.size > KERNEL_WRITES_MAX)
       .map(
-        ([stop, count]) =>
-          `${count} late writes after one stop of ${stop.node}: the kernel had ${KERNEL_WRITES_MAX} at most`,
+        ([stop, writes]) =>
+          `${writes.size} late writes after one stop of ${stop.node}: the kernel had ${KERNEL_WRITES_MAX} at most`,
       );
   }
 }

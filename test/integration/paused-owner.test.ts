@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { access } from "../../src/wire/access.js";
 import { GrpcClientNetwork } from "../../src/client/index.js";
 import type { ClientStream } from "../../src/client/transport-api.js";
+import { filenodeLimits } from "../../src/filenode/options.js";
 import { realClock, realRandom } from "../../src/runtime/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -73,7 +74,8 @@ class Raw {
 
 /** What one pause came to. */
 interface Result {
-  readonly late: number;
+  /** The pieces of the old owner that lie over those of the new one, by their numbers. */
+  readonly late: number[];
   readonly acknowledged: number;
 }
 
@@ -128,9 +130,9 @@ async function pausedOnce(
     const content = await readFile(join(cluster.share, name));
     const acknowledged = queued.acknowledged();
     queued.client.close();
-    let late = 0;
+    const late: number[] = [];
     for (let i = 0; i < PIECES; i++)
-      if (content.subarray(i * PIECE, (i + 1) * PIECE).includes(OLD)) late += 1;
+      if (content.subarray(i * PIECE, (i + 1) * PIECE).includes(OLD)) late.push(i);
     assert.equal(content.length, PIECE * PIECES);
     return { late, acknowledged };
   } finally {
@@ -250,7 +252,7 @@ describe("an owner that is stopped past its lease with writes queued", function 
     const running = await started(() => "fence: { copyOnTakeover: true }");
     for (let i = 0; i < TRIES; i++) {
       const { late, acknowledged } = await pauseOwner(running, "copy", `copy-${i}`);
-      assert.equal(late, 0, `try ${i}: ${late} late pieces, ${acknowledged} had been acknowledged`);
+      assert.deepEqual(late, [], `try ${i}: ${acknowledged} pieces had been acknowledged`);
       await running.untilReady();
     }
   });
@@ -261,7 +263,7 @@ describe("an owner that is stopped past its lease with writes queued", function 
     );
     for (let i = 0; i < TRIES; i++) {
       const { late } = await pauseOwner(running, "command", `command-${i}`);
-      assert.equal(late, 0, `try ${i}`);
+      assert.deepEqual(late, [], `try ${i}`);
       await restarted(running);
     }
   });
@@ -271,9 +273,10 @@ describe("an owner that is stopped past its lease with writes queued", function 
     const counts: number[] = [];
     for (let i = 0; i < TRIES; i++) {
       const { late } = await pauseOwner(running, "none", `none-${i}`);
-      counts.push(late);
-      // One handle has one write in the kernel at a time; the rest wait where the lease is looked at again.
-      assert.ok(late <= 1, `try ${i}: ${late} late pieces`);
+      counts.push(late.length);
+      // One handle has one write in the kernel at a time, joined of neighbours; the rest wait where the lease is looked at again.
+      const bytes = ((late.at(-1) ?? 0) + 1 - (late[0] ?? 0)) * PIECE;
+      assert.ok(bytes <= filenodeLimits.joinedWriteBytesMax, `try ${i}: late are pieces ${late.join(", ")}`);
       await running.untilReady();
     }
     console.log(`      late pieces without a fence, a try: ${counts.join(", ")}`);
