@@ -34,7 +34,8 @@ const HEAD = {
   "content-type": "application/grpc+proto",
   "grpc-accept-encoding": "identity,deflate,gzip",
 };
-const WITH_TRAILERS = { waitForTrailers: true, sendDate: false };
+/** Node copies these, and sets `endStream` in the copy: where that is a new field, the engine makes a new shape for each answer. */
+const WITH_TRAILERS = { waitForTrailers: true, sendDate: false, endStream: false };
 const OK: Ending = { code: status.OK };
 
 const MS_OF: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
