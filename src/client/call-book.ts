@@ -1,4 +1,5 @@
 import type { Runtime } from "../runtime/api.js";
+import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import {
@@ -153,7 +154,11 @@ export class CallBook implements CallTaker, QueueOwner {
     if (call.abandoned || elsewhere) return { id, context, resolve: { request: requestId } };
     if (requestId !== null) context.request = requestId;
     const left = call.deadlineAtMs - this.#runtime.clock.monotonicMs();
-    return { ...body, id, context, deadlineMs: Number.isFinite(left) ? Math.max(1, Math.ceil(left)) : 0 };
+    return copyOf(body, {
+      id,
+      context,
+      deadlineMs: Number.isFinite(left) ? Math.max(1, Math.ceil(left)) : 0,
+    });
   }
 
   /** An answer arrived on a present link. */

@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../runtime/api.js";
+import { BusyMap } from "../runtime/busy-map.js";
 import { ErrorCode } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { Call } from "./call.js";
@@ -29,7 +30,7 @@ export class CallQueue {
   readonly #lanes = new Lanes();
   /** To be sent again in their order before anything else, as soon as there is a link. */
   #replays: Call[] = [];
-  readonly #sent = new Map<number, Call>();
+  readonly #sent = new BusyMap<number, Call>();
   #sentBytes = 0;
   readonly #pauses: Pauses;
   #slots = new SlotTable(0);
@@ -171,7 +172,7 @@ export class CallQueue {
   }
 
   #unanswered(which: (call: Call) => boolean): void {
-    for (const call of [...this.#sent.values()].filter(which)) {
+    for (const call of this.#sent.values().filter(which)) {
       this.#takeOff(call);
       call.uncertain = true;
       this.keep(call);

@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../runtime/api.js";
+import { BusyMap } from "../runtime/busy-map.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { FrameGather } from "../wire/frame-gather.js";
 import type { v1 } from "../wire/index.js";
@@ -44,7 +45,7 @@ export class CoordinatorLink {
   readonly #settings: ClientSettings;
   readonly #endpoints: Endpoints;
   readonly #pauses: Backoff;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new BusyMap<number, Waiting>();
   #stream: ClientStream<v1.ICoordinatorRequest> | null = null;
   /** Calls of one turn, on their way to `#stream`. */
   #frames: FrameGather<v1.ICoordinatorRequest> | null = null;

@@ -1,4 +1,5 @@
 import type { Runtime, Timer } from "../runtime/api.js";
+import { BusyMap } from "../runtime/busy-map.js";
 import type { Call } from "./call.js";
 
 /**
@@ -8,7 +9,7 @@ import type { Call } from "./call.js";
 export class Deadlines {
   readonly #runtime: Runtime;
   readonly #expired: (call: Call) => void;
-  readonly #calls = new Set<Call>();
+  readonly #calls = new BusyMap<number, Call>();
   #timer: Timer | null = null;
   #armedForMs = Number.POSITIVE_INFINITY;
 
@@ -19,22 +20,21 @@ export class Deadlines {
 
   /** The open call of these that was begun first. */
   oldest(counts: (call: Call) => boolean): Call | undefined {
-    for (const call of this.#calls) if (counts(call)) return call;
-    return undefined;
+    return this.#calls.values().find(counts);
   }
 
   /** Every open call, oldest first. */
   all(): Call[] {
-    return [...this.#calls];
+    return this.#calls.values();
   }
 
   add(call: Call): void {
-    this.#calls.add(call);
+    this.#calls.set(call.id, call);
     if (call.deadlineAtMs < this.#armedForMs) this.#arm(call.deadlineAtMs);
   }
 
   remove(call: Call): void {
-    this.#calls.delete(call);
+    this.#calls.delete(call.id);
     if (this.#calls.size > 0) return;
     this.#timer?.cancel();
     this.#timer = null;
@@ -55,7 +55,7 @@ export class Deadlines {
     const nowMs = this.#runtime.clock.monotonicMs();
     this.#armedForMs = Number.POSITIVE_INFINITY;
     let next = Number.POSITIVE_INFINITY;
-    for (const call of [...this.#calls]) {
+    for (const call of this.#calls.values()) {
       if (call.deadlineAtMs <= nowMs) this.#expired(call);
       else if (call.deadlineAtMs < next) next = call.deadlineAtMs;
     }

@@ -1,4 +1,5 @@
 import { Attribute } from "../wire/attributes.js";
+import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fromBigInt, type v1 } from "../wire/index.js";
 import type { AccessOption, DispositionOption } from "./access.js";
@@ -154,7 +155,7 @@ export class Handle {
 
   /** Locks a range; waits while another client holds it, up to the deadline. */
   async lock(range: ByteRange, options: LockOptions = {}): Promise<LockGrant> {
-    const wanted = { ...element(range), exclusive: options.exclusive !== false };
+    const wanted = copyOf(element(range), { exclusive: options.exclusive !== false });
     return { token: await this.#lock(wanted, options, true) };
   }
 
@@ -176,7 +177,7 @@ export class Handle {
 
   /** Releases a range that was locked with the same bounds. */
   async unlock(range: ByteRange, options?: CallOptions): Promise<void> {
-    await this.#lock({ ...element(range), unlock: true, failImmediately: true }, options, false);
+    await this.#lock(copyOf(element(range), { unlock: true, failImmediately: true }), options, false);
   }
 
   async stat(options?: CallOptions): Promise<v1.IFileInfo> {
@@ -296,7 +297,7 @@ export class Handle {
     options: CallOptions | undefined,
     spec: Omit<CallSpec, "body" | "handle" | "options">,
   ): Promise<v1.IFileResponse> {
-    return this.#state.home.call({ ...spec, body, handle: this.#state, options });
+    return this.#state.home.call(copyOf(spec, { body, handle: this.#state, options }));
   }
 
   #chunkBytes(): number {

@@ -1,5 +1,6 @@
 import { sleep } from "../runtime/wait.js";
 import type { Runtime } from "../runtime/api.js";
+import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { Access, type AccessOption, accessBits, type DispositionOption, dispositionOf } from "./access.js";
@@ -153,7 +154,7 @@ export class Session {
         return await this.#engine.call({
           body: { open },
           mutating: true,
-          options: { ...options, deadlineMs },
+          options: copyOf(options, { deadlineMs }),
         });
       } catch (error) {
         const taken = error instanceof HoldfastError && error.code === ErrorCode.SHARING_VIOLATION;

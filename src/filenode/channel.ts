@@ -1,4 +1,5 @@
 import { copyOf } from "../wire/copy.js";
+import { BusyMap } from "../runtime/busy-map.js";
 import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
@@ -21,7 +22,7 @@ export class Channel implements SessionChannel {
   /** What the log has connected for this channel: said to be away again if the channel ends before it is attached. */
   private taken: { readonly session: OwnedSession; readonly connection: number } | null = null;
   readonly passing = new Map<string, PassingRead>();
-  private readonly calls = new Map<number, Call>();
+  private readonly calls = new BusyMap<number, Call>();
   private closed = false;
 
   constructor(
@@ -38,9 +39,7 @@ export class Channel implements SessionChannel {
   async call(request: v1.IFileRequest): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     try {
-      const response: v1.IFileResponse = copyOf(await this.run(request, id));
-      response.id = id;
-      return response;
+      return copyOf(await this.run(request, id), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
       if (this.owned !== null) this.core.refusedOpens.note(this.owned.id, request, error);

@@ -117,9 +117,7 @@ export class Caller {
     context: v1.ICallContext,
     cancellation: Cancellation | undefined,
   ): Promise<v1.IFileResponse> {
-    const request = copyOf(body);
-    request.id = ++this.lastId;
-    request.context = context;
+    const request = copyOf(body, { id: ++this.lastId, context });
     const answer = this.channel.call(request);
     if (cancellation === undefined) return answer;
     // A call that has ended by then is not known any more, and nothing happens.

@@ -43,6 +43,31 @@ describe("client library on a real cluster", function () {
     return session;
   }
 
+  it("leaves next to nothing of its calls for the collector's long pauses", async () => {
+    const program = `
+      import { getHeapSpaceStatistics } from "node:v8";
+      import { connect } from "holdfast/client";
+      const old = () => getHeapSpaceStatistics().find((space) => space.space_name === "old_space").space_used_size;
+      const session = await connect({ nodes: ${JSON.stringify(cluster.endpoints.split(","))}, deadlineMs: 60_000 });
+      const handle = await session.open("demo:/busy", { disposition: "open-if" });
+      const write = async (_, i) => {
+        for (let n = 0; n < 300; n++) await handle.write(i, Buffer.of(n));
+      };
+      await Promise.all(Array.from({ length: 64 }, write));
+      gc();
+      gc();
+      const before = old();
+      await Promise.all(Array.from({ length: 64 }, write));
+      console.log((old() - before) / (64 * 300));
+      await session.close();`;
+    const flags = ["--expose-gc", "--initial-old-space-size=192", "--input-type=module"];
+    const result = await ended(
+      spawn(process.execPath, [...flags, "-e", program], { stdio: ["ignore", "pipe", "pipe"], cwd: root }),
+    );
+    assert.equal(result.code, 0, result.stderr);
+    assert.ok(Number.parseFloat(result.stdout) < 300, `${result.stdout.trim()} bytes a call have grown old`);
+  });
+
   it("runs the program of the README as it stands there", async () => {
     const program = firstProgram();
     const addresses = cluster.nodes.map((node) => JSON.stringify(node.grpc)).join(", ");

@@ -1,3 +1,4 @@
+import { BusyMap } from "../../runtime/busy-map.js";
 import { limits } from "../../wire/limits.js";
 import type { Client } from "./clients.js";
 import { handlerOf } from "./commands.js";
@@ -55,7 +56,7 @@ export class Connection {
   /** Those under way, by their sessions. */
   readonly logons = new Map<bigint, Logon>();
   /** By message id, which also is the id of those that the client was told to wait for. */
-  private readonly running = new Map<bigint, Request>();
+  private readonly running = new BusyMap<bigint, Request>();
   private readonly credits = new Credits();
   readonly room: Room;
   private ended = false;

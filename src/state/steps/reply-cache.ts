@@ -1,4 +1,5 @@
 import type { Decoded } from "../../wire/decoded.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { v1 } from "../../wire/index.js";
@@ -127,8 +128,8 @@ function store(
 
 function encodeReply(result: v1.ICommandResult): Uint8Array {
   // Others may have leases when it is repeated.
-  const open = result.open ? { ...result.open, unleased: null } : null;
-  const bytes = v1.CommandResult.encode({ ...result, open }).finish();
+  const open = result.open ? copyOf(result.open, { unleased: null }) : null;
+  const bytes = v1.CommandResult.encode(copyOf(result, { open })).finish();
   if (bytes.length <= limits.replyBytesMax) return bytes;
   // Only the locks of others make an answer this large. A repeat does without: the file node has them from its load.
   return v1.CommandResult.encode({ ...result, open: open && { ...open, locks: [] } }).finish();
