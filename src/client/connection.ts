@@ -135,7 +135,8 @@ export class Connection implements CallBookOwner, LinksOwner {
   #find(signal: AbortSignal): Promise<Attached> {
     if (this.#info !== null) {
       const context = this.#resumeContext(this.#info);
-      const step = { context, reconnects: this.#owner.takeAlong(), silentUs: () => this.#silentUs() };
+      const reconnects = this.#owner.takeAlong();
+      const step = { context, reconnects, silentUs: () => this.#silentUs(), lostOwner: this.#begun };
       return this.#connector.resume(step, signal);
     }
     const request = {

@@ -20,6 +20,8 @@ export interface ResumeStep {
   readonly reconnects: v1.IReconnectRequest[];
   /** Read when the frame goes out: a dial may have come before it. */
   readonly silentUs: () => number;
+  /** False for a session that this client has not been attached to yet. */
+  readonly lostOwner: boolean;
 }
 
 /** A link with the answer to its first frame. */
@@ -96,8 +98,9 @@ export class Connector {
    * Takes up a session that exists, and its handles with it at nodes that can. This changes nothing at a node that does not
    * become its owner, so the session step itself is raced.
    */
-  async resume({ context, reconnects, silentUs }: ResumeStep, signal: AbortSignal): Promise<Attached> {
-    const first = () => ({ attach: { resume: { context, silentUs: silentUs() }, reconnects } });
+  async resume(step: ResumeStep, signal: AbortSignal): Promise<Attached> {
+    const { context, reconnects, silentUs, lostOwner } = step;
+    const first = () => ({ attach: { resume: { context, silentUs: silentUs(), lostOwner }, reconnects } });
     const greeted = await this.#fastest(this.#endpoints.order(), first, signal);
     this.#rounds = 0;
     return attached(greeted);

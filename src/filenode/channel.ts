@@ -137,12 +137,13 @@ export class Channel implements SessionChannel {
       return { session, reconnected: none };
     }
     if (request.resume) {
-      const { context, silentUs } = request.resume;
+      const { context, silentUs, lostOwner } = request.resume;
       const handles = request.reconnects ?? [];
       return resumeSession(core, peer, {
         context: context ?? {},
         handles,
         silentUs: silentUs ?? 0,
+        lostOwner: lostOwner ?? false,
         onConnected,
       });
     }

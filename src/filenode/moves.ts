@@ -33,7 +33,7 @@ const MOVES_WITHIN_MS = 200;
 export async function arrival(
   core: NodeCore,
   id: number,
-  hasCallsWaiting: boolean,
+  lostOwner: boolean,
 ): Promise<OwnedSession | undefined> {
   const { clock, scheduler } = core.options.runtime;
   const untilMs = clock.monotonicMs() + MOVES_WITHIN_MS;
@@ -52,8 +52,8 @@ export async function arrival(
     ownerBefore = owner;
     const leftMs = untilMs - clock.monotonicMs();
     // Its owner has let the client go: the session may be taken anywhere. One that has just moved is its new owner's first.
-    // And a client without a call that waits may only have asked the wrong node.
-    const isFree = record.connected ? !hasCallsWaiting : !record.failoverId;
+    // And a client that has not lost the owner may only have asked the wrong node.
+    const isFree = record.connected ? !lostOwner : !record.failoverId;
     if (isFree || leftMs <= 0) return undefined;
     await within(scheduler, leftMs, moved);
   }

@@ -154,6 +154,8 @@ describe(`client: failover (SEED=${SEED})`, () => {
     cluster.nodes.get("n1")?.notify({ moveTo: { node: "n2", grpcAddress: address("n2") } });
     await world.until(() => session.owner === "n2" && session.state === "ready", 1_000);
     assert.equal(prepared?.attached, true);
+    const resume = cluster.requests("attach").at(-1)?.request.attach?.resume;
+    assert.deepEqual([resume?.lostOwner, resume?.silentUs ?? 0], [true, 0], "sent away, while no call waits");
     const pings = cluster.requests("ping").filter(({ node }) => node === "n2");
     assert.equal(pings.length, 1, "it was tried before the session went there");
     await world.settle(handle.write(0, text("x")));

@@ -72,32 +72,36 @@ describe("a session that is taken up together with its handles", () => {
     assert.equal(await alice.read(again.open), "more");
   });
 
-  it("waits for its session, when its client has lost the owner before the log knows; elsewhere it hears where that went", async () => {
-    const open = await alice.openFile("f");
-    await alice.write(open, 0, "kept");
-    const nodes = [n2, await world.start("n3")];
-    const answers = nodes.map((node) => {
-      const client = new TestClient(alice.guid);
-      client.info = alice.info;
-      client.channelSequence = alice.channelSequence + 1;
-      client.dial(node);
-      const resume = { context: client.context(), silentUs: 1 };
-      return client.ask({ attach: { resume, reconnects: [along(open, "f")] } });
+  for (const [who, says] of [
+    ["whose call waits", { silentUs: 1 }],
+    ["without a call", { lostOwner: true }],
+  ] as const)
+    it(`waits for its session, when its client, ${who}, has lost the owner before the log knows; elsewhere it hears where that went`, async () => {
+      const open = await alice.openFile("f");
+      await alice.write(open, 0, "kept");
+      const nodes = [n2, await world.start("n3")];
+      const answers = nodes.map((node) => {
+        const client = new TestClient(alice.guid);
+        client.info = alice.info;
+        client.channelSequence = alice.channelSequence + 1;
+        client.dial(node);
+        const resume = { context: client.context(), ...says };
+        return client.ask({ attach: { resume, reconnects: [along(open, "f")] } });
+      });
+      await quiet();
+      const before = world.coordinator.revision;
+      world.kill(n1);
+      const all = await Promise.all(answers);
+      assert.equal(
+        world.coordinator.revision,
+        before + 2,
+        "the end of the node, and one entry for all that came back",
+      );
+      const owner = world.coordinator.state.session(alice.info.sessionId ?? 0)?.owner;
+      const [taken, refused] = owner === "n2" ? all : all.toReversed();
+      assert.ok(taken?.session?.reconnected?.[0]?.open, JSON.stringify(taken));
+      assert.deepEqual([refused?.error?.code, refused?.error?.owner?.node], [ErrorCode.NOT_OWNER, owner]);
     });
-    await quiet();
-    const before = world.coordinator.revision;
-    world.kill(n1);
-    const all = await Promise.all(answers);
-    assert.equal(
-      world.coordinator.revision,
-      before + 2,
-      "the end of the node, and one entry for all that came back",
-    );
-    const owner = world.coordinator.state.session(alice.info.sessionId ?? 0)?.owner;
-    const [taken, refused] = owner === "n2" ? all : all.toReversed();
-    assert.ok(taken?.session?.reconnected?.[0]?.open, JSON.stringify(taken));
-    assert.deepEqual([refused?.error?.code, refused?.error?.owner?.node], [ErrorCode.NOT_OWNER, owner]);
-  });
 
   for (const [who, silentUs] of [
     ["whose call waits", 1],

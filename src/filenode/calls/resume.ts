@@ -26,6 +26,8 @@ export interface Resumption {
   readonly handles: readonly v1.IReconnectRequest[];
   /** By its clock, since it last heard of the session's owner; zero: not known. */
   readonly silentUs: number;
+  /** It has lost the owner, or was sent away by it, whether or not a call waits. */
+  readonly lostOwner: boolean;
   /** Told as soon as the log has it connected, whatever comes after that. */
   readonly onConnected: (session: OwnedSession) => void;
 }
@@ -40,13 +42,13 @@ export interface Resumption {
 export async function resumeSession(
   core: NodeCore,
   peer: PeerInfo,
-  { context, handles, silentUs, onConnected }: Resumption,
+  { context, handles, silentUs, lostOwner, onConnected }: Resumption,
 ): Promise<Resumed> {
   checkVersion(context.protocolVersion);
   checkTakesSessions(core);
   const cameMs = core.options.runtime.clock.monotonicMs();
   const id = context.sessionId ?? 0;
-  const known = core.sessions.get(id) ?? (await arrival(core, id, silentUs > 0));
+  const known = core.sessions.get(id) ?? (await arrival(core, id, lostOwner || silentUs > 0));
   // A caller that only knows the number of a session is refused by the state, and its client notices nothing of it.
   if (known !== undefined && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
     known.channels.clear();
