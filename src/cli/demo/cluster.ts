@@ -26,7 +26,9 @@ export class DemoCluster {
     mkdirSync(cluster.share);
     for (const node of cluster.nodes) {
       mkdirSync(node.data);
-      cluster.companions.push(await startCompanion(node.data, () => {}));
+      // Some file systems have no sockets. The story holds without companions; its pauses are those of a lease then.
+      const companion = await startCompanion(node.data, () => {}).catch(() => null);
+      if (companion !== null) cluster.companions.push(companion);
       writeFileSync(node.config, localConfig(node, cluster.nodes, cluster.share));
       cluster.spawn(node);
     }
