@@ -61,7 +61,7 @@ export const replicaDefaults: Omit<
   appendBytesMax: 1024 * 1024,
   inflightMessagesMax: 256,
   inflightBytesMax: 8 * 1024 * 1024,
-  stateWriteIntervalMs: 20,
+  stateWriteIntervalMs: 100,
   compactEntries: 50_000,
   compactKeepEntries: 20_000,
   snapshotChunkBytes: 64 * 1024,

@@ -8,6 +8,8 @@ import type { Member } from "./member.js";
 const FRAME_BYTES = 256 * 1024;
 /** A commit index that has no append to travel with waits this long for one. */
 export const COMMIT_HOLD_MS = 2;
+/** And this long where nobody listens for what it commits: a short timer wakes a busy leader for every other call. */
+export const QUIET_COMMIT_HOLD_MS = 10;
 
 /** What a peer knows in the present term, and what is kept from it. */
 interface Peer {
@@ -23,13 +25,16 @@ interface Peer {
 export class Sending {
   readonly peers = new Map<RaftId, Peer>();
   term: Term = 0;
+  /** The last entry that was applied with events, which nodes act on. */
+  newsIndex: Index = 0;
   timer: Timer | null = null;
+  timerDueMs = Infinity;
 }
 
 /**
  * Sends the core's messages, but for a commit index that would go alone: the next append has it anyway, and alone it costs
  * both sides a message, an answer and two wake-ups, half of all there are with one operation in flight. It waits for
- * two milliseconds at most, and not at all for a peer that waits for it: one whose own command is committed with it, unless it
+ * a few milliseconds at most, and not at all for a peer that waits for it: one whose own command is committed with it, unless it
  * knows of that by the leader's disk and its own, and one that is told in the same turn that a read may be answered.
  *
  * True: messages are on their way.
@@ -63,8 +68,28 @@ function keeps(member: Member, append: Message): boolean {
   }
   if (peer.held === null) peer.sinceMs = member.clock.monotonicMs();
   peer.held = append;
-  member.sending.timer ??= member.scheduler.after(COMMIT_HOLD_MS, () => sendHeld(member));
+  wakeUpFor(member, peer);
   return true;
+}
+
+/** The entry at `index` was applied with events: the others are to hear of it soon. */
+export function hastenCommit(member: Member, index: Index): void {
+  member.sending.newsIndex = index;
+  for (const peer of member.sending.peers.values()) wakeUpFor(member, peer);
+}
+
+function dueMsOf({ newsIndex }: Sending, { held, told, sinceMs }: Peer): number {
+  if (held === null) return Infinity;
+  return sinceMs + (told < newsIndex ? COMMIT_HOLD_MS : QUIET_COMMIT_HOLD_MS);
+}
+
+function wakeUpFor(member: Member, peer: Peer): void {
+  const { sending, scheduler, clock } = member;
+  const dueMs = dueMsOf(sending, peer);
+  if (dueMs >= sending.timerDueMs) return;
+  sending.timer?.cancel();
+  sending.timerDueMs = dueMs;
+  sending.timer = scheduler.after(Math.max(0, dueMs - clock.monotonicMs()), () => sendHeld(member));
 }
 
 function peerOf({ sending }: Member, id: RaftId, term: Term): Peer {
@@ -87,18 +112,15 @@ function take({ sending }: Member, id: RaftId, into: Message[]): void {
 function sendHeld(member: Member): void {
   const { sending, clock } = member;
   sending.timer = null;
+  sending.timerDueMs = Infinity;
   const due: Message[] = [];
-  let nextMs = Infinity;
-  for (const [id, { held, sinceMs }] of sending.peers) {
-    const leftMs = held === null ? Infinity : sinceMs + COMMIT_HOLD_MS - clock.monotonicMs();
-    if (leftMs <= 0) take(member, id, due);
-    else nextMs = Math.min(nextMs, leftMs);
+  for (const [id, peer] of sending.peers) {
+    if (dueMsOf(sending, peer) <= clock.monotonicMs()) take(member, id, due);
+    else wakeUpFor(member, peer);
   }
-  if (due.length > 0 && member.dead === null) {
-    frame(member, due);
-    member.transport.flush();
-  }
-  if (nextMs < Infinity) sending.timer ??= member.scheduler.after(nextMs, () => sendHeld(member));
+  if (due.length === 0 || member.dead !== null) return;
+  frame(member, due);
+  member.transport.flush();
 }
 
 /** Makes one frame a peer of them, or a few when they are large. */

@@ -72,7 +72,7 @@ export interface Outstanding {
  * Hands a batch to the disk; `batchDurable` is told of all in their order (lessons L20, L27, L28).
  *
  * A batch that needs no sync holds at most a new commit index, which is only a hint (lesson L25) and never worth a write
- * of its own: such a batch just waits for those before it. The hint reaches the disk with the next batch that is written.
+ * of its own: such a batch just waits for those before it. After a restart the state on disk tells as much, but for its last moments.
  */
 export function persist(member: Member, batch: PersistBatch): void {
   if (batch.snapshot !== null) acceptSnapshot(member, batch.snapshot.index, batch.seq);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { replicaDefaults } from "../../src/replica/deps.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
 import { storeKey, TestCluster } from "./cluster.js";
 
@@ -16,6 +17,9 @@ async function after(older: readonly number[], seed: number): Promise<TestCluste
   await write(cluster, 5);
   const back = older.map((id) => cluster.member(id).kv.copy());
   await write(cluster, 20);
+  // What a member knows to be committed reaches its disk with the state, and that with the next write.
+  await cluster.world.pass(2 * replicaDefaults.stateWriteIntervalMs);
+  await write(cluster, 1);
   for (const id of [1, 2, 3]) cluster.crash(id);
   for (const put of back) put();
   for (const id of [1, 2]) await cluster.start(id);

@@ -1,12 +1,17 @@
 import assert from "node:assert/strict";
 import { Entry, EntryKind, Message, MessageKind, type RaftId } from "../../src/raft/index.js";
-import { COMMIT_HOLD_MS, sendMessages } from "../../src/replica/sending.js";
+import {
+  COMMIT_HOLD_MS,
+  hastenCommit,
+  QUIET_COMMIT_HOLD_MS,
+  sendMessages,
+} from "../../src/replica/sending.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { bareMember } from "./bare-member.js";
 import { World } from "./world.js";
 
-const HOLD_MS = COMMIT_HOLD_MS;
+const HOLD_MS = QUIET_COMMIT_HOLD_MS;
 
 function append(to: RaftId, commit: number, entries: readonly number[] = [], term = 3): Message {
   const message = new Message(MessageKind.Append, 1, to, term);
@@ -38,7 +43,7 @@ function start(lastOf: Record<RaftId, number> = {}) {
       .flatMap(({ to, frame }) =>
         (frame.raft?.messages ?? []).map(({ commit }) => [to, Number(commit ?? 0)]),
       );
-  return { world, frames, sent, send: (...messages: Message[]) => sendMessages(member, messages) };
+  return { world, member, frames, sent, send: (...messages: Message[]) => sendMessages(member, messages) };
 }
 
 describe("sending: a commit index that would go alone", () => {
@@ -66,6 +71,21 @@ describe("sending: a commit index that would go alone", () => {
     assert.deepEqual(sent(), [[3, 6]]);
     await world.pass(10 * HOLD_MS);
     assert.deepEqual(sent(), []);
+  });
+
+  it("goes sooner when it commits events, also to a peer that acknowledges after they were applied", async () => {
+    const { world, member, send, sent } = start();
+    send(append(2, 5));
+    hastenCommit(member, 5);
+    send(append(3, 5));
+    await world.pass(COMMIT_HOLD_MS);
+    assert.deepEqual(sent(), [
+      [2, 5],
+      [3, 5],
+    ]);
+    send(append(2, 6));
+    await world.pass(COMMIT_HOLD_MS);
+    assert.deepEqual(sent(), [], "it knows of the events by now");
   });
 
   it("goes at once to a peer whose own command may be committed with it", () => {
