@@ -23,10 +23,11 @@ export function appliedOp(generation: number, applied: AppliedPosition): WriteOp
   return { type: "put", key, value: encodeApplied(key, applied) };
 }
 
+const HARD_STATE_KEY = metaKey("hardState");
+
 /** Term, vote and commit. */
 export function hardStateOp(state: HardState): WriteOp {
-  const key = metaKey("hardState");
-  return { type: "put", key, value: encodeHardState(key, state) };
+  return { type: "put", key: HARD_STATE_KEY, value: encodeHardState(HARD_STATE_KEY, state) };
 }
 
 /** A single record that people may want to read. */

@@ -7,29 +7,28 @@ const KIND_MAX = MessageKind.Durable;
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * The wire form of a core message. Shares entries and their data: neither is ever mutated. Fields that are zero stay
- * away, so that an acknowledgement is a few bytes.
+ * The wire form of a core message. Shares entries and their data: neither is ever mutated. All have the same fields, so that the encoder
+ * meets one shape; it leaves away those that are zero.
  */
 export function toWire(message: Message): v1.IRaftMessage {
-  const wire: v1.IRaftMessage = {
+  return {
     kind: message.kind,
     from: message.from,
     to: message.to,
     term: message.term,
     index: message.index,
+    logTerm: message.logTerm,
+    commit: message.commit,
+    reject: message.reject,
+    rejectHint: message.rejectHint,
+    readPosition: message.readPosition,
+    readRequest: message.readRequest,
+    session: message.session,
+    forced: message.forced,
+    // An Entry has the fields of its wire form under the same names: no copy for each entry and peer.
+    entries: message.entries as v1.IRaftEntry[],
+    snapshot: message.snapshot === null ? null : toSnapshotMeta(message.snapshot),
   };
-  if (message.logTerm !== 0) wire.logTerm = message.logTerm;
-  if (message.commit !== 0) wire.commit = message.commit;
-  if (message.reject) wire.reject = true;
-  if (message.rejectHint !== 0) wire.rejectHint = message.rejectHint;
-  if (message.readPosition !== 0) wire.readPosition = message.readPosition;
-  if (message.readRequest !== 0) wire.readRequest = message.readRequest;
-  if (message.session !== 0) wire.session = message.session;
-  if (message.forced) wire.forced = true;
-  // An Entry has the fields of its wire form under the same names: no copy for each entry and peer.
-  if (message.entries.length > 0) wire.entries = message.entries as v1.IRaftEntry[];
-  if (message.snapshot !== null) wire.snapshot = toSnapshotMeta(message.snapshot);
-  return wire;
 }
 
 /**
