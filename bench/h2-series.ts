@@ -5,10 +5,14 @@ import type { Series } from "./turns.js";
 /** Its calls go out on at most so many connections; those in flight are shared out among them. */
 const CONNECTIONS_MAX = 4;
 const REQUESTS = 20_000;
-/** At one in flight the same seconds hold far fewer. */
-const REQUESTS_ALONE = 4_000;
-/** For each that is measured. The compiler takes seconds, for every target alike. */
-const WARM_REQUESTS = 3;
+/**
+ * At one in flight the same seconds hold far fewer. There the targets differ less than the machine's speed does from second to second, so
+ * they take several short turns in each round.
+ */
+const REQUESTS_ALONE = 1_000;
+const TURNS_ALONE = 4;
+/** The compiler takes seconds, for every target alike, and begins again with much when the second connection comes. */
+const WARM_ROUNDS = 4;
 
 /** One call over and over from h2load, a series for each level in flight. `stored`: counts what was carried out, to compare. */
 export function h2Series(
@@ -22,7 +26,7 @@ export function h2Series(
     const clients = Math.min(CONNECTIONS_MAX, inFlight);
     const streams = Math.ceil(inFlight / clients);
     const load = (requests: number) => h2load({ ...call, requests, clients, streams });
-    const requests = inFlight === 1 ? REQUESTS_ALONE : REQUESTS;
+    const [requests, turns] = inFlight === 1 ? [REQUESTS_ALONE, TURNS_ALONE] : [REQUESTS, 1];
     const measure = async (): Promise<Row> => {
       const before = await stored?.();
       const { result, cpu } = await counted(servers, () => load(requests));
@@ -43,6 +47,9 @@ export function h2Series(
         ...(missing > 0 ? { error: `${missing} calls were not carried out` } : {}),
       };
     };
-    return { warm: () => load(requests * WARM_REQUESTS), measure };
+    const warm = async (): Promise<void> => {
+      for (let i = 0; i < WARM_ROUNDS * turns; i++) await measure();
+    };
+    return { warm, measure, turns };
   });
 }

@@ -6,6 +6,8 @@ export interface Series {
   /** A server runs for weeks, and the compiler takes seconds: before the first measurement, for every target alike. */
   warm(): Promise<unknown>;
   measure(): Promise<Row>;
+  /** So often it is measured in a round, and those beside it; once if absent. */
+  readonly turns?: number;
 }
 
 /**
@@ -15,7 +17,8 @@ export interface Series {
 export async function inTurns(series: readonly Series[], rounds: number): Promise<Row[]> {
   const runs: Row[][] = series.map(() => []);
   for (const each of series) await each.warm();
-  for (let round = 0; round < rounds; round++)
+  const turns = rounds * Math.max(...series.map((each) => each.turns ?? 1));
+  for (let turn = 0; turn < turns; turn++)
     for (const [i, each] of series.entries()) runs[i]?.push(await each.measure());
   return runs.map(combined);
 }
