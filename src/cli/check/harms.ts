@@ -15,7 +15,7 @@ const REASON = "holdfast check failover";
 /** Longest wait for the cluster to say that the harm is over. */
 const OVER_WITHIN_MS = 30_000;
 
-/** One thing that the check does to the cluster; it resolves when the cluster has got over it. */
+/** One thing that the check does to the cluster; from when it resolves, answered calls show that the cluster has got over it. */
 export interface Harm {
   readonly name: string;
   /** In words, for who has to agree to it. */
@@ -69,7 +69,7 @@ export const moveSession = (context: CliContext): Harm => ({
   },
 });
 
-/** kill -9 of the node that leads. Over when another one does. */
+/** kill -9 of the node that leads. Nobody is asked who follows it: the probe's next locks are answered only when another one leads. */
 export const killLeader = (context: CliContext, data: string): Harm => ({
   name: "kill leader",
   how: "with kill -9",
@@ -77,10 +77,6 @@ export const killLeader = (context: CliContext, data: string): Harm => ({
   async run() {
     const leader = await leaderName(context);
     process.kill(nodePid(data, leader), "SIGKILL");
-    await pollUntil("another node leads", OVER_WITHIN_MS, "holdfast status", async () => {
-      const name = await leaderName(context);
-      return name === leader ? undefined : name;
-    });
   },
 });
 

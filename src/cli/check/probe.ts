@@ -51,11 +51,11 @@ export class Probe {
   }
 
   /**
-   * Probes while `harm` runs, and until one more round is answered that began after it. Where a round takes longer than the
+   * Probes for `leadMs`, while `harm` runs, and until one more round is answered that began after it. Where a round takes longer than the
    * budget already before, nothing is harmed: that is the answer. Rejects with what `harm` rejects with, and with an answer
    * that is wrong.
    */
-  async during(harm: () => Promise<void>, budgetMs: number): Promise<Measured> {
+  async during(harm: () => Promise<void>, budgetMs: number, leadMs: number): Promise<Measured> {
     const stop = new AbortController();
     const deadlineMs = Math.max(budgetMs, UNDISTURBED_WITHIN_MS);
     const writers = Promise.allSettled(
@@ -63,13 +63,13 @@ export class Probe {
         while (!stop.signal.aborted) await this.handle.write((i + 1) * BLOCK.length, BLOCK, { deadlineMs });
       }),
     );
-    const measured = await this.measure(harm, budgetMs).finally(() => stop.abort());
+    const measured = await this.measure(harm, budgetMs, leadMs).finally(() => stop.abort());
     if (measured.exceeded) return measured;
     for (const writer of await writers) if (writer.status === "rejected") throw writer.reason;
     return measured;
   }
 
-  private async measure(harm: () => Promise<void>, budgetMs: number): Promise<Measured> {
+  private async measure(harm: () => Promise<void>, budgetMs: number, leadMs: number): Promise<Measured> {
     let last = performance.now();
     let pauseMs = 0;
     let over = false;
@@ -79,8 +79,11 @@ export class Probe {
       pauseMs = Math.max(pauseMs, now - last);
       last = now;
     };
-    await this.round(Math.max(budgetMs, UNDISTURBED_WITHIN_MS), answered);
-    if (pauseMs > budgetMs) return { pauseMs, exceeded: true, undisturbed: true };
+    const harmAtMs = last + leadMs;
+    do {
+      await this.round(Math.max(budgetMs, UNDISTURBED_WITHIN_MS), answered);
+      if (pauseMs > budgetMs) return { pauseMs, exceeded: true, undisturbed: true };
+    } while (last < harmAtMs);
     pauseMs = 0;
     const harming = harm().then(
       () => {

@@ -7,6 +7,7 @@ export async function pollUntil<T>(
   withinMs: number,
   next: string,
   look: () => Promise<T | undefined> | T | undefined,
+  everyMs = 20,
 ): Promise<T> {
   const deadline = performance.now() + withinMs;
   for (;;) {
@@ -16,6 +17,6 @@ export async function pollUntil<T>(
     if (value !== undefined) return value;
     if (performance.now() > deadline)
       throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `not within ${withinMs} ms: ${what}`, { next });
-    await sleep(20);
+    await sleep(everyMs);
   }
 }

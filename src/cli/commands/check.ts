@@ -32,6 +32,10 @@ export interface CheckOptions {
 
 /** Longest wait for all nodes to be well before one is killed: killed ones have to be started again meanwhile. */
 const WELL_WITHIN_MS = 30_000;
+/** Each look makes connections to all nodes, which they and this process clear away later: maybe within the pause that is measured. */
+const WELL_LOOK_MS = 250;
+/** A node that is killed has mostly been started a moment ago. It serves the load first, as nodes do that die in earnest. */
+const SERVED_BEFORE_KILL_MS = 1_000;
 
 const RUNS_MAX = 1_000;
 const IN_FLIGHT_MAX = limits.slotsPerSession;
@@ -127,9 +131,14 @@ async function measure(
   budgetMs: number,
 ): Promise<Row[]> {
   const pauses: number[] = [];
+  const leadMs = harm.kills ? SERVED_BEFORE_KILL_MS : 0;
   for (let run = 0; run < runs; run++) {
     if (harm.kills) await allWell(context);
-    const { pauseMs, exceeded, undisturbed } = await probe.during(() => harm.run(probe.session), budgetMs);
+    const { pauseMs, exceeded, undisturbed } = await probe.during(
+      () => harm.run(probe.session),
+      budgetMs,
+      leadMs,
+    );
     const rounded = Math.round(pauseMs * 10) / 10;
     if (undisturbed) {
       const done = pauses.length === 0 ? [] : [summed(harm.name, pauses, budgetMs, true)];
@@ -166,5 +175,6 @@ async function allWell(context: CliContext): Promise<void> {
       const rows = await collectStatus(context);
       return rows.every((row) => row.error === null && row.health === "ok") ? true : undefined;
     },
+    WELL_LOOK_MS,
   );
 }
