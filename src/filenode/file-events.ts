@@ -7,7 +7,7 @@ import { idKey } from "./ids.js";
 import type { OpenFile } from "./open-file.js";
 
 /** A node that serves files hears of what happens at another one within this time. */
-const HEARD_WITHIN_MS = 1000;
+export const HEARD_WITHIN_MS = 1000;
 
 /** Until storage that did not say how large a file is is asked again. */
 const SIZE_RETRY_MS = 200;
