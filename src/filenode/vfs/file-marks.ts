@@ -11,9 +11,7 @@ export interface Marks {
 
 const NO_MARKS: Marks = { marks: 0, created: null };
 
-/** The marks of a file; and of a share's root, that some file below has marks. */
-export type Mark = "marks" | "marked";
-const nameOf = (mark: Mark) => `user.holdfast.${mark}`;
+const NAME = "user.holdfast.marks";
 const BYTES = 4;
 const BYTES_WITH_TIME = 12;
 const TICKS_PER_MS = 10_000n;
@@ -23,16 +21,16 @@ const ATTRIBUTE_BYTES_MAX = 65_536;
 
 /**
  * Marks in an extended attribute, which the file takes along and every node sees. Node knows no such attributes, so the system is called
- * directly.
+ * directly. Nothing of them is remembered: any node may set them at any time.
  */
 export interface FileMarks {
   /** Of what stands there itself, no link followed. None where the storage keeps no such attributes. */
   read(path: string): Marks;
   readLater(path: string): Promise<Marks>;
   /** Follows a link, as those are by which a descriptor is named. */
-  readPinned(path: string, mark?: Mark): Promise<Marks>;
-  /** Follows a link, too. Storage that keeps no such attributes goes on without. */
-  write(path: string, value: Marks, mark?: Mark): Promise<void>;
+  readPinned(path: string): Promise<Marks>;
+  /** What is absent stays. Follows a link, too. Storage that keeps no such attributes goes on without. */
+  change(path: string, change: Partial<Marks>): Promise<void>;
   /** Gives a file the ACL of another, or none where that has none; follows links. False: the storage refuses it. */
   copyAcl(from: string, to: string): Promise<boolean>;
 }
@@ -59,22 +57,22 @@ async function systemCalls(): Promise<FileMarks> {
         error ? reject(error) : resolve(Number(result)),
       );
     });
+  const readBy = (call: typeof get) => async (path: string) => {
+    const value = Buffer.alloc(BYTES_WITH_TIME);
+    return decoded(await later(call, path, NAME, value, value.length), value);
+  };
+  const readPinned = readBy(follow);
   return {
     read(path) {
       const value = Buffer.alloc(BYTES_WITH_TIME);
-      return decoded(Number(get(path, nameOf("marks"), value, value.length)), value);
+      return decoded(Number(get(path, NAME, value, value.length)), value);
     },
-    async readLater(path) {
-      const value = Buffer.alloc(BYTES_WITH_TIME);
-      return decoded(await later(get, path, nameOf("marks"), value, value.length), value);
-    },
-    async readPinned(path, mark = "marks") {
-      const value = Buffer.alloc(BYTES_WITH_TIME);
-      return decoded(await later(follow, path, nameOf(mark), value, value.length), value);
-    },
-    async write(path, marked, mark = "marks") {
-      const value = encoded(marked);
-      await later(set, path, nameOf(mark), value, value.length, 0);
+    readLater: readBy(get),
+    readPinned,
+    async change(path, change) {
+      const before = await readPinned(path);
+      const value = encoded({ ...before, ...change });
+      if (!value.equals(encoded(before))) await later(set, path, NAME, value, value.length, 0);
     },
     async copyAcl(from, to) {
       const acl = Buffer.allocUnsafe(ATTRIBUTE_BYTES_MAX);

@@ -16,7 +16,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "../paths.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
-import { createdAt, type FileMarks, fileMarks } from "./file-marks.js";
+import { createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
 import { page } from "./page.js";
 import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
@@ -25,7 +25,6 @@ import { PosixFile } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRefused, O_PATH, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
-import { ShareMarks } from "./share-marks.js";
 import { SharedSyncs } from "./shared-syncs.js";
 import { StatThread } from "./stat-thread.js";
 import { SyncGuard } from "./sync-guard.js";
@@ -39,16 +38,13 @@ const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOC
 export class PosixVfs implements Vfs {
   private readonly stats = new StatThread();
   private readonly folderSyncs = new SharedSyncs();
-  private readonly marks: ShareMarks;
 
   private constructor(
     private readonly walk: PosixWalk,
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
     private readonly extended: FileMarks | null,
-  ) {
-    this.marks = new ShareMarks(extended, (use) => walk.inDirectory("", "look at marks", use));
-  }
+  ) {}
 
   /** `onFailure` hears of the first failed sync, after which nothing is written any more. */
   static async open(root: string, onFailure: (error: HoldfastError) => void = () => {}): Promise<PosixVfs> {
@@ -66,7 +62,7 @@ export class PosixVfs implements Vfs {
       return await this.at(path, what, async (name) => {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
-        return await this.marks.of(name, toVfsStat(stats));
+        return await this.withMarks(name, toVfsStat(stats));
       });
     } catch (error) {
       if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND) return null;
@@ -140,7 +136,7 @@ export class PosixVfs implements Vfs {
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { marks, createdMs, createdTicks } = attributes;
       if (marks !== undefined || createdMs !== undefined)
-        await this.marks.set(name, {
+        await this.extended?.change(name, {
           ...(marks === undefined ? {} : { marks }),
           ...(createdMs === undefined ? {} : { created: createdAt(createdMs, createdTicks) }),
         });
@@ -170,7 +166,7 @@ export class PosixVfs implements Vfs {
         // With an ACL the group's bits of the mode are its mask: alone they would give the group all that anybody may.
         if ((await this.extended?.copyAcl(named, name)) === false) return false;
         await chmod(name, Number(wanted.mode & 0o7777n));
-        await this.marks.copy(named, name);
+        await this.extended?.change(name, await this.extended.readPinned(named));
         await this.syncNamed(name, what);
         return true;
       }),
@@ -233,12 +229,11 @@ export class PosixVfs implements Vfs {
 
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
     return this.walk.inDirectory(path, placeOf(path), async (directory) => {
-      if (names.length > FEW)
-        return this.stats.ask(directory, names, this.walk.device, await this.marks.areUsed());
+      if (names.length > FEW) return this.stats.ask(directory, names, this.walk.device);
       return Promise.all(
         names.map(async (name) => {
           const stat = await servedStat(`${directory}/${name}`, this.walk.device);
-          return stat && this.marks.of(`${directory}/${name}`, stat);
+          return stat && this.withMarks(`${directory}/${name}`, stat);
         }),
       );
     });
@@ -277,6 +272,10 @@ export class PosixVfs implements Vfs {
   async close(): Promise<void> {
     await this.stats.close();
     await this.walk.close();
+  }
+
+  private async withMarks(name: string, stat: VfsStat): Promise<VfsStat> {
+    return this.extended === null ? stat : marked(stat, await this.extended.readLater(name));
   }
 
   private at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {

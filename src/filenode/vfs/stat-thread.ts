@@ -9,8 +9,6 @@ export interface StatQuestion {
   readonly names: readonly string[];
   /** Of the share: what lies on another one is not served. */
   readonly device: bigint;
-  /** Some of them may have marks. */
-  readonly hasMarks: boolean;
 }
 
 /** What stands there, in the order of the question. */
@@ -30,19 +28,14 @@ export class StatThread {
   private readonly waiting = new Map<number, Waiting>();
   private nextId = 1;
 
-  ask(
-    directory: string,
-    names: readonly string[],
-    device: bigint,
-    hasMarks: boolean,
-  ): Promise<readonly (VfsStat | null)[]> {
+  ask(directory: string, names: readonly string[], device: bigint): Promise<readonly (VfsStat | null)[]> {
     this.worker ??= this.start();
     const { worker } = this;
     const id = this.nextId++;
     return new Promise((resolve, reject) => {
       this.waiting.set(id, { resolve, reject });
       worker.ref();
-      worker.postMessage({ id, directory, names, device, hasMarks } satisfies StatQuestion);
+      worker.postMessage({ id, directory, names, device } satisfies StatQuestion);
     });
   }
 

@@ -11,8 +11,8 @@ import type { StatAnswer, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void look(question));
 
-async function look({ id, directory, names, device, hasMarks }: StatQuestion): Promise<void> {
-  const marks = hasMarks ? await fileMarks() : null;
+async function look({ id, directory, names, device }: StatQuestion): Promise<void> {
+  const marks = await fileMarks();
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);
     return stat && marks ? marked(stat, marks.read(`${directory}/${name}`)) : stat;

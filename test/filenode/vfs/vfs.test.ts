@@ -1,4 +1,5 @@
-import { mkdtemp, rm } from "node:fs/promises";
+import assert from "node:assert/strict";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
@@ -23,4 +24,43 @@ describe("a share in a directory", () => {
         await rm(root, { recursive: true });
       }
     });
+});
+
+describe("the first marks in a share, set at one node just after another has looked", () => {
+  const HIDDEN = 2;
+  /** So many that another thread looks at them. */
+  const names = Array.from({ length: 20 }, (_, i) => `f${i}`);
+  let root: string;
+  let one: PosixVfs;
+  let other: PosixVfs;
+
+  beforeEach(async () => {
+    root = await mkdtemp(join(tmpdir(), "holdfast-vfs-"));
+    for (const name of names) await writeFile(join(root, name), name);
+    one = await PosixVfs.open(root);
+    other = await PosixVfs.open(root);
+    await other.stat("f0");
+    await one.setAttributes("f0", { marks: HIDDEN });
+  });
+  afterEach(async () => {
+    await one.close();
+    await other.close();
+    await rm(root, { recursive: true });
+  });
+
+  it("are shown there at once, alone and in listings", async () => {
+    assert.equal((await other.stat("f0"))?.marks, HIDDEN);
+    assert.equal((await other.statAll("", ["f0"]))[0]?.marks, HIDDEN);
+    assert.equal((await other.statAll("", names))[0]?.marks, HIDDEN);
+  });
+
+  it("can be taken off there", async () => {
+    await other.setAttributes("f0", { marks: 0 });
+    assert.equal((await one.stat("f0"))?.marks, undefined);
+  });
+
+  it("go to the file that is to replace theirs there", async () => {
+    await other.adopt("f1", "f0");
+    assert.equal((await one.stat("f1"))?.marks, HIDDEN);
+  });
 });
