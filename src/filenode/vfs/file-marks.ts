@@ -1,3 +1,4 @@
+import { chmod, stat as statOf } from "node:fs/promises";
 import type { VfsStat } from "../api.js";
 import { floorOf } from "./posix-stat.js";
 
@@ -15,6 +16,7 @@ const NAME = "user.holdfast.marks";
 const BYTES = 4;
 const BYTES_WITH_TIME = 12;
 const TICKS_PER_MS = 10_000n;
+const OWNER_WRITES = 0o200;
 const ACL = "system.posix_acl_access";
 /** The most that Linux keeps in one attribute. */
 const ATTRIBUTE_BYTES_MAX = 65_536;
@@ -29,8 +31,8 @@ export interface FileMarks {
   readLater(path: string): Promise<Marks>;
   /** Follows a link, as those are by which a descriptor is named. */
   readPinned(path: string): Promise<Marks>;
-  /** What is absent stays. Follows a link, too. Storage that keeps no such attributes goes on without. */
-  change(path: string, change: Partial<Marks>): Promise<void>;
+  /** Follows a link, too. Storage that keeps no such attributes goes on without. */
+  write(path: string, value: Marks): Promise<void>;
   /** Gives a file the ACL of another, or none where that has none; follows links. False: the storage refuses it. */
   copyAcl(from: string, to: string): Promise<boolean>;
 }
@@ -61,18 +63,16 @@ async function systemCalls(): Promise<FileMarks> {
     const value = Buffer.alloc(BYTES_WITH_TIME);
     return decoded(await later(call, path, NAME, value, value.length), value);
   };
-  const readPinned = readBy(follow);
   return {
     read(path) {
       const value = Buffer.alloc(BYTES_WITH_TIME);
       return decoded(Number(get(path, NAME, value, value.length)), value);
     },
     readLater: readBy(get),
-    readPinned,
-    async change(path, change) {
-      const before = await readPinned(path);
-      const value = encoded({ ...before, ...change });
-      if (!value.equals(encoded(before))) await later(set, path, NAME, value, value.length, 0);
+    readPinned: readBy(follow),
+    async write(path, marked) {
+      const value = encoded(marked);
+      await later(set, path, NAME, value, value.length, 0);
     },
     async copyAcl(from, to) {
       const acl = Buffer.allocUnsafe(ATTRIBUTE_BYTES_MAX);
@@ -83,6 +83,22 @@ async function systemCalls(): Promise<FileMarks> {
       return true;
     },
   };
+}
+
+/** Of the file that is open under this name; what `change` does not name stays. */
+export async function changeMarks(system: FileMarks, name: string, change: Partial<Marks>): Promise<void> {
+  const before = await system.readPinned(name);
+  const wanted = { ...before, ...change };
+  if (wanted.marks === before.marks && wanted.created === before.created) return;
+  const mode = (await statOf(name)).mode & 0o7777;
+  if ((mode & OWNER_WRITES) !== 0) return system.write(name, wanted);
+  // Linux lets only those set an attribute who may write to the file.
+  await chmod(name, mode | OWNER_WRITES);
+  try {
+    await system.write(name, wanted);
+  } finally {
+    await chmod(name, mode);
+  }
 }
 
 function decoded(length: number, value: Buffer): Marks {

@@ -16,7 +16,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "../paths.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
-import { createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
+import { changeMarks, createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
 import { page } from "./page.js";
 import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
@@ -132,14 +132,14 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const what = `set attributes of ${path}`;
     return this.pinned(path, what, async (name, stats) => {
-      if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
-      if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { marks, createdMs, createdTicks } = attributes;
-      if (marks !== undefined || createdMs !== undefined)
-        await this.extended?.change(name, {
+      if (this.extended !== null && (marks !== undefined || createdMs !== undefined))
+        await changeMarks(this.extended, name, {
           ...(marks === undefined ? {} : { marks }),
           ...(createdMs === undefined ? {} : { created: createdAt(createdMs, createdTicks) }),
         });
+      if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
+      if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
       if (accessedMs !== undefined || modifiedMs !== undefined)
         await this.setTimes(
@@ -166,7 +166,8 @@ export class PosixVfs implements Vfs {
         // With an ACL the group's bits of the mode are its mask: alone they would give the group all that anybody may.
         if ((await this.extended?.copyAcl(named, name)) === false) return false;
         await chmod(name, Number(wanted.mode & 0o7777n));
-        await this.extended?.change(name, await this.extended.readPinned(named));
+        if (this.extended !== null)
+          await changeMarks(this.extended, name, await this.extended.readPinned(named));
         await this.syncNamed(name, what);
         return true;
       }),

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { execFile } from "node:child_process";
+import { chmod, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
 import { MemoryShare } from "../../../src/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
@@ -64,3 +67,20 @@ describe("the first marks in a share, set at one node just after another has loo
     assert.equal((await one.stat("f1"))?.marks, HIDDEN);
   });
 });
+
+it("a service that is not root sets the marks of read-only files too", async () => {
+  const steps = [
+    { readOnly: true, marks: 6 },
+    { readOnly: true, marks: 2 },
+    { readOnly: false, marks: 0 },
+  ];
+  const root = await mkdtemp(join(tmpdir(), "holdfast-vfs-"));
+  try {
+    await chmod(root, 0o777);
+    const program = fileURLToPath(new URL("./as-service.js", import.meta.url));
+    const { stdout } = await promisify(execFile)(process.execPath, [program, root, JSON.stringify(steps)]);
+    assert.deepEqual(JSON.parse(stdout), steps);
+  } finally {
+    await rm(root, { recursive: true });
+  }
+}).timeout(60_000);
