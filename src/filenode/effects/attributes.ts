@@ -46,14 +46,15 @@ export function msOf({ ms, beforeEpochMs }: v1.IFileTime): number {
 }
 
 // What was set and could not be synced goes back to what it was; if that fails too, the outcome is unknown.
-async function restore(vfs: Vfs, path: string, wanted: VfsAttributes, before: VfsStat): Promise<void> {
+async function restore(vfs: Vfs, path: string, wanted: VfsAttributes, stat: VfsStat): Promise<void> {
+  const before = { marks: 0, ...stat };
   // The time of its last use may be lost.
   const names = (Object.keys(wanted) as (keyof VfsAttributes)[]).filter(
     (name) => name in before,
   ) as (keyof VfsAttributes & keyof VfsStat)[];
   try {
     const now = await vfs.stat(path);
-    if (now === null || names.every((name) => now[name] === before[name])) return;
+    if (now === null || names.every((name) => (now[name] ?? 0) === before[name])) return;
     await vfs.setAttributes(path, Object.fromEntries(names.map((name) => [name, before[name]])));
   } catch (error) {
     throw outcomeOpen(path, error);

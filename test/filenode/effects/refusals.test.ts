@@ -6,6 +6,8 @@ import { sessionOfStaged } from "../../../src/filenode/effects/names.js";
 import { MemoryShare } from "../../../src/memory/memory-share.js";
 import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { Attribute } from "../../../src/wire/attributes.js";
+import { v1 } from "../../../src/wire/index.js";
 import { build, type Operation, operations, readTree } from "./operations.js";
 
 const READS: ReadonlySet<MemoryOperation> = new Set(["stat", "open", "read", "list"]);
@@ -90,4 +92,22 @@ describe("an effect of which the storage refuses a step", () => {
         for (let n = 1; await refusedAt(operation, refusal, n); n++) refusals++;
         assert.ok(refusals > 0, "nothing was refused");
       });
+});
+
+it("the first mark of a file is taken off again when the storage refuses after setting it", async () => {
+  let changes = 0;
+  const vfs = new MemoryVfs(new MemoryShare(() => 1_700_000_000_000), "n1", (what, _path, phase) => {
+    if (what === "setAttributes" && phase === "after" && ++changes === 1)
+      throw new HoldfastError(ErrorCode.DISK_FULL, "refused");
+  });
+  await build(vfs, { f: "content" });
+  const record = {
+    id: 7,
+    kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
+    path: "f",
+    fileId: (await vfs.stat("f"))?.fileId ?? "",
+    description: v1.SetInfoRequest.encode({ attributes: Attribute.HIDDEN }).finish(),
+  };
+  assert.equal(await codeOf(performEffect(vfs, record)), ErrorCode.DISK_FULL);
+  assert.equal((await vfs.stat("f"))?.marks ?? 0, 0);
 });
