@@ -2,6 +2,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { spawn, type ChildProcess } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
+import type { Server } from "node:net";
+import { startCompanion } from "../node/companion/companion.js";
+import type { CliContext } from "./context.js";
 import { askHttp, type LocalNode } from "./local-cluster.js";
 
 const bin = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
@@ -78,4 +81,12 @@ export class NodeProcess {
     }
     return false;
   }
+}
+
+/** Makes this process the companion of a node. Null: its file system has no sockets, and the node does without. */
+export function accompany(context: CliContext, node: LocalNode): Promise<Server | null> {
+  return startCompanion(node.data, () => {}).catch((error: unknown) => {
+    context.say(`${node.name} has no companion, so clients wait for its lease if it dies: ${String(error)}`);
+    return null;
+  });
 }

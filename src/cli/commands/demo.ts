@@ -12,7 +12,7 @@ import { failovers } from "./failovers.js";
 export async function demo(context: CliContext): Promise<number> {
   const claims = new Claims((line) => context.out(line));
   claims.tell("starting three nodes in a temporary folder");
-  const cluster = await DemoCluster.start();
+  const cluster = await DemoCluster.start(context);
   const interrupted = () => void cluster.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupted);
   try {

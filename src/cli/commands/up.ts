@@ -1,15 +1,13 @@
-import type { Server } from "node:net";
 import { join, resolve } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import { NODE_EXIT } from "../../node/exit-codes.js";
 import { DEFAULT_ENDPOINTS, usageError, type CliContext } from "../context.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, demoPassword } from "../demo-user.js";
 import { EXIT } from "../exit-codes.js";
-import { startCompanion } from "../../node/companion/companion.js";
 import { CONSOLE_OFFSET, localNodes, type LocalNode } from "../local-cluster.js";
 import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
-import { NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { status } from "./status.js";
 
 const NODES = 3;
@@ -94,14 +92,6 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
     process.removeListener("SIGTERM", onSignal);
     process.removeListener("SIGHUP", onSignal);
   }
-}
-
-/** Some file systems have no sockets. A node does without its companion. */
-function accompany(context: CliContext, node: LocalNode): Promise<Server | null> {
-  return startCompanion(node.data, () => {}).catch((error: unknown) => {
-    context.say(`${node.name} has no companion, so clients wait for its lease if it dies: ${String(error)}`);
-    return null;
-  });
 }
 
 function start(context: CliContext, node: LocalNode): NodeProcess {

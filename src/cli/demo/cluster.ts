@@ -2,11 +2,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { startCompanion } from "../../node/companion/companion.js";
+import type { CliContext } from "../context.js";
 import { HTTP_OFFSET, localConfig, localNodes, type LocalNode } from "../local-cluster.js";
 import { isFree } from "../free-port.js";
 import { requireNodeParts } from "../node-parts.js";
-import { NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 
 /** Three nodes of its own, in a temporary folder, on ports that were free. */
 export class DemoCluster {
@@ -19,15 +19,14 @@ export class DemoCluster {
     readonly nodes: readonly LocalNode[],
   ) {}
 
-  static async start(): Promise<DemoCluster> {
+  static async start(context: CliContext): Promise<DemoCluster> {
     requireNodeParts();
     const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
     const cluster = new DemoCluster(folder, localNodes(folder, await freeBasePort()));
     mkdirSync(cluster.share);
     for (const node of cluster.nodes) {
       mkdirSync(node.data);
-      // Some file systems have no sockets. The story holds without companions; its pauses are those of a lease then.
-      const companion = await startCompanion(node.data, () => {}).catch(() => null);
+      const companion = await accompany(context, node);
       if (companion !== null) cluster.companions.push(companion);
       writeFileSync(node.config, localConfig(node, cluster.nodes, cluster.share));
       cluster.spawn(node);
