@@ -9,6 +9,7 @@ import {
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { bareMember } from "./bare-member.js";
+import { storeKey, TestCluster, versionOf } from "./cluster.js";
 import { World } from "./world.js";
 
 const HOLD_MS = QUIET_COMMIT_HOLD_MS;
@@ -151,4 +152,14 @@ describe("sending: frames", () => {
         "a peer would refuse it",
       );
   });
+});
+
+it("followers hear of an entry with events within the short hold", async () => {
+  const cluster = await TestCluster.of(3);
+  const leader = await cluster.ready();
+  for (let round = 1; round <= 5; round++) {
+    await cluster.world.settled(leader.propose(storeKey("k")));
+    await cluster.world.pass(2 * COMMIT_HOLD_MS);
+    for (const member of cluster.running) assert.equal(versionOf(member, "k"), round);
+  }
 });
