@@ -37,6 +37,9 @@ async function makeCopy(vfs: Vfs, effect: Effect): Promise<VfsStat> {
   const source = await expectIdentity(vfs, effect.path, effect.fileId);
   await removeIfThere(vfs, work);
   await vfs.copy(effect.path, work);
+  // Where the node may not give the file away, the fence still has to stand.
+  await vfs.adopt(work, effect.path);
+  // Not the time of its birth: WebDAV knows a copy by that.
   const { readOnly, marks = 0, modifiedMs, modifiedTicks } = source;
   await vfs.setAttributes(work, { readOnly, marks, modifiedMs, modifiedTicks });
   await syncFile(vfs, work);

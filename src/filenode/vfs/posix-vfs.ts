@@ -160,7 +160,8 @@ export class PosixVfs implements Vfs {
           try {
             await chown(name, Number(wanted.uid), Number(wanted.gid));
           } catch (error) {
-            if (errnoOf(error) === "EPERM") return false;
+            // The latter: the storage does not know that owner.
+            if (errnoOf(error) === "EPERM" || errnoOf(error) === "EINVAL") return false;
             throw error;
           }
         // With an ACL the group's bits of the mode are its mask: alone they would give the group all that anybody may.
