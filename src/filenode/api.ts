@@ -12,7 +12,7 @@ export interface VfsStat {
   readonly createdMs: number;
   readonly createdTicks: number;
   readonly readOnly: boolean;
-  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4. Absent: none. */
+  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, and of a folder read-only 1. Absent: none. */
   readonly marks?: number;
   readonly linkCount: number;
   /** Permission bits as the storage keeps them. */

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
@@ -205,6 +206,19 @@ describe("holdfast up, for the user demo", function () {
         assert.match(await smbclient(1, SHARE, "-c", "ls marked"), /marked +AHSR /);
         await cli("files", "attrib", "--writable", "demo:/marked");
         assert.match(await smbclient(2, SHARE, "-c", "ls marked"), /marked +AHS /);
+      }),
+    );
+
+    it(
+      "makes a folder read-only as Windows means it: it can still be filled",
+      undisturbed(async () => {
+        const name = `pictures-${randomBytes(4).toString("hex")}`;
+        await smbclient(0, SHARE, "-c", `mkdir ${name}; setmode ${name} +r`);
+        assert.match(await smbclient(1, SHARE, "-c", `ls ${name}`), / DR /);
+        // Root could fill it whatever its mode says.
+        assert.equal(statSync(join(folder, "data/share", name)).mode & 0o200, 0o200);
+        await smbclient(2, SHARE, "-c", `setmode ${name} -r`);
+        assert.match(await smbclient(0, SHARE, "-c", `ls ${name}`), / D /);
       }),
     );
 

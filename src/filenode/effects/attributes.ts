@@ -1,4 +1,4 @@
-import { Attribute } from "../../wire/attributes.js";
+import { Attribute, KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsAttributes, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
@@ -13,10 +13,19 @@ export function attributesOf(attributes: number): VfsAttributes {
   return { readOnly: (attributes & Attribute.READ_ONLY) !== 0, marks: attributes & MARKS };
 }
 
+/**
+ * Windows makes a folder read-only to say that it has an icon of its own, and goes on filling it. So that is a mark: in the mode it would
+ * keep out the node itself, unless that is root.
+ */
+export function folderAttributesOf(attributes: number): VfsAttributes {
+  const marks = attributes & KEPT_ATTRIBUTES;
+  return (marks & Attribute.READ_ONLY) === 0 ? { readOnly: false, marks } : { marks };
+}
+
 /** Sets attributes or times of the file that the intent named. */
 export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const stat = await expectIdentity(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
-  const wanted = wantedOf(v1.SetInfoRequest.decode(effect.description));
+  const wanted = wantedOf(v1.SetInfoRequest.decode(effect.description), stat);
   try {
     await vfs.setAttributes(effect.path, wanted);
   } catch (error) {
@@ -28,12 +37,13 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
   return { fileId: stat.fileId, size: stat.size, directory: stat.directory };
 }
 
-function wantedOf(change: v1.SetInfoRequest): VfsAttributes {
+function wantedOf(change: v1.SetInfoRequest, { directory }: VfsStat): VfsAttributes {
   if (change.change === "attributes") return attributesOf(change.attributes ?? 0);
   if (change.change === "modifiedMs") return { modifiedMs: change.modifiedMs ?? 0 };
   const { modified, accessed, created, attributes = 0 } = change.basic ?? {};
+  const kept = directory ? folderAttributesOf : attributesOf;
   return {
-    ...(attributes ? attributesOf(attributes) : {}),
+    ...(attributes ? kept(attributes) : {}),
     ...(modified ? { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 } : {}),
     ...(accessed ? { accessedMs: msOf(accessed), accessedTicks: accessed.ticks ?? 0 } : {}),
     ...(created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {}),

@@ -1,9 +1,11 @@
 import { closing } from "../../runtime/closing.js";
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { folderAttributesOf } from "./attributes.js";
 import { birthplace, makeAsIn } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, removeFolder, stagedName, unless } from "./names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
@@ -31,6 +33,8 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   }
   await (effect.description.length > 0 ? take(vfs, effect, own) : makeAsIn(vfs, effect.path, own, "folder"));
   crashPoint("mkdir.temp");
+  if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
+    await vfs.setAttributes(own, folderAttributesOf(effect.attributes));
   const fileId = (await vfs.stat(own))?.fileId ?? "";
   await writeNote(vfs, note, fileId);
   crashPoint("mkdir.marked");
