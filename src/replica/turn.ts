@@ -46,15 +46,15 @@ export function drain(member: Member): boolean {
   return sent;
 }
 
-/** In this order: a new role first, then what must be quick, then the disk, then what may take long. */
+/** In this order: a new role first, then the disk and the messages, then what may take long. */
 function carryOut(member: Member, effects: Effects): boolean {
   const { reads, position } = member;
   if (effects.role !== null) roleChanged(member, effects.role);
   const sent = sendMessages(member, effects.messages);
   member.queue.push(effects.committed);
-  // The disks of the peers begin while this batch is encoded.
-  if (sent && effects.persist?.mustSync) member.transport.flush();
+  // The own disk first: no answer leaves without it, and a peer that is woken on this host may take the core away.
   if (effects.persist !== null) persist(member, effects.persist);
+  if (sent && effects.persist?.mustSync) member.transport.flush();
   for (const { to, meta, message } of effects.snapshotTo) sendSnapshot(member, to, meta, message);
   for (const { request, index } of effects.reads) reads.ready(request, index, position.index);
   for (const { request } of effects.failedReads) reads.failed(request);

@@ -77,7 +77,9 @@ export class JournalStore implements KvStore {
     for (const op of ops) group.bytes += op.key.length + (op.type === "put" ? op.value.length : 0);
     if (options.sync || group.bytes >= UNSYNCED_BYTES) group.due = true;
     else this.#writeSoon();
-    afterThis(() => this.#goOn());
+    // The disk begins before the caller goes on. Only what may answer has to wait: `done` is never called inside this call.
+    if (group.due && this.#failure === null) this.#writeFirst();
+    else afterThis(() => this.#goOn());
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | null> {
@@ -153,7 +155,12 @@ export class JournalStore implements KvStore {
       const job = group.jobs[group.answered++] as Job;
       job.done(job.refusal ?? this.#failure);
     }
-    if (group.due) void this.#write(group);
+    this.#writeFirst();
+  }
+
+  #writeFirst(): void {
+    const group = this.#groups[0];
+    if (group?.due && !this.#writing) void this.#write(group);
   }
 
   async #write(group: Group): Promise<void> {

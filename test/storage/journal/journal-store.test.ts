@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -37,4 +38,30 @@ kvStoreConformance({ describe, it }, "the journal", async () => {
     },
     dispose: () => store.close(),
   };
+});
+
+it("the journal takes a synced batch from the answer to one that was not, and goes on behind it", async () => {
+  const path = join(folder(), "db");
+  const store = await openJournal(path);
+  const keys = ["unsynced", "synced", "behind"];
+  const answers: (Error | null)[] = [];
+  await new Promise<void>((resolve) => {
+    const writeFrom = (at: number): void => {
+      const key = Buffer.from(keys[at] ?? "");
+      store.write([{ type: "put", key, value: key }], { sync: at > 0 }, (error) => {
+        answers.push(error);
+        if (at + 1 < keys.length) writeFrom(at + 1);
+        else resolve();
+      });
+    };
+    writeFrom(0);
+  });
+  await store.close();
+  assert.deepEqual(answers, [null, null, null]);
+  const again = await openJournal(path);
+  try {
+    for (const key of keys) assert.equal(String(await again.get(Buffer.from(key))), key);
+  } finally {
+    await again.close();
+  }
 });
