@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { spawn, type ChildProcess } from "node:child_process";
+import type { Server } from "node:net";
 import { fileURLToPath } from "node:url";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
-import type { Server } from "node:net";
 import { startCompanion } from "../node/companion/companion.js";
 import type { CliContext } from "./context.js";
 import { askHttp, type LocalNode } from "./local-cluster.js";

@@ -1,4 +1,5 @@
 import { utimes } from "node:fs/promises";
+import { callLater } from "./system-call.js";
 
 /** Sets when a file was used and when it was changed, in nanoseconds since 1970. */
 export type SetTimes = (path: string, accessedNs: bigint, modifiedNs: bigint) => Promise<void>;
@@ -34,11 +35,7 @@ async function systemCall(): Promise<SetTimes> {
     .func("utimensat", "int", ["int", "const char *", koffi.pointer(timespec), "int"]);
   return async (path, accessedNs, modifiedNs) => {
     const times = [partsOf(accessedNs), partsOf(modifiedNs)];
-    const result = await new Promise<number>((resolve, reject) => {
-      utimensat.async(AT_FDCWD, path, times, 0, (error: Error | null, value: number) =>
-        error ? reject(error) : resolve(value),
-      );
-    });
+    const result = await callLater(utimensat, AT_FDCWD, path, times, 0);
     // It tells no reason; this does, or succeeds.
     if (result !== 0) await wholeMilliseconds(path, accessedNs, modifiedNs);
   };

@@ -1,6 +1,7 @@
 import { chmod, stat as statOf } from "node:fs/promises";
 import type { VfsStat } from "../api.js";
 import { floorOf } from "./posix-stat.js";
+import { callLater } from "./system-call.js";
 
 /** What Windows keeps with a file and the storage does not, as hidden and a time of creation that was set. */
 export interface Marks {
@@ -53,15 +54,9 @@ async function systemCalls(): Promise<FileMarks> {
   const follow = system.func("getxattr", "int64_t", types);
   const set = system.func("setxattr", "int", ["const char *", "const char *", "void *", "size_t", "int"]);
   const remove = system.func("removexattr", "int", ["const char *", "const char *"]);
-  const later = (call: typeof get, ...args: unknown[]) =>
-    new Promise<number>((resolve, reject) => {
-      call.async(...args, (error: Error | null, result: number | bigint) =>
-        error ? reject(error) : resolve(Number(result)),
-      );
-    });
   const readBy = (call: typeof get) => async (path: string) => {
     const value = Buffer.alloc(BYTES_WITH_TIME);
-    return decoded(await later(call, path, NAME, value, value.length), value);
+    return decoded(await callLater(call, path, NAME, value, value.length), value);
   };
   return {
     read(path) {
@@ -72,14 +67,14 @@ async function systemCalls(): Promise<FileMarks> {
     readPinned: readBy(follow),
     async write(path, marked) {
       const value = encoded(marked);
-      await later(set, path, NAME, value, value.length, 0);
+      await callLater(set, path, NAME, value, value.length, 0);
     },
     async copyAcl(from, to) {
       const acl = Buffer.allocUnsafe(ATTRIBUTE_BYTES_MAX);
-      const length = await later(follow, from, ACL, acl, acl.length);
-      if (length > 0) return (await later(set, to, ACL, acl, length, 0)) === 0;
+      const length = await callLater(follow, from, ACL, acl, acl.length);
+      if (length > 0) return (await callLater(set, to, ACL, acl, length, 0)) === 0;
       // It may have got one from its folder.
-      await later(remove, to, ACL);
+      await callLater(remove, to, ACL);
       return true;
     },
   };

@@ -57,6 +57,11 @@ describe("the first marks in a share, set at one node just after another has loo
     assert.equal((await other.statAll("", names))[0]?.marks, HIDDEN);
   });
 
+  it("are shown to a thousand who ask at once", async () => {
+    const seen = await Promise.all(Array.from({ length: 1_000 }, () => other.stat("f0")));
+    assert.deepEqual(new Set(seen.map((stat) => stat?.marks)), new Set([HIDDEN]));
+  }).timeout(60_000);
+
   it("can be taken off there", async () => {
     await other.setAttributes("f0", { marks: 0 });
     assert.equal((await one.stat("f0"))?.marks, undefined);
