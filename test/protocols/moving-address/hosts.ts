@@ -150,8 +150,14 @@ export class MovingAddress {
       tryCommand("ip", [...network.inHost(name), "curl", "-sf", `http://${address}:7501/readyz`]);
     return until("all nodes are ready, and one has the address", WITHIN_MS, async () => {
       const ready = await Promise.all(nodes.map(isReady));
-      return ready.includes(false) ? null : this.serving();
+      return ready.includes(false) || !nodes.every((node) => this.isSeenReady(node)) ? null : this.serving();
     });
+  }
+
+  /** keepalived asks once a second. Until each has seen its node ready, the address may move to the one that saw it first. */
+  private isSeenReady({ name }: ChaosNode): boolean {
+    const said = readFileSync(join(this.own, `${name}.log`), "utf8");
+    return said.match(/(?<=VRRP_Script\(ready\) )\w+/g)?.at(-1) === "succeeded";
   }
 
   /** A client that holds a file and writes; or one that wants its lock, at a node's own address. */
