@@ -1,14 +1,11 @@
 import { z } from "zod";
 import { limits } from "../wire/limits.js";
-import { parseAddress } from "../wire/address.js";
 import { optionsSchema } from "./options.js";
-
-/** What a node may be called: its name stands in paths, certificates and metrics. */
-export const NODE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
-export const NODE_NAME_WORDS = "letters, digits, dot, dash and underscore, at most 63";
-
-const name = z.string().regex(NODE_NAME, NODE_NAME_WORDS);
-const address = z.string().refine((text) => parseAddress(text) !== null, "host:port, port 0 to 65535");
+import { davSchema } from "./schema/dav.js";
+import { fenceSchema } from "./schema/fence.js";
+import { address, name } from "./schema/fields.js";
+import { shareSchema } from "./schema/share.js";
+import { smbSchema } from "./schema/smb.js";
 
 const memberSchema = z.strictObject({
   name: name.describe("Its name."),
@@ -20,47 +17,6 @@ const memberSchema = z.strictObject({
     .describe("Its number in the consensus group. Never given to another node, even after it was removed."),
   grpc: address.describe("`host:port` where clients and other nodes reach it."),
   http: address.describe("`host:port` of its health checks and metrics."),
-});
-
-const shareSchema = z.strictObject({
-  name: name.describe("What clients call it."),
-  path: z
-    .string()
-    .min(1)
-    .describe("The directory, on storage that all file nodes reach. Relative to the configuration file."),
-  adopt: z
-    .string()
-    .regex(/^([0-9a-f]{32}|damaged|always)$/, "the id that the refusal of the share names, or always")
-    .optional()
-    .describe(
-      "Takes what stands at `path` although it belonged to another cluster, or is new storage: the id that the refusal names. " +
-        "`always`: whatever stands there, for a directory that only this host has.",
-    ),
-  users: z
-    .array(z.string().min(1).max(limits.labelBytesMax))
-    .optional()
-    .describe(
-      "Who may use the share: people as `user:NAME`, programs by the common name of their certificate. Without it everybody.",
-    ),
-  writers: z
-    .array(z.string().min(1).max(limits.labelBytesMax))
-    .optional()
-    .describe("Who of them may change something there. Without it all of them; `[]`: nobody."),
-  leases: z
-    .enum(["all", "read"])
-    .default("all")
-    .describe(
-      "What clients may cache: reads, writes and open handles, or reads alone. The node that starts last decides for the cluster.",
-    ),
-  handleTimeoutMs: z
-    .number()
-    .int()
-    .min(1_000)
-    .max(limits.handleTimeoutMsMax)
-    .optional()
-    .describe(
-      `How long a handle waits for its client when that does not say; ${limits.handleTimeoutMsDefault} without it.`,
-    ),
 });
 
 const tlsSchema = z.strictObject({
@@ -79,50 +35,6 @@ const tlsSchema = z.strictObject({
     .describe(
       "Common names of the certificates that may change the cluster. Without it every certificate of the authority may.",
     ),
-});
-
-const fenceSchema = z.strictObject({
-  command: z
-    .array(z.string().min(1))
-    .min(1)
-    .optional()
-    .describe(
-      "Run before a node is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms its death.",
-    ),
-  commandTimeoutMs: z
-    .number()
-    .int()
-    .min(100)
-    .max(600_000)
-    .default(10_000)
-    .describe("How long the command may take."),
-  copyOnTakeover: z
-    .boolean()
-    .default(false)
-    .describe(
-      "Files that the dead owner had open for writing go on as copies. Not covered: files that several sessions have open, and " +
-        "files with several hard links.",
-    ),
-});
-
-const smbSchema = z.strictObject({
-  listen: address.describe(
-    "Where SMB clients connect. Most know port 445 only, which wants the right to listen below 1024.",
-  ),
-  encrypt: z.boolean().default(false).describe("Refuses clients that do not encrypt."),
-});
-
-const davSchema = z.strictObject({
-  listen: address.describe("Where WebDAV clients connect. People's computers try port 443."),
-  certificate: z
-    .string()
-    .min(1)
-    .optional()
-    .describe(
-      "The certificate that clients see, a file: of one name for all nodes, which their computers trust. Not the cluster's own. " +
-        "Read again when it changes.",
-    ),
-  key: z.string().min(1).optional().describe("Its key, a file."),
 });
 
 const consoleSchema = z.strictObject({

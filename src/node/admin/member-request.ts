@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { isUnspecified, parseAddress } from "../../wire/address.js";
-import { NODE_NAME, NODE_NAME_WORDS } from "../config-schema.js";
+import { NODE_NAME, NODE_NAME_WORDS } from "../schema/fields.js";
 
 /**
  * The member that a change is about. A new one is checked like one in a configuration file: the change itself is counted
