@@ -3,8 +3,9 @@
 SHELL := /bin/bash
 BASE_PORT ?= 7401
 NODE ?= node
+STORAGE ?= local
 
-.PHONY: help up demo test build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale explore clean
+.PHONY: help up demo lab test build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale explore clean
 
 .DEFAULT_GOAL := help
 
@@ -26,6 +27,9 @@ up: build ## three nodes on loopback, until Ctrl-C; BASE_PORT=7401
 
 demo: build ## a failover story on real files, every claim checked
 	@$(NODE) bin/holdfast.js demo
+
+lab: build ## three hosts in network namespaces on shared storage, as root; STORAGE=local|ceph|gluster|nfs
+	@STORAGE="$(STORAGE)" $(NODE) dist/test/lab/main.js
 
 lint: build ## linter, formatter and house rules, without changing anything
 	npm run --silent lint

@@ -224,7 +224,7 @@ const MEASURING = ["flight-recorder"];
 const DISKS = ["disk-fails", "disk-full", "hung-share"];
 const LONGEST = ["lifecycle", "failover", "cli"];
 const CRASHES = "dist/test/filenode/crash/*.test.js";
-const SMB_TORTURE = "dist/test/protocols/smb/torture.test.js";
+const SMB_TORTURE = "dist/test/protocols/smb/torture.slow.test.js";
 const PRODUCT_SIMULATION = "dist/test/simulation/cluster.test.js";
 const SIMULATIONS = ["dist/test/simulation/*.test.js", "dist/test/explore/*.test.js"];
 /** These install packages, and start clusters from them. */
