@@ -29,13 +29,20 @@ export function factsOf(info: v1.IFileInfo | null | undefined): Facts {
     attributes:
       (directory ? Attribute.DIRECTORY : Attribute.ARCHIVE) | ((info?.attributes ?? 0) & KEPT_ATTRIBUTES),
     directory,
-    number: numberOf(info?.fileId ?? ""),
+    number: indexNumberOf(info?.fileId ?? ""),
   };
 }
 
-/** The storage's number of a file stands first in its identity. */
-function numberOf(fileId: string): bigint {
-  return BigInt(Number.parseInt(fileId, 36) || 0);
+/**
+ * The IndexNumber of MS-FSCC 2.4.22: the inode number, which stands first in a file's id, in base 36. Cluster file systems use all
+ * 64 bits, so it must not pass through a double.
+ */
+function indexNumberOf(fileId: string): bigint {
+  const [, sign, digits = ""] = /^(-?)([0-9a-z]*)/i.exec(fileId) ?? [];
+  let inode = 0n;
+  for (const digit of digits) inode = inode * 36n + BigInt(Number.parseInt(digit, 36));
+  // Node.js reports an inode number from 2^63 on as a negative one.
+  return BigInt.asUintN(64, sign === "-" ? -inode : inode);
 }
 
 /** The same at every node. */
