@@ -37,6 +37,8 @@ export class Coordinator {
   readonly hub: WatchHub;
   readonly promises: LeasePromises;
   readonly detector: FailureDetector;
+  /** True when none of these shares is known to answer on this host. Set by whoever runs a file node beside it. */
+  stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
   private readonly replica: Replica;
   private readonly runtime: Runtime;
@@ -194,7 +196,9 @@ export class Coordinator {
   }
 
   heartbeat(request: v1.IHeartbeatRequest): v1.IHeartbeatResponse {
-    return this.promises.heartbeat(request, this.voterCount());
+    const response = this.promises.heartbeat(request, this.voterCount());
+    if (request.stalledShares?.length && this.stalledToo(request.stalledShares)) response.stalledToo = true;
+    return response;
   }
 
   /** A node's companion says that the node's process has ended. Answers why it is not believed, or null. */
