@@ -1,0 +1,15 @@
+/** Addresses and ports as in deploy/. Every lab has a network of its own, so all use the same. */
+export const NODE_NAMES = ["n1", "n2", "n3"] as const;
+export const ADDRESSES = {
+  n1: "10.77.0.1",
+  n2: "10.77.0.2",
+  n3: "10.77.0.3",
+  client: "10.77.0.9",
+  storage: "10.77.0.20",
+} as const;
+export const VIRTUAL_IP = "10.77.0.10";
+/** Resolves to the virtual IP on every host. */
+export const CLUSTER_NAME = "holdfast";
+export const PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 8080 } as const;
+
+export type HostName = keyof typeof ADDRESSES;

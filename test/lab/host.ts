@@ -1,0 +1,177 @@
+import { type ChildProcess, spawn, type StdioOptions } from "node:child_process";
+import { closeSync, mkdirSync, openSync, readdirSync, readlinkSync } from "node:fs";
+import { join } from "node:path";
+import { SERVICE_ID } from "../service-user.js";
+import { until } from "../until.js";
+import { inPidNamespace } from "./namespaces.js";
+import { collect, firstLine, isAlive, outputOf, type Result, WITHIN_MS } from "./processes.js";
+
+export interface SpawnOptions {
+  readonly env?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+  /** Runs with the user and the one capability of deploy/holdfast.service, not as root. */
+  readonly unprivileged?: boolean;
+  readonly stdio?: StdioOptions;
+}
+
+export interface RunOptions extends Omit<SpawnOptions, "stdio"> {
+  readonly input?: string;
+  readonly timeoutMs?: number;
+}
+
+/** What a host needs of the network that it is part of. */
+export interface Site {
+  readonly directory: string;
+  /** The first process of the lab's PID namespace. */
+  readonly initPid: number;
+  /** Pairs of source and target that every host bind-mounts. */
+  readonly binds: readonly (readonly [string, string])[];
+  /** Runs `ip` commands on the switch. */
+  onSwitch(...commands: string[]): Promise<void>;
+}
+
+const AS_SERVICE = [
+  ...["setpriv", `--reuid=${SERVICE_ID}`, `--regid=${SERVICE_ID}`, "--clear-groups", "--no-new-privs"],
+  ...["--inh-caps", "--ambient-caps", "--bounding-set"].map((set) => `${set}=-all,+net_bind_service`),
+];
+
+/** Arguments: the host name, then pairs to bind-mount. The last process keeps the namespaces alive. */
+const BOOT = `set -e
+mount -t proc proc /proc
+echo "$1" >/proc/sys/kernel/hostname; shift
+while [ $# -gt 0 ]; do mount --bind "$1" "$2"; shift 2; done
+mount -t tmpfs -o mode=755 tmpfs /run
+echo up; exec sleep infinity`;
+
+/** One machine of the lab: its own network, mounts, host name and /run. All other files are shared. */
+export class Host {
+  #keeper: ChildProcess | undefined;
+
+  constructor(
+    private readonly site: Site,
+    readonly name: string,
+    readonly address: string,
+  ) {}
+
+  /** A process that is in all namespaces of the host. Changes with each boot. */
+  get pid(): number {
+    if (!isAlive(this.#keeper)) throw new Error(`host ${this.name} is powered off`);
+    return this.#keeper.pid as number;
+  }
+
+  async boot(): Promise<void> {
+    const { site, name, address } = this;
+    const args = ["--net", "--mount", "--uts", "sh", "-c", BOOT, "boot", name, ...site.binds.flat()];
+    this.#keeper = inPidNamespace(site.initPid, () => spawn("unshare", args, { detached: true }));
+    await firstLine(this.#keeper);
+    // The same after a reboot, as with a real network card.
+    const mac = `02:00:00:00:00:${Number(address.split(".").at(-1)).toString(16).padStart(2, "0")}`;
+    await site.onSwitch(
+      `link add to-${name} type veth peer name eth0 address ${mac} netns ${this.pid}`,
+      `link set to-${name} master br0 up`,
+    );
+    const input = `link set lo up\naddress add ${address}/24 dev eth0\nlink set eth0 up\n`;
+    await this.must(["ip", "-batch", "-"], { input });
+  }
+
+  /** Kills all processes and discards mounts and connections. No peer is told. */
+  async powerOff(): Promise<void> {
+    await this.site.onSwitch(`link delete to-${this.name}`);
+    const namespace = this.#namespace();
+    // Held open, so that the kernel cannot give the namespace's number to another one while it is searched for.
+    const held = openSync(`/proc/${this.pid}/ns/mnt`, "r");
+    try {
+      await until(
+        `the processes of ${this.name} end`,
+        WITHIN_MS,
+        () => signalAll(namespace, "SIGKILL") === 0,
+      );
+    } finally {
+      closeSync(held);
+    }
+    this.#keeper = undefined;
+  }
+
+  /** Stops every process. The host's kernel still acknowledges packets. */
+  freeze(): void {
+    // A process may fork between the listing and its signal.
+    const namespace = this.#namespace();
+    for (let before = -1, now = 0; now !== before; ) [before, now] = [now, signalAll(namespace, "SIGSTOP")];
+  }
+
+  thaw(): void {
+    signalAll(this.#namespace(), "SIGCONT");
+  }
+
+  /** Pulls the host's cable out of the switch, or plugs it in. */
+  cable(state: "up" | "down"): Promise<void> {
+    return this.site.onSwitch(`link set to-${this.name} ${state}`);
+  }
+
+  /** The path by which this process reaches `path` as the host sees it, through the host's mounts. */
+  path(path: string): string {
+    return `/proc/${this.pid}/root${path}`;
+  }
+
+  /** Starts a program. The child is the program itself: it takes signals, and its exit is the program's. */
+  spawn(command: readonly string[], options: SpawnOptions = {}): ChildProcess {
+    const { env = {}, cwd = this.site.directory, unprivileged = false, stdio = "pipe" } = options;
+    const args = [
+      ...[`--target=${this.pid}`, "--net", "--mount", "--uts", ...(unprivileged ? AS_SERVICE : [])],
+      ...["env", `--chdir=${cwd}`, ...Object.entries(env).map(([name, value]) => `${name}=${value}`)],
+      ...command,
+    ];
+    // The machine's TMPDIR may be closed to other users. Detached: Ctrl-C is for the program that owns the lab.
+    const settings = {
+      stdio,
+      detached: true,
+      env: { ...process.env, TMPDIR: join(this.site.directory, "tmp") },
+    };
+    return inPidNamespace(this.site.initPid, () => spawn("nsenter", args, settings));
+  }
+
+  /** Starts a program whose output is appended to `logFile(label)`. */
+  daemon(label: string, command: readonly string[], options: SpawnOptions = {}): ChildProcess {
+    mkdirSync(join(this.site.directory, "logs"), { recursive: true });
+    const log = openSync(this.logFile(label), "a");
+    try {
+      return this.spawn(command, { ...options, stdio: ["ignore", log, log] });
+    } finally {
+      closeSync(log);
+    }
+  }
+
+  logFile(label: string): string {
+    return join(this.site.directory, "logs", `${this.name}-${label}.log`);
+  }
+
+  /** Runs a program to its end, whatever its exit code. */
+  run(command: readonly string[], options: RunOptions = {}): Promise<Result> {
+    return collect(this.spawn(command, options), options.input, options.timeoutMs);
+  }
+
+  /** Runs a program that must succeed; returns its standard output. */
+  async must(command: readonly string[], options: RunOptions = {}): Promise<string> {
+    return outputOf(command, await this.run(command, options));
+  }
+
+  /** The mount namespace tells the host's processes from this one, which shares the client host's network. */
+  #namespace(): string {
+    return readlinkSync(`/proc/${this.pid}/ns/mnt`);
+  }
+}
+
+/** Signals every process in a mount namespace; returns how many there are. */
+function signalAll(namespace: string, signal: NodeJS.Signals): number {
+  let count = 0;
+  for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
+    try {
+      if (readlinkSync(`/proc/${pid}/ns/mnt`) !== namespace) continue;
+      process.kill(Number(pid), signal);
+      count++;
+    } catch {
+      // It has ended meanwhile.
+    }
+  }
+  return count;
+}

@@ -1,0 +1,236 @@
+import { randomBytes } from "node:crypto";
+import { chownSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { stringify } from "yaml";
+import { hashPassword, ntHash } from "../../src/protocols/users/passwords.js";
+import { withAccount } from "../../src/protocols/users/users-file.js";
+import { PASSWORD } from "../../src/testing/smb/talker.js";
+import { SERVICE_ID } from "../service-user.js";
+import { until } from "../until.js";
+import { ADDRESSES, NODE_NAMES, PORTS } from "./addresses.js";
+import { cephStorage } from "./ceph.js";
+import { glusterStorage } from "./gluster.js";
+import type { Host } from "./host.js";
+import { hasVirtualIp, isSeenReady } from "./keepalived.js";
+import { joinNetwork } from "./namespaces.js";
+import { Network } from "./network.js";
+import { LabNode } from "./node.js";
+import { isInstalled, type Result, WITHIN_MS } from "./processes.js";
+import { localStorage, type Storage } from "./storage.js";
+
+export { PASSWORD };
+export const USERS = ["anna", "ben"] as const;
+
+export type StorageKind = "local" | "ceph" | "gluster";
+
+export interface LabOptions {
+  readonly storage: StorageKind;
+  /** Runs keepalived on each node's host. */
+  readonly virtualIp?: boolean;
+  /** Each is a directory of its name on the storage, unless it has a `path`. Default: one share, `demo`. */
+  readonly shares?: readonly ({ readonly name: string } & Record<string, unknown>)[];
+  /** Top-level keys of a node's configuration. They replace the lab's own. */
+  readonly config?: (node: LabNode, lab: Lab) => object;
+  /** Replace the defaults. Ceph: arguments of ceph-fuse. Gluster: options of the mount, `name=value`. */
+  readonly mountOptions?: readonly string[];
+  /** Replace the default options of the Gluster volume. */
+  readonly volumeOptions?: Readonly<Record<string, string>>;
+  /** Runs when the storage is mounted and before the nodes are configured. */
+  readonly prepare?: (lab: Lab) => Promise<void> | void;
+}
+
+/** Programs and the Debian packages that have them. */
+const NEEDS: Record<StorageKind, Record<string, string>> = {
+  local: {},
+  ceph: { "ceph-mon": "ceph-mon", "ceph-osd": "ceph-osd", "ceph-mds": "ceph-mds", "ceph-fuse": "ceph-fuse" },
+  gluster: { glusterd: "glusterfs-server" },
+};
+
+/** Why such a lab cannot run on this machine; null if it can. `more`: further programs with their packages. */
+export function missing(
+  { storage, virtualIp }: LabOptions,
+  more: Record<string, string> = {},
+): string | null {
+  if (process.platform !== "linux" || process.getuid?.() !== 0) return "the lab needs root on Linux";
+  const keepalived = virtualIp === true ? { keepalived: "keepalived", curl: "curl" } : {};
+  const needs = Object.entries({ ip: "iproute2", ...NEEDS[storage], ...keepalived, ...more });
+  const packages = needs.filter(([program]) => !isInstalled(program)).map(([, name]) => name);
+  return packages.length === 0 ? null : `the lab needs: apt-get install ${packages.join(" ")}`;
+}
+
+function storageOf(network: Network, { storage, mountOptions, volumeOptions }: LabOptions): Storage {
+  if (storage === "ceph") return cephStorage(network, mountOptions);
+  if (storage === "gluster") return glusterStorage(network, mountOptions, volumeOptions);
+  return localStorage(network.directory);
+}
+
+/**
+ * Three hosts with a mount and a node each, a storage host and a client host. This process joins the client host's network,
+ * so clients in it reach the nodes directly; with several labs in one process, it is in that of the latest.
+ */
+export class Lab {
+  readonly directory: string;
+  /** Where each node's host has its own mount of the storage. */
+  readonly mountPoint: string;
+  readonly nodes: readonly [LabNode, LabNode, LabNode];
+  readonly client: Host;
+  readonly storageHost: Host;
+
+  private constructor(
+    readonly network: Network,
+    private readonly storage: Storage,
+    readonly options: LabOptions,
+  ) {
+    this.directory = network.directory;
+    this.mountPoint = join(network.directory, "mnt");
+    this.client = network.host("client");
+    this.storageHost = network.host("storage");
+    const node = (name: string) =>
+      new LabNode(network, network.host(name), storage, this.mountPoint, options.virtualIp === true);
+    this.nodes = [node("n1"), node("n2"), node("n3")];
+  }
+
+  /** Starts storage and nodes, and waits until all nodes are ready. */
+  static async start(options: LabOptions): Promise<Lab> {
+    const lab = await Lab.create(options);
+    try {
+      for (const node of lab.nodes) node.startServices();
+      await lab.untilReady();
+      return lab;
+    } catch (error) {
+      const logs = lab.logs();
+      await lab.close();
+      throw new Error(`${(error as Error).message}\n${logs}`, { cause: error });
+    }
+  }
+
+  /** Starts and mounts the storage and configures the nodes, but does not start them. */
+  static async create(options: LabOptions): Promise<Lab> {
+    const why = missing(options);
+    if (why !== null) throw new Error(why);
+    const network = await Network.create();
+    try {
+      const storage = storageOf(network, options);
+      await Promise.all(Object.entries(ADDRESSES).map(([name, address]) => network.add(name, address)));
+      const lab = new Lab(network, storage, options);
+      joinNetwork(lab.client.pid);
+      await lab.#setUp();
+      return lab;
+    } catch (error) {
+      await network.close();
+      throw error;
+    }
+  }
+
+  async #setUp(): Promise<void> {
+    mkdirSync(this.mountPoint);
+    await this.storage.start(this.storageHost);
+    await Promise.all(this.nodes.map((node) => node.mount()));
+    const directories = [...this.#shares().map(({ path }) => path), ...this.nodes.map(({ data }) => data)];
+    await this.nodes[0].host.must(["install", "-d", `-o${SERVICE_ID}`, `-g${SERVICE_ID}`, ...directories]);
+    const password = await hashPassword(PASSWORD, randomBytes(16));
+    const accounts = USERS.map((name) => ({ name, ntHash: ntHash(PASSWORD), password }));
+    writeFileSync(this.usersFile, accounts.reduce(withAccount, ""), { mode: 0o600 });
+    chownSync(this.usersFile, SERVICE_ID, SERVICE_ID);
+    await this.options.prepare?.(this);
+    for (const node of this.nodes) this.configure(node);
+  }
+
+  #shares(): { path: string }[] {
+    const shares = this.options.shares ?? [{ name: "demo" }];
+    return shares.map((share) => ({ path: join(this.mountPoint, share.name), ...share }));
+  }
+
+  get usersFile(): string {
+    return join(this.directory, "users");
+  }
+
+  get endpoints(): string[] {
+    return this.nodes.map(({ grpc }) => grpc);
+  }
+
+  node(name: string): LabNode {
+    const node = this.nodes.find((each) => each.name === name);
+    if (node === undefined) throw new Error(`no node ${name}; there are ${NODE_NAMES.join(", ")}`);
+    return node;
+  }
+
+  /** Writes a node's configuration for its next start, with the top-level keys of `more` last. */
+  configure(node: LabNode, more: object = {}): void {
+    const members = this.nodes.map(({ name, grpc, http }, i) => ({ name, raftId: i + 1, grpc, http }));
+    const config = {
+      name: node.name,
+      cluster: { id: "lab", members },
+      data: node.data,
+      shares: this.#shares(),
+      insecure: true,
+      users: this.usersFile,
+      smb: { listen: `0.0.0.0:${PORTS.smb}` },
+      dav: { listen: `0.0.0.0:${PORTS.dav}` },
+      ...this.options.config?.(node, this),
+      ...more,
+    };
+    writeFileSync(node.configFile, stringify(config));
+  }
+
+  /** Waits until all nodes are ready and the virtual IP, if there is one, has settled. */
+  async untilReady(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.untilReady()));
+    if (this.options.virtualIp !== true) return;
+    await until("keepalived sees all nodes ready, and one host has the virtual IP", WITHIN_MS, () =>
+      this.nodes.every(({ host }) => isSeenReady(host)) ? this.virtualIpOwner() : null,
+    );
+  }
+
+  /** The live host with the virtual IP; null while none has it, or several. */
+  async virtualIpOwner(): Promise<LabNode | null> {
+    const owners: LabNode[] = [];
+    for (const node of this.nodes) if (!node.isDead && (await hasVirtualIp(node.host))) owners.push(node);
+    return owners.length === 1 ? (owners[0] as LabNode) : null;
+  }
+
+  /** Stops the storage servers until `resumeStorage`. Their connections stay open. */
+  hangStorage(): void {
+    if (this.options.storage === "local") throw new Error("local storage has no server that could hang");
+    this.storageHost.freeze();
+  }
+
+  resumeStorage(): void {
+    this.storageHost.thaw();
+  }
+
+  /** The words that run `holdfast` on any host. */
+  get holdfast(): string[] {
+    return [this.network.node, join(this.network.checkout, "bin", "holdfast.js")];
+  }
+
+  /** Runs the CLI on the client host. */
+  cli(...args: string[]): Promise<Result> {
+    return this.client.run([...this.holdfast, ...args], {
+      env: { HOLDFAST_ENDPOINTS: this.endpoints.join(",") },
+    });
+  }
+
+  /** The items of a CLI command that lists. */
+  async items<T = Record<string, unknown>>(...args: string[]): Promise<T[]> {
+    const { stdout, stderr } = await this.cli(...args, "-o", "json");
+    if (stdout === "") throw new Error(`holdfast ${args.join(" ")}: ${stderr}`);
+    return (JSON.parse(stdout) as { items: T[] }).items;
+  }
+
+  leader(): Promise<LabNode> {
+    return until("there is a leader", WITHIN_MS, async () => {
+      const rows = await this.items<{ node: string; role: string }>("status");
+      return this.nodes.find(({ name }) => rows.some(({ node, role }) => node === name && role === "leader"));
+    });
+  }
+
+  /** The end of every node's log. */
+  logs(lines = 40): string {
+    return this.nodes.map((node) => `--- ${node.name}\n${node.log(lines)}`).join("");
+  }
+
+  close(keepFiles = false): Promise<void> {
+    return this.network.close(keepFiles);
+  }
+}
