@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale explore clean
+.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale explore clean
 
 .DEFAULT_GOAL := help
 
@@ -37,11 +37,14 @@ lint: build ## linter, formatter and house rules, without changing anything
 format: install ## formats the sources
 	npm run --silent format
 
-unit: build ## the tests alone, without lint
-	npx mocha
+test: build ## the fast tier: lint, in-process tests, one real failover; ONLY=area,...
+	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js fast
 
-test: build lint ## everything that has to be green
-	@$(NODE) scripts/test.mjs
+test-slow: build ## the slow tier: real processes, clients and storage, simulations; ONLY=area,...
+	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js slow
+
+unit: build ## the in-process tests in one process, without lint
+	npx mocha
 
 oracle: build ## the consensus core against etcd's own test files; DIR=folder JSON=file
 	@DIR="$(DIR)" JSON="$(JSON)" $(NODE) dist/test/oracle/main.js

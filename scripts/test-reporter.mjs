@@ -1,13 +1,16 @@
-// Mocha reporter: the usual dots and failures for people; the counts, the names of failures and the time each file took in
-// the file HOLDFAST_TEST_REPORT.
+// Mocha reporter for test/runner: prints failures in full and the slowest files, and writes the counts to HOLDFAST_TEST_REPORT.
 import { writeFileSync } from "node:fs";
 import { relative } from "node:path";
 import mocha from "mocha";
 
-export default class CountingReporter extends mocha.reporters.Dot {
+const { Base } = mocha.reporters;
+const SLOW_FILE_MS = 5_000;
+
+export default class CountingReporter extends Base {
   constructor(runner, options) {
     super(runner, options);
     const failed = [];
+    const skipped = [];
     const msByFile = new Map();
     // Hooks count: most of what an integration test takes is the start of its cluster.
     let sinceMs = performance.now();
@@ -22,13 +25,18 @@ export default class CountingReporter extends mocha.reporters.Dot {
     runner.on("suite", () => took());
     runner.on("test end", (test) => took(test.file));
     runner.on("suite end", (suite) => took(suite.file));
-    runner.on("fail", (test, error) => failed.push(`${test.fullTitle()}: ${firstLine(error)}`));
+    runner.on("pending", (test) => skipped.push(test.fullTitle()));
+    runner.on("fail", (test, error) => {
+      failed.push(`${test.fullTitle()}: ${firstLine(error)}`);
+      // At once: a process that hangs or dies later must not take it along.
+      Base.list([test]);
+    });
     runner.once("end", () => {
-      const { passes, failures, pending } = this.stats;
-      const file = process.env.HOLDFAST_TEST_REPORT;
-      const slowest = [...msByFile].sort((a, b) => b[1] - a[1]).slice(0, 5);
-      if (file !== undefined)
-        writeFileSync(file, JSON.stringify({ passes, failures, pending, failed, slowest }));
+      const slowest = [...msByFile].filter(([, ms]) => ms > SLOW_FILE_MS).sort((a, b) => b[1] - a[1]);
+      if (msByFile.size > 1)
+        for (const [file, ms] of slowest) console.log(`   ${file}: ${(ms / 1000).toFixed(1)} s`);
+      const report = { passes: this.stats.passes, failed, skipped };
+      writeFileSync(process.env.HOLDFAST_TEST_REPORT, JSON.stringify(report));
     });
   }
 }

@@ -1,11 +1,11 @@
 import { spawn, type ChildProcess } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { askAny, askEach } from "../../src/admin/ask.js";
 import { isFree } from "../../src/cli/free-port.js";
 import { localConfig, type LocalNode } from "../../src/cli/local-cluster.js";
+import { giveToService, isRoot, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
 import { until } from "../until.js";
 
 export { until };
@@ -79,7 +79,7 @@ interface Proc {
   readonly ended: Promise<Ended>;
 }
 
-/** A cluster of real processes on loopback, in a folder of its own. */
+/** A cluster of real processes on loopback, in a directory of its own. Its nodes never run as root. */
 export class TestCluster {
   private readonly running = new Map<string, Proc>();
   private isDestroyed = false;
@@ -96,7 +96,7 @@ export class TestCluster {
 
   /** Makes folder and configuration; starts nothing. */
   static async create(count = 3, options: Readonly<Record<string, number>> = {}): Promise<TestCluster> {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-it-"));
+    const folder = serviceDirectory("holdfast-it-");
     const ports = await freePorts(2 * count);
     const nodes = Array.from({ length: count }, (_, i): LocalNode => {
       const name = `n${i + 1}`;
@@ -153,15 +153,37 @@ export class TestCluster {
   startNode(name: string, ...more: string[]): Proc {
     // A test that ran out of time goes on after its cluster has gone: nobody would end this node.
     if (this.isDestroyed) throw new Error(`${name} cannot start: its cluster was destroyed`);
-    const program = this.programs.get(name);
-    const command = program === undefined ? bin : join(program, "bin", "holdfast.js");
-    const child = spawn(process.execPath, [command, "node", "--config", this.node(name).config, ...more], {
+    const args = [this.commandOf(name), "node", "--config", this.node(name).config, ...more];
+    // Tests that are root write configurations and mount disks before a start. What running nodes use is left alone.
+    const isFirst = !this.nodes.some((node) => this.isRunning(node.name));
+    giveToService(isFirst ? this.folder : this.node(name).data);
+    const child = spawn(...serviceNode(args), {
+      ...serviceUser,
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, UV_THREADPOOL_SIZE: "8", ...this.environment.get(name) },
     });
     const proc = { child, ended: ended(child) };
     this.running.set(name, proc);
     return proc;
+  }
+
+  /** Another program may lie in root's home, so the service user gets a copy. */
+  private commandOf(name: string): string {
+    const program = this.programs.get(name);
+    if (program === undefined) return bin;
+    if (!isRoot) return join(program, "bin", "holdfast.js");
+    const copy = join(this.folder, basename(program));
+    if (!existsSync(copy)) {
+      cpSync(program, copy, { recursive: true, verbatimSymlinks: true });
+      giveToService(copy);
+    }
+    return join(copy, "bin", "holdfast.js");
+  }
+
+  pid(name: string): number {
+    const pid = this.running.get(name)?.child.pid;
+    if (pid === undefined) throw new Error(`${name} does not run`);
+    return pid;
   }
 
   /** Ends a node and waits until it is gone. */

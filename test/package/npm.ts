@@ -1,10 +1,11 @@
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync } from "node:fs";
+import { copyFileSync, mkdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { isFree } from "../../src/cli/free-port.js";
 import { ended, type Ended, freePorts } from "../integration/cluster.js";
+import { giveToService, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
 
 export const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -37,7 +38,7 @@ export async function needRegistry(suite: Mocha.Context): Promise<void> {
 }
 
 export function newFolder(): string {
-  return mkdtempSync(join(tmpdir(), "holdfast-package-"));
+  return serviceDirectory("holdfast-package-");
 }
 
 /** A repository with the files of this checkout as they are now, committed or not, and nothing that was installed or built. */
@@ -65,14 +66,22 @@ export async function freeBasePort(): Promise<number> {
   }
 }
 
-/** `holdfast up` as a process of its own. */
+/** `holdfast up` as a process of its own. The service user runs it, and is given `folder`. */
 export class Up {
   private output = "";
   private readonly ended: Promise<Ended>;
   private readonly child;
 
   constructor(folder: string, command: string, args: readonly string[]) {
-    this.child = spawn(command, args, { cwd: folder, stdio: ["ignore", "pipe", "pipe"], env: environment });
+    giveToService(folder);
+    const [node, readableArgs] = serviceNode(args);
+    const env = { ...environment, PATH: `${dirname(node)}${delimiter}${environment.PATH}` };
+    this.child = spawn(command, readableArgs, {
+      ...serviceUser,
+      cwd: folder,
+      stdio: ["ignore", "pipe", "pipe"],
+      env,
+    });
     for (const stream of [this.child.stdout, this.child.stderr])
       stream.on("data", (text: Buffer) => (this.output += String(text)));
     this.ended = ended(this.child);

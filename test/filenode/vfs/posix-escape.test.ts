@@ -143,23 +143,4 @@ describe("no path leads out of a share", () => {
   it("says clearly when the share's folder is missing", async () => {
     await refuses(ErrorCode.SHARE_UNAVAILABLE, PosixVfs.open(join(base, "nothing")));
   });
-
-  it("says DISK_FULL when the file system is", async function () {
-    const small = join(base, "small");
-    await mkdir(small);
-    try {
-      execFileSync("mount", ["-t", "tmpfs", "-o", "size=64k", "none", small], { stdio: "ignore" });
-    } catch {
-      this.skip();
-    }
-    const full = await PosixVfs.open(small);
-    try {
-      const file = await full.create("f");
-      await refuses(ErrorCode.DISK_FULL, file.write(0, new Uint8Array(1 << 20)));
-      await file.close();
-    } finally {
-      await full.close();
-      execFileSync("umount", [small]);
-    }
-  });
 });

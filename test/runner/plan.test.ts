@@ -1,0 +1,70 @@
+import assert from "node:assert/strict";
+import { root } from "./job.js";
+import { type Job, plan, problemsOf, select, testFiles } from "./plan.js";
+
+const FILES = [
+  ...["raft/log", "raft/quorum", "raft/long.slow", "integration/cli", "integration/client"],
+  ...["protocols/smb/torture.slow", "node/mount.root.slow", "shared-storage/a.slow", "shared-storage/b.slow"],
+  "kernel/cifs.slow",
+];
+const jobs = plan(FILES);
+const jobOf = (file: string) => jobs.find((job) => job.files.includes(file)) ?? assert.fail(file);
+const problems = (changed: readonly Job[]) => problemsOf(changed, FILES, []);
+
+describe("the plan of the tests", () => {
+  it("has each test file of this checkout in exactly one job", () => {
+    const files = testFiles(root);
+    assert.ok(files.includes("runner/plan"));
+    assert.deepEqual(problemsOf(plan(files), files), []);
+  });
+
+  it("is refused if a file is in no job, in two, or in the wrong tier", () => {
+    const cli = jobOf("integration/cli");
+    const others = jobs.filter((job) => job !== cli);
+    assert.deepEqual(problems(jobs), []);
+    assert.deepEqual(problems(others), ["test/integration/cli.test.ts is in no job"]);
+    assert.deepEqual(problems([...jobs, { ...cli, name: "again" }]), [
+      "test/integration/cli.test.ts is in several jobs: integration/cli, again",
+    ]);
+    assert.deepEqual(problems([...others, { ...cli, tier: "fast" }]), [
+      "test/integration/cli.test.ts is slow, but in a fast job",
+    ]);
+  });
+
+  it("is refused if it names a file that was renamed", () => {
+    assert.deepEqual(problemsOf(jobs, FILES, ["raft/old"]), [
+      "test/raft/old.test.ts is in the plan, but does not exist",
+    ]);
+  });
+
+  it("takes the tier, and whether root is kept, from a file's name", () => {
+    const places = ["raft/log", "raft/long.slow", "integration/cli", "node/mount.root.slow"].map(jobOf);
+    assert.deepEqual(
+      places.map(({ tier, asCaller }) => `${tier} ${asCaller}`),
+      ["fast false", "slow false", "slow false", "slow true"],
+    );
+  });
+
+  it("gives each test on shared storage or in a guest the machine to itself", () => {
+    for (const file of ["shared-storage/a.slow", "shared-storage/b.slow", "kernel/cifs.slow"]) {
+      const { stage, files, asCaller } = jobOf(file);
+      assert.deepEqual({ stage, files, asCaller }, { stage: "alone", files: [file], asCaller: true });
+    }
+  });
+
+  it("selects by ONLY: areas, directories and files", () => {
+    const chosen = (only: string) => select(jobs, only).flatMap((job) => job.files);
+    assert.deepEqual(chosen("").sort(), [...FILES].sort());
+    assert.deepEqual(chosen("smb, kernel"), ["kernel/cifs.slow", "protocols/smb/torture.slow"]);
+    assert.deepEqual(chosen("protocols/"), ["protocols/smb/torture.slow"]);
+    assert.deepEqual(chosen("integration/cli"), ["integration/cli"]);
+    assert.deepEqual(chosen("test/raft/log.test.ts,raft/long"), ["raft/log", "raft/long.slow"]);
+  });
+
+  it("lists the areas for a word that is none", () => {
+    assert.throws(
+      () => select(jobs, "raft,smbb"),
+      /ONLY=smbb is no area .* Areas: chaos, integration, kernel, /,
+    );
+  });
+});

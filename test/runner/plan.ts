@@ -1,0 +1,183 @@
+/** Which test runs in which tier, in which process, and beside what. Files are named as below test/, without ".test.ts". */
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+
+export type Tier = "fast" | "slow";
+
+/**
+ * - `parallel`: two at a time, which fills two cores.
+ * - `chaos`: one at a time; beside it run the `virtual` jobs, at idle priority.
+ * - `virtual`: simulations in virtual time, whose results do not depend on the load.
+ * - `alone`: asserts times, and has the machine to itself.
+ */
+export type Stage = "parallel" | "chaos" | "virtual" | "alone";
+
+/** One process of a test run. */
+export interface Job {
+  readonly name: string;
+  /** What ONLY selects. */
+  readonly area: string;
+  readonly tier: Tier;
+  readonly stage: Stage;
+  /** Runs as whoever started the tests. Other jobs, and so all nodes in them, run as the service user if that is root. */
+  readonly asCaller: boolean;
+  readonly files: readonly string[];
+  /** In place of files: a program whose exit code counts as one test. */
+  readonly command?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+/** Slow, whatever their names. */
+const SLOW = /\.slow$|^(integration|package|simulation|explore|filenode\/crash|protocols\/moving-address)\//;
+/** These start hosts in network namespaces, storage servers or guests. */
+const HOSTS = /^(shared-storage|kernel|lab)\//;
+const NEEDS_ROOT = /\.root\.slow$|^(shared-storage|kernel|lab|chaos|protocols\/moving-address)\//;
+
+/** These compare with files outside the checkout, or with its git history, and may skip where there are none. */
+const REFERENCES = ["oracle/oracle", "mutants/lessons-table", "torture/source-cases"];
+const MIXED_PROGRAMS = "integration/mixed-programs";
+export const MAY_SKIP = [...REFERENCES, MIXED_PROGRAMS];
+
+/** These try other owners and groups where the caller may. */
+const OWNERS = ["filenode/vfs/belongs", "filenode/vfs/kept"];
+/** These make file systems on loop devices: one after the other. */
+const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/hung-share"];
+const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
+/** These mount something, or build with the caller's npm settings. */
+const AS_CALLER = ["integration/alerts", "integration/caching-mounts", MIXED_PROGRAMS];
+const MEASURING = "integration/flight-recorder";
+const PRODUCT_SIMULATION = "simulation/cluster";
+const NAMED = [
+  ...REFERENCES,
+  ...OWNERS,
+  ...DISKS,
+  ...FULL_STORES,
+  ...AS_CALLER,
+  MEASURING,
+  PRODUCT_SIMULATION,
+];
+
+/** The longest first, so that both lanes end together; those that compute alternate with those that start clusters. */
+const FIRST = [
+  ...["filenode", "state", "lint", "storage", "protocols", "node"],
+  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package", "torture/torture"],
+  ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted"],
+];
+/** Its many processes disturb the fewest others at the end. */
+const LAST = "protocols/smb/torture";
+
+/** Every test file in the sources of a checkout. */
+export function testFiles(root: string): string[] {
+  return readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".test.ts"))
+    .map((path) => path.replaceAll("\\", "/").slice(0, -".test.ts".length))
+    .sort();
+}
+
+const directoryOf = (file: string) => file.split("/")[0] ?? file;
+const tierOf = (file: string): Tier => (SLOW.test(file) ? "slow" : "fast");
+
+/** The job that a file belongs to. Files with the same job name share a process. */
+function placeOf(file: string): Omit<Job, "files"> {
+  const area = directoryOf(file);
+  if (tierOf(file) === "fast") {
+    const fast = { area, tier: "fast", stage: "parallel" } as const;
+    if (REFERENCES.includes(file)) return { ...fast, name: `${area}/references`, asCaller: true };
+    if (OWNERS.includes(file)) return { ...fast, name: "filenode/owners", asCaller: true };
+    return { ...fast, name: area, asCaller: false };
+  }
+  const slow = {
+    name: file.replace(/(\.root)?\.slow$/, ""),
+    area: area === "protocols" ? directoryOf(file.slice("protocols/".length)) : area,
+    tier: "slow",
+    stage: "parallel",
+    asCaller: NEEDS_ROOT.test(file) || AS_CALLER.includes(file),
+  } as const;
+  if (HOSTS.test(file) || file === MEASURING) return { ...slow, stage: "alone" };
+  if (["chaos", "moving-address"].includes(slow.area)) return { ...slow, stage: "chaos" };
+  if (["simulation", "explore"].includes(area)) return { ...slow, stage: "virtual" };
+  if (DISKS.includes(file)) return { ...slow, name: "integration/disks", asCaller: true };
+  if (FULL_STORES.includes(file)) return { ...slow, name: "storage/full", asCaller: true };
+  if (area === "package") return { ...slow, name: area, asCaller: true };
+  if (file.startsWith("filenode/crash/")) return { ...slow, name: "filenode/crash" };
+  return slow;
+}
+
+/** The jobs that are no test files. `mutants`: the planted bugs to look for. */
+function programs(mutants: readonly string[]): Job[] {
+  const program = { tier: "slow", asCaller: true, files: [] } as const;
+  return [
+    {
+      ...program,
+      ...{ name: "lint", area: "lint", tier: "fast", stage: "parallel" },
+      command: ["npm", "run", "--silent", "lint"],
+    },
+    {
+      ...program,
+      ...{ name: "chaos/faults", area: "chaos", stage: "chaos" },
+      command: [process.execPath, "dist/test/chaos/main.js"],
+      env: { SECONDS_MAX: "180" },
+    },
+    {
+      ...program,
+      ...{ name: "mutants/planted", area: "mutants", stage: "virtual" },
+      command: [process.execPath, "dist/test/simulation/mutants-main.js"],
+      env: { MUTANT: mutants.join(",") },
+    },
+  ];
+}
+
+/** The jobs of both tiers, in the order in which they start. */
+export function plan(files: readonly string[], mutants: readonly string[] = []): Job[] {
+  const jobs = new Map<string, Job>();
+  for (const file of files) {
+    const place = placeOf(file);
+    const key = JSON.stringify(place);
+    jobs.set(key, { ...place, files: [...(jobs.get(key)?.files ?? []), file] });
+  }
+  const rank = ({ name }: Job) =>
+    FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length + Number(name === LAST);
+  return [...programs(mutants), ...jobs.values()].sort((a, b) => rank(a) - rank(b));
+}
+
+/** What is wrong with a plan: each file has to run exactly once, in the tier that its name says. */
+export function problemsOf(jobs: readonly Job[], files: readonly string[], named = NAMED): string[] {
+  const problems = [];
+  for (const file of files) {
+    const [job, ...others] = jobs.flatMap((each) => each.files.filter((one) => one === file).map(() => each));
+    const path = `test/${file}.test.ts`;
+    if (job === undefined) problems.push(`${path} is in no job`);
+    else if (others.length > 0)
+      problems.push(`${path} is in several jobs: ${[job, ...others].map(({ name }) => name).join(", ")}`);
+    else if (job.tier !== tierOf(file)) problems.push(`${path} is ${tierOf(file)}, but in a ${job.tier} job`);
+  }
+  for (const file of new Set([...named, ...jobs.flatMap((job) => job.files)]))
+    if (!files.includes(file)) problems.push(`test/${file}.test.ts is in the plan, but does not exist`);
+  return problems;
+}
+
+export const areasOf = (jobs: readonly Job[]) => [...new Set(jobs.map(({ area }) => area))].sort();
+
+/** ONLY names something that the tier does not have. */
+export class UnknownArea extends Error {}
+
+/** The jobs that ONLY selects: a comma-separated list of areas, or of paths below test/. Empty selects all. */
+export function select(jobs: readonly Job[], only: string): Job[] {
+  const words = only
+    .split(",")
+    .map((word) => word.trim().replace(/^(\.\/)?(dist\/)?test\/|(\.root)?(\.slow)?\.test\.[jt]s$|\/$/g, ""))
+    .filter((word) => word !== "");
+  if (words.length === 0) return [...jobs];
+  const isWhole = (job: Job, word: string) => job.area === word || job.name === word;
+  const isBelow = (file: string, word: string) => [".", "/"].some((end) => `${file}.`.startsWith(word + end));
+  for (const word of words)
+    if (!jobs.some((job) => isWhole(job, word) || job.files.some((file) => isBelow(file, word))))
+      throw new UnknownArea(
+        `ONLY=${word} is no area or test of this tier. Areas: ${areasOf(jobs).join(", ")}`,
+      );
+  return jobs.flatMap((job) => {
+    if (words.some((word) => isWhole(job, word))) return [job];
+    const files = job.files.filter((file) => words.some((word) => isBelow(file, word)));
+    return files.length === 0 ? [] : [{ ...job, files }];
+  });
+}
