@@ -1,6 +1,7 @@
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
 import { FileServiceForwarder, principalOf } from "../protocols/grpc/pass-on.js";
+import { DIALECTS } from "../protocols/smb/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
 import { webdav } from "./dav.js";
@@ -14,7 +15,7 @@ export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
 /** For Windows, macOS and Linux, where it is configured. */
 function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): readonly Protocol[] {
   if (config.smb === undefined || users === null) return [];
-  const { listen, encrypt } = config.smb;
+  const { listen, encrypt, minDialect, multichannel } = config.smb;
   const names = new Set(config.shares.map((share) => share.name));
   const parts = {
     name: config.name,
@@ -24,6 +25,8 @@ function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): read
     guard: users.guard,
     shares: () => replica.state.cluster().shares.filter(({ name }) => names.has(name ?? "")),
     encrypt,
+    minDialect: DIALECTS[minDialect],
+    multichannel,
   };
   return [smbProtocol(parts, doorAt(listen, "SMB"))];
 }

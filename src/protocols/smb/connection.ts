@@ -1,29 +1,32 @@
 import { BusyMap } from "../../runtime/busy-map.js";
+import type { Timer } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import type { Client } from "./clients.js";
 import { handlerOf } from "./commands.js";
 import { Credits } from "./credits.js";
+import { Dialect } from "./dialects.js";
 import {
   ALL_ONES,
   Command,
   Flag,
   type Header,
-  HEADER,
   MalformedMessage,
   type Part,
   partsOf,
   Protocol,
   writeHeader,
 } from "./header.js";
-import { gap } from "./layout.js";
-import { isOldNegotiate, NOTHING_AGREED, oldNegotiate, type Terms } from "./negotiate.js";
+import { closeGracefully } from "./graceful-close.js";
+import { multiProtocolNegotiate, NOTHING_AGREED, type Terms } from "./negotiate.js";
+import type { Open } from "./opens.js";
 import { type Body, type Chain, NEEDS_NO_TREE, Request } from "./request.js";
+import { errorResponse, Responder } from "./responder.js";
 import { Room } from "./room.js";
 import { sealedFor } from "./sealing.js";
 import type { Logon } from "./logon.js";
 import type { SmbServer } from "./server.js";
 import type { Session } from "./session.js";
-import { GMAC, isSigned, signed } from "./signing.js";
+import { isSigned } from "./signing.js";
 import { SmbError, Status, statusOf } from "./errors.js";
 
 /** The other end: a socket, or an array in tests. */
@@ -36,16 +39,13 @@ export interface Wire {
   close(): void;
 }
 
-/** After this long the client is told that an answer takes longer. */
-const PENDING_AFTER_MS = 20;
-
-/** One answer, or a notice, as it goes onto the wire: the header first. */
-interface Outgoing {
-  readonly head: Parameters<typeof writeHeader>[0];
-  readonly body: readonly Uint8Array[];
-  /** What it answers; null: nothing. */
-  readonly request: Request | null;
-}
+/** A request that takes longer gets an interim response. */
+const INTERIM_AFTER_MS = 20;
+/**
+ * Inside a compound, Windows and Samba let only a CREATE go asynchronous (MS-SMB2 3.3.5.2.7). Other requests do so here only to keep
+ * the client's request timer from expiring.
+ */
+export const INTERIM_IN_COMPOUND_AFTER_MS = 5_000;
 
 /** A client's connection: takes whole messages, has their requests answered, and keeps the rules that hold for all of them. */
 export class Connection {
@@ -57,9 +57,18 @@ export class Connection {
   readonly logons = new Map<bigint, Logon>();
   /** By message id, which also is the id of those that the client was told to wait for. */
   private readonly running = new BusyMap<bigint, Request>();
-  private readonly credits = new Credits();
+  readonly credits = new Credits();
   readonly room: Room;
+  /** The named pipes that were opened here; some may be closed by now. */
+  pipes: readonly Open[] = [];
   private ended = false;
+  private closing: Promise<void> | null = null;
+  /** False once a graceful close takes no more requests. */
+  isReading = true;
+  /** Messages so far. */
+  received = 0;
+  /** Runs when responses have gone out, and at the end. */
+  onProgress: (() => void) | null = null;
   /** Bytes of requests that are not answered yet. */
   load = 0;
 
@@ -76,30 +85,34 @@ export class Connection {
 
   /** Takes a message. What is wrong with it ends as an error answer, or as the end of the connection. */
   async receive(message: Buffer): Promise<void> {
-    if (this.ended) return;
+    if (!this.isReading) return;
+    this.received += 1;
     this.load += message.length;
     try {
       await this.serve(message);
     } catch (thrown) {
-      const { log } = this.server.runtime;
-      const { address } = this;
-      if (thrown instanceof MalformedMessage || thrown instanceof SmbError)
-        log.info({ address, error: thrown.message }, "an SMB client was cut off");
-      else log.error({ address, error: (thrown as Error).stack }, "internal error");
-      this.end();
+      this.abort(thrown);
     } finally {
       this.load -= message.length;
     }
   }
 
+  /** Ends the connection for what the client has sent. */
+  abort(thrown: unknown): void {
+    const { address, server } = this;
+    if (thrown instanceof MalformedMessage || thrown instanceof SmbError)
+      server.rejections.add("an SMB client was cut off", { address, reason: thrown.message });
+    else server.runtime.log.error({ address, error: (thrown as Error).stack }, "internal error");
+    this.end();
+  }
+
   private async serve(whole: Buffer): Promise<void> {
     const protocol = whole.length < 4 ? 0 : whole.readUInt32LE(0);
-    if (protocol === Protocol.SMB1 && this.terms === NOTHING_AGREED && isOldNegotiate(whole))
-      return this.answerOld();
+    if (protocol === Protocol.SMB1 && this.terms === NOTHING_AGREED) return this.serveSmb1(whole);
     const sealer = protocol === Protocol.SEALED ? this.sealer(whole) : null;
     const parts = partsOf(sealer?.seals?.open(whole) ?? whole);
+    const responder = new Responder(this, sealer);
     let chain: Chain = { session: null, tree: null, file: null, refused: 0 };
-    const before: Outgoing[] = [];
     for (const [i, part] of parts.entries()) {
       if (part.header.command === Command.CANCEL) {
         this.cancel(part, sealer);
@@ -107,24 +120,40 @@ export class Connection {
       }
       this.pay(part.header);
       const request = new Request(this, part, { ...chain });
-      const isLast = i === parts.length - 1;
+      const refusal = this.refusal(request, part, sealer);
+      const timer = this.scheduleInterim(request, responder, i === parts.length - 1);
       this.running.set(part.header.messageId, request);
       try {
-        const refusal = this.refusal(request, part, sealer);
-        if (isLast) await this.answerLast(request, refusal, before, sealer);
-        else before.push(await this.answer(request, refusal));
+        const body = await this.handle(request, refusal);
+        responder.add(request, Buffer.isBuffer(body) ? [body] : body);
       } finally {
+        timer?.cancel();
         this.running.delete(part.header.messageId);
       }
       chain = request.chain;
     }
+    responder.flush();
+    this.onProgress?.();
   }
 
-  /** A client that speaks SMB 1 too asks by its negotiation whether there is more; the next one is in SMB 2. */
-  private answerOld(): void {
+  private scheduleInterim(request: Request, responder: Responder, isLast: boolean): Timer | null {
+    const { command } = request.header;
+    if (NEVER_ASYNC.has(command)) return null;
+    const sendInterim = () => {
+      responder.sendInterim(request);
+      this.onProgress?.();
+    };
+    if (isLast) request.pending = sendInterim;
+    const afterMs = isLast || command === Command.CREATE ? INTERIM_AFTER_MS : INTERIM_IN_COMPOUND_AFTER_MS;
+    return this.server.runtime.scheduler.after(afterMs, sendInterim);
+  }
+
+  /** Of SMB 1, only the negotiate that asks for SMB 2 is served (MS-SMB2 3.3.5.3). */
+  private serveSmb1(message: Buffer): void {
     if (!this.credits.take(0, 1)) throw new MalformedMessage("a second negotiation in SMB 1");
-    const head = { flags: Flag.ANSWER, credits: this.credits.grant(1) };
-    this.send([{ head, body: [oldNegotiate(this)], request: null }]);
+    const body = multiProtocolNegotiate(this, message);
+    if (body === null) this.end();
+    else this.send([writeHeader({ flags: Flag.ANSWER, credits: this.credits.grant(1) }), body]);
   }
 
   private sealer(message: Buffer): Session {
@@ -136,7 +165,9 @@ export class Connection {
   private pay({ messageId, creditCharge, command }: Header): void {
     if ((this.terms === NOTHING_AGREED) !== (command === Command.NEGOTIATE))
       throw new MalformedMessage("one negotiation comes first, and only then");
-    if (!this.credits.take(Number(messageId), creditCharge))
+    // CreditCharge is reserved in SMB 2.0.2.
+    const charge = this.terms.dialect === Dialect.SMB_2_0_2 ? 1 : creditCharge;
+    if (!this.credits.take(Number(messageId), charge))
       throw new MalformedMessage(`message id ${messageId} was not granted`);
   }
 
@@ -175,62 +206,20 @@ export class Connection {
     return null;
   }
 
-  private async answer(request: Request, refusal: number): Promise<Outgoing> {
-    let body: Body;
+  /** The body of the response; its status is the request's. */
+  private async handle(request: Request, refusal: number): Promise<Body> {
     try {
       const handler = handlerOf(request.header.command);
       if (refusal !== 0 || handler === undefined) throw new SmbError(refusal);
-      body = await handler(request);
+      return await handler(request);
     } catch (thrown) {
       if (thrown instanceof MalformedMessage) throw thrown;
       request.status = statusOf(thrown);
       if (request.status === Status.INTERNAL_ERROR)
         this.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
       if (request.header.command === Command.CREATE) request.chain.refused = request.status;
-      body = this.errorBody(thrown instanceof SmbError ? thrown.data : Buffer.alloc(0));
+      return errorResponse(this, thrown instanceof SmbError ? thrown.data : undefined);
     }
-    const { status } = request;
-    return { head: { status }, body: Buffer.isBuffer(body) ? [body] : body, request };
-  }
-
-  /** The last request of a message may be answered later than those before it. */
-  private async answerLast(
-    request: Request,
-    refusal: number,
-    before: readonly Outgoing[],
-    sealer: Session | null,
-  ): Promise<void> {
-    let isLate = false;
-    const tellPending = () => {
-      if (isLate) return;
-      isLate = true;
-      const pending = { head: { status: Status.PENDING }, body: [this.errorBody()], request };
-      this.send([...before, pending], sealer);
-    };
-    request.pending = tellPending;
-    const waits = !NEVER_LATE.has(request.header.command);
-    const timer = waits ? this.server.runtime.scheduler.after(PENDING_AFTER_MS, tellPending) : null;
-    try {
-      const answer = await this.answer(request, refusal);
-      timer?.cancel();
-      if (isLate) this.send([{ ...answer, head: { ...answer.head, flags: Flag.ASYNC } }], sealer);
-      else this.send([...before, answer], sealer);
-    } finally {
-      timer?.cancel();
-    }
-  }
-
-  private errorBody(data: Buffer = Buffer.alloc(0)): Buffer {
-    // With 3.1.1 data stands in a list of error contexts, here of one.
-    const wrapped = this.terms.hashed && data.length > 0;
-    const head = Buffer.alloc(wrapped ? 16 : 8);
-    head.writeUInt16LE(9);
-    if (wrapped) {
-      head.writeUInt8(1, 2);
-      head.writeUInt32LE(data.length, 8);
-    }
-    head.writeUInt32LE(wrapped ? data.length + 8 : data.length, 4);
-    return Buffer.concat([head, data.length === 0 ? Buffer.alloc(1) : data]);
   }
 
   private cancel({ header, bytes }: Part, sealer: Session | null): void {
@@ -245,63 +234,29 @@ export class Connection {
   /** Sends something unasked. */
   notify(command: Command, body: Buffer, sessionId = 0n): void {
     const head = { command, flags: Flag.ANSWER, messageId: ALL_ONES, sessionId };
-    this.send([{ head, body: [body], request: null }]);
+    this.send([writeHeader(head), body]);
   }
 
-  private send(answers: readonly Outgoing[], sealer: Session | null = null): void {
-    const message: Uint8Array[] = [];
-    for (const [i, answer] of answers.entries())
-      message.push(...this.piecesOf(answer, i, i === answers.length - 1, sealer));
-    if (!this.ended) this.wire.send(sealer?.seals ? sealer.seals.seal(message) : message);
-    for (const { request, head } of answers) {
-      if (request === null || head.status === Status.PENDING) continue;
-      request.onAnswer?.(message);
-      const labels = { command: String(request.header.command), status: request.status.toString(16) };
-      this.server.runtime.meter.count("smb_requests_total", 1, labels);
-    }
+  send(message: readonly Uint8Array[]): void {
+    if (!this.ended) this.wire.send(message);
   }
 
-  private piecesOf(
-    { head, body, request }: Outgoing,
-    place: number,
-    isLast: boolean,
-    sealer: Session | null,
-  ) {
-    const length = HEADER + body.reduce((sum, piece) => sum + piece.length, 0);
-    const fill = isLast ? 0 : gap(length);
-    if (request === null) return [writeHeader(head), ...body];
-    const { header, chain } = request;
-    const isPending = head.status === Status.PENDING;
-    const isFinal = ((head.flags ?? 0) & Flag.ASYNC) !== 0;
-    const isAsync = isPending || isFinal;
-    // Said even of an error that cannot be signed, as of a session that is gone: clients take it only so.
-    // What tells that an answer takes longer has the answer's message id, and GMAC must not sign two messages under one. Otherwise it
-    // is signed, too: clients written in Go, as rclone, demand it.
-    const maySign = !isPending || this.terms.signing !== GMAC;
-    const isSigned = sealer === null && request.signed && maySign;
-    const flags =
-      Flag.ANSWER |
-      (header.flags & Flag.PRIORITY) |
-      (isAsync ? Flag.ASYNC : 0) |
-      (place > 0 ? Flag.RELATED : 0) |
-      (isSigned ? Flag.SIGNED : 0);
-    const first = writeHeader({
-      command: header.command,
-      creditCharge: header.creditCharge,
-      credits: isFinal ? 0 : this.credits.grant(header.credits),
-      status: head.status ?? 0,
-      flags,
-      next: isLast ? 0 : length + fill,
-      messageId: header.messageId,
-      sessionId: chain.session?.id ?? header.sessionId,
-      // The id of the tree has the upper half of the same place.
-      asyncId: isAsync ? header.messageId : BigInt(chain.tree?.id ?? header.treeId) << 32n,
-    });
-    const pieces: [Buffer, ...Uint8Array[]] = [first, ...body, ...(fill > 0 ? [Buffer.alloc(fill)] : [])];
-    const sign = chain.session?.signOf(this);
-    if (isSigned && sign)
-      signed(pieces, sign, { messageId: header.messageId, command: header.command, flags });
-    return pieces;
+  inFlight(): readonly Request[] {
+    return this.running.values();
+  }
+
+  get isClosing(): boolean {
+    return this.closing !== null;
+  }
+
+  get isEnded(): boolean {
+    return this.ended;
+  }
+
+  /** Ends the connection once every request that has arrived has its response. */
+  closeGracefully(quietWithinMs: number): Promise<void> {
+    this.closing ??= closeGracefully(this, quietWithinMs);
+    return this.closing;
   }
 
   /** A session is not here any more. */
@@ -315,10 +270,12 @@ export class Connection {
   end(): void {
     if (this.ended) return;
     this.ended = true;
+    this.isReading = false;
     this.wire.close();
     this.room.close();
     this.server.clients.leave(this);
     for (const session of [...this.sessions.values()]) session.leave(this);
+    this.onProgress?.();
   }
 }
 
@@ -327,4 +284,4 @@ const NEEDS_NO_SESSION: ReadonlySet<number> = new Set([
   Command.SESSION_SETUP,
   Command.ECHO,
 ]);
-const NEVER_LATE: ReadonlySet<number> = new Set([Command.NEGOTIATE, Command.SESSION_SETUP]);
+const NEVER_ASYNC: ReadonlySet<number> = new Set([Command.NEGOTIATE, Command.SESSION_SETUP]);

@@ -1,12 +1,12 @@
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { type Facts, factsOf } from "./facts.js";
 import { HEADER } from "./header.js";
 import { body, bytes, gap, part, struct, u16, u32, u64, u8, utf16 } from "./layout.js";
+import { decodeName, wireName } from "./names.js";
 import type { Cursor, Open } from "./opens.js";
-import { isPattern, matcher } from "./patterns.js";
+import { isPattern, matcher, PATTERN_LENGTH_MAX } from "./patterns.js";
 import type { Body, Request } from "./request.js";
+import { listedName, resolveChild, statPath } from "./resolve-path.js";
 import { SmbError, Status } from "./errors.js";
 
 const listRequest = body(33, {
@@ -48,7 +48,7 @@ const entryLayout = struct(64, {
 /** About what an entry takes, to ask for as many as may fit. */
 const ENTRY_BYTES = 128;
 
-/** Lists a folder from where the last request ended. */
+/** Lists a directory from where the last request ended (MS-SMB2 3.3.5.18). */
 export function queryDirectory(request: Request): Promise<Body> {
   const asked = listRequest.read(request.body);
   request.pays(asked.room);
@@ -56,6 +56,7 @@ export function queryDirectory(request: Request): Promise<Body> {
   if (!open.directory) throw new SmbError(Status.INVALID_PARAMETER);
   if (asked.class !== NAMES && !CLASSES.has(asked.class)) throw new SmbError(Status.INVALID_INFO_CLASS);
   const pattern = part(request.message, asked.patternOffset, asked.patternLength).toString("utf16le");
+  if (pattern.length > PATTERN_LENGTH_MAX) throw new SmbError(Status.OBJECT_NAME_INVALID);
   const answer = open.listed.then(() => {
     const cursor = cursorOf(open, pattern, asked.flags);
     const room = Math.min(asked.room, limits.chunkBytesMax);
@@ -92,9 +93,7 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
   if (cursor.ended) return;
   if (!isPattern(pattern)) {
     cursor.ended = true;
-    const info = await named(request, open, pattern);
-    if (info !== null) page.add(info.name ?? pattern, factsOf(info));
-    return;
+    return addNamed(request, open, pattern, page);
   }
   const matches = matcher(pattern);
   if (cursor.dots < DOTS.length) {
@@ -104,12 +103,18 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
       if (matches(name) && !page.add(name, factsOf(stat?.info))) return;
     }
   }
+  let directory: string | undefined;
   while (!page.isFull) {
     const limit = Math.min(limits.pageMax, Math.ceil(page.left / ENTRY_BYTES));
     const { list } = await request.ask({ list: { handle: open.handle, after: cursor.after, limit } });
     for (const entry of list?.entries ?? []) {
       const name = entry.name ?? "";
-      if (matches(name) && !page.add(name, factsOf(entry))) return;
+      let listed = wireName(name);
+      if (decodeName(listed) !== name) {
+        directory ??= (await request.ask({ stat: { handle: open.handle } })).stat?.info?.path ?? "";
+        listed = await listedName(request, directory, name);
+      }
+      if (matches(listed) && !page.add(listed, factsOf(entry))) return;
       cursor.after = name;
     }
     // Names of files that went meanwhile have no entry.
@@ -124,26 +129,14 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
 const DOTS = [".", ".."];
 
 /** A pattern without special characters is a name: the folder need not be read for it. */
-async function named(request: Request, open: Open, name: string): Promise<v1.IFileInfo | null> {
-  const { stat: folder } = await request.ask({ stat: { handle: open.handle } });
-  if (DOTS.includes(name)) return { ...folder?.info, name };
-  const path = folder?.info?.path ? `${folder.info.path}/${name}` : name;
-  try {
-    const { stat } = await request.ask({
-      stat: { share: open.tree.share?.name ?? "", path, ignoreCase: true },
-    });
-    return stat?.info ?? null;
-  } catch (thrown) {
-    if (ABSENT.has(HoldfastError.from(thrown).code)) return null;
-    throw thrown;
-  }
+async function addNamed(request: Request, open: Open, name: string, page: Page): Promise<void> {
+  const { stat } = await request.ask({ stat: { handle: open.handle } });
+  if (DOTS.includes(name)) return void page.add(name, factsOf(stat?.info));
+  if (/[\\/]/.test(name)) return;
+  const directory = stat?.info?.path ?? "";
+  const info = await statPath(request, await resolveChild(request, directory, name));
+  if (info !== null) page.add(await listedName(request, directory, info.name ?? name), factsOf(info));
 }
-
-const ABSENT: ReadonlySet<ErrorCode> = new Set([
-  ErrorCode.OBJECT_NAME_NOT_FOUND,
-  ErrorCode.OBJECT_PATH_NOT_FOUND,
-  ErrorCode.OBJECT_NAME_INVALID,
-]);
 
 /** Entries of a folder, as many as the client has room for. */
 class Page {

@@ -1,10 +1,10 @@
-import { isIPv4 } from "node:net";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import { copyInto, sourceKey } from "./copy-chunks.js";
 import { factsOf, volumeOf } from "./facts.js";
 import { ALL_ONES, HEADER } from "./header.js";
-import { body, bytes, part, struct, u16, u32, u64 } from "./layout.js";
+import { body, bytes, part, u32 } from "./layout.js";
+import { networkInterfaceInfo } from "./network-interface.js";
 import { validateNegotiation } from "./negotiate.js";
 import type { Body, Request } from "./request.js";
 import { SmbError, Status } from "./errors.js";
@@ -35,20 +35,35 @@ const refuse =
     throw new SmbError(status);
   };
 
+/** CtlCode (MS-SMB2 2.2.31, MS-FSCC 2.3). */
+const Fsctl = {
+  DFS_GET_REFERRALS: 0x00060194,
+  DFS_GET_REFERRALS_EX: 0x000601b0,
+  CREATE_OR_GET_OBJECT_ID: 0x000900c0,
+  PIPE_TRANSCEIVE: 0x0011c017,
+  SRV_REQUEST_RESUME_KEY: 0x00140078,
+  LMR_REQUEST_RESILIENCY: 0x001401d4,
+  QUERY_NETWORK_INTERFACE_INFO: 0x001401fc,
+  VALIDATE_NEGOTIATE_INFO: 0x00140204,
+  SRV_ENUMERATE_SNAPSHOTS: 0x00144064,
+  SRV_COPYCHUNK: 0x001440f2,
+  SRV_COPYCHUNK_WRITE: 0x001480f2,
+} as const;
+
+/** MS-SMB2 3.3.5.15. */
 const CONTROLS = new Map<number, Control>([
-  [0x00140204, (request, _, input) => validateNegotiation(request, input)],
-  [0x0011c017, transceive],
-  // Referrals: there is no DFS here, which clients ask first of all.
-  [0x00060194, refuse(Status.FS_DRIVER_REQUIRED)],
-  [0x000601b0, refuse(Status.FS_DRIVER_REQUIRED)],
-  [0x001401fc, interfaces],
-  // Resilient handles.
-  [0x001401d4, refuse(Status.NOT_SUPPORTED)],
-  [0x00144064, noSnapshots],
-  [0x00140078, sourceKey],
-  [0x001440f2, copyInto(access.readData | access.writeData)],
-  [0x001480f2, copyInto(access.writeData)],
-  [0x000900c0, objectId],
+  [Fsctl.VALIDATE_NEGOTIATE_INFO, (request, _, input) => validateNegotiation(request, input)],
+  [Fsctl.PIPE_TRANSCEIVE, transceive],
+  // There is no DFS here, which clients ask first of all.
+  [Fsctl.DFS_GET_REFERRALS, refuse(Status.FS_DRIVER_REQUIRED)],
+  [Fsctl.DFS_GET_REFERRALS_EX, refuse(Status.FS_DRIVER_REQUIRED)],
+  [Fsctl.QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaces],
+  [Fsctl.LMR_REQUEST_RESILIENCY, refuse(Status.NOT_SUPPORTED)],
+  [Fsctl.SRV_ENUMERATE_SNAPSHOTS, noSnapshots],
+  [Fsctl.SRV_REQUEST_RESUME_KEY, sourceKey],
+  [Fsctl.SRV_COPYCHUNK, copyInto(access.readData | access.writeData)],
+  [Fsctl.SRV_COPYCHUNK_WRITE, copyInto(access.writeData)],
+  [Fsctl.CREATE_OR_GET_OBJECT_ID, objectId],
 ]);
 
 export async function ioctl(request: Request): Promise<Body> {
@@ -83,28 +98,16 @@ function noSnapshots(request: Request, file: Buffer, _: Buffer, room: number): B
   return Buffer.alloc(12);
 }
 
-const INTERFACE = 152;
-const interfaceInfo = struct(INTERFACE, {
-  index: u32(4),
-  speed: u64(16),
-  family: u16(24),
-  address: bytes(28, 4),
-});
-const IPV4 = 2;
-const GIGABIT = 1_000_000_000n;
-
 /**
- * Where a client with several network cards may connect again: at the address by which it calls this node. To one that it does not
- * know there may be no way, and it would try for long.
+ * MS-SMB2 3.3.5.15.11. Names only the address that the connection has reached: to another there may be no route, and it would not
+ * move in a failover. Where multichannel is announced this must succeed: Linux and macOS ask after a reconnect, and fail without it.
  */
-function interfaces({ connection, tree }: Request, file: Buffer, _: Buffer, room: number): Buffer {
-  const here = (connection.wire.here ?? "").replace(/^::ffff:/, "");
-  if (!isIPv4(here) || here !== tree.server) throw new SmbError(Status.NOT_SUPPORTED);
-  // It is no question about a file.
+function queryNetworkInterfaces({ connection }: Request, file: Buffer, _: Buffer, room: number): Buffer {
+  if (connection.server.multichannel === false) throw new SmbError(Status.NOT_SUPPORTED);
   if (file.readBigUInt64LE() !== ALL_ONES) throw new SmbError(Status.INVALID_PARAMETER);
-  if (room < INTERFACE) throw new SmbError(Status.BUFFER_TOO_SMALL);
-  const address = Buffer.from(here.split(".").map(Number));
-  return interfaceInfo.write({ index: 1, speed: GIGABIT, family: IPV4, address });
+  const info = networkInterfaceInfo(connection.wire.here ?? "0.0.0.0");
+  if (room < info.length) throw new SmbError(Status.BUFFER_TOO_SMALL);
+  return info;
 }
 
 /** A number by which a file is known whatever it is called. */

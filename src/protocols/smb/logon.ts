@@ -12,6 +12,7 @@ import {
 import { type ClientToken, challengeToken, chooseNtlm, doneToken, readToken } from "./auth/spnego.js";
 import { closeAll } from "./close.js";
 import { cmacUnder } from "./cmac.js";
+import type { Connection } from "./connection.js";
 import { hashOn, sessionKeys } from "./keys.js";
 import { body, part, u16, u64, u8 } from "./layout.js";
 import type { Body, Request } from "./request.js";
@@ -30,10 +31,13 @@ const setupRequest = body(25, {
 });
 const setupAnswer = body(9, { flags: u16(2), tokenOffset: u16(4), tokenLength: u16(6) });
 
+const LOGIN_REJECTED = "SMB login rejected";
 const BIND = 1;
 const MUST_ENCRYPT = 4;
 const TOKEN_AT = 72;
 const CHALLENGE = 8;
+/** A terminal server sends the sessions of all its users over one connection (MS-SMB2 3.2.4.2). */
+export const SESSIONS_PER_CONNECTION_MAX = 2_048;
 
 /** A logon that is under way. */
 export interface Logon {
@@ -60,7 +64,8 @@ export async function sessionSetup(request: Request): Promise<Body> {
   connection.logons.set(session.id, logon);
   logon.hash = hashOn(logon.hash, [message]);
   try {
-    if (token === null) throw new SmbError(Status.INVALID_PARAMETER);
+    if (token === null)
+      reject(request, Status.INVALID_PARAMETER, "the security token is neither SPNEGO nor NTLM");
     logon.mechanisms = token.mechanisms ?? logon.mechanisms;
     const type = token.ntlm === null ? 0 : messageType(token.ntlm);
     if (type === 3) {
@@ -89,18 +94,30 @@ function sessionFor(request: Request, joins: boolean): Session {
 
 /** Another connection of a session has to be of the same client and kind, and is asked for in the name of the session. */
 function checkJoins(request: Request): void {
+  if (!request.isSmb3 || request.connection.server.multichannel === false)
+    throw new SmbError(Status.REQUEST_NOT_ACCEPTED);
   const { connection, session, signed } = request;
   const { dialect, signing, cipher } = session.connection.terms;
   const { terms, sessions } = connection;
   if (sessions.has(session.id) || session.user === null) throw new SmbError(Status.REQUEST_NOT_ACCEPTED);
   if (!signed || terms.dialect !== dialect || terms.signing !== signing || terms.cipher !== cipher)
     throw new SmbError(Status.INVALID_PARAMETER);
-  if (session.isFull || sessions.size >= limits.smbSessionsMax)
-    throw new SmbError(Status.INSUFFICIENT_RESOURCES);
+  if (session.isFull) throw new SmbError(Status.INSUFFICIENT_RESOURCES);
+  if (!connection.logons.has(session.id)) checkSessionLimits(connection);
+}
+
+/** Sessions that are not authenticated yet have a lower limit: anybody can begin one. */
+function checkSessionLimits({ sessions, server, address }: Connection): void {
+  let unauthenticated = 0;
+  for (const { user } of sessions.values()) if (user === null) unauthenticated += 1;
+  if (unauthenticated < limits.smbSessionsMax && sessions.size < SESSIONS_PER_CONNECTION_MAX) return;
+  const reason = `the connection has ${sessions.size} sessions, ${unauthenticated} of them not authenticated yet`;
+  server.rejections.add(LOGIN_REJECTED, { address, reason });
+  throw new SmbError(Status.INSUFFICIENT_RESOURCES);
 }
 
 function begin({ connection }: Request): Session {
-  if (connection.sessions.size >= limits.smbSessionsMax) throw new SmbError(Status.INSUFFICIENT_RESOURCES);
+  checkSessionLimits(connection);
   const random = connection.server.runtime.random.bytes(8);
   // Random, and of the numbers that the cluster leaves to front ends.
   const number = Buffer.from(random).readUIntLE(0, 6);
@@ -130,10 +147,14 @@ async function finish(
   const last = token.ntlm;
   const claim = readAuthentication({ ...exchange, last });
   const proven = await server.guard.judge(address, () => (claim === null ? null : prove(request, claim)));
-  if (claim === null || proven === null) throw new SmbError(Status.LOGON_FAILURE);
+  if (claim === null)
+    reject(request, Status.LOGON_FAILURE, "anonymous or NTLMv1: a user name and NTLMv2 are required");
+  if (proven === null) reject(request, Status.LOGON_FAILURE, whyNotProven(request, claim), claim.user);
+  if (server.encrypt && terms.cipher === null)
+    reject(request, Status.ACCESS_DENIED, "smb.encrypt is set, and the client cannot encrypt", claim.user);
   const { user, key } = proven;
   if (session.user !== null && session.user.principal !== user.principal)
-    throw new SmbError(Status.ACCESS_DENIED);
+    reject(request, Status.ACCESS_DENIED, "the session belongs to another user", claim.user);
   const isNew = session.user === null;
   if (isNew) {
     const previous = previousSession < limits.proposedSessionIdMin ? 0 : previousSession;
@@ -141,17 +162,19 @@ async function finish(
   }
   if (isNew || joins) {
     const keys = sessionKeys(key, terms.hashed ? hash : null, terms.cipher?.keyBytes ?? 16);
-    session.join(connection, signings.get(terms.signing)?.(keys.signing) ?? cmacUnder(keys.signing));
+    // SMB 2.x signs with the session key itself (MS-SMB2 3.1.4.1).
+    const signingKey = request.isSmb3 ? keys.signing : key;
+    session.join(connection, signings.get(terms.signing)?.(signingKey) ?? cmacUnder(signingKey));
     if (isNew) session.seals = terms.cipher === null ? null : new Seals(terms.cipher, keys, session.id);
     request.signed = true;
   }
-  if (server.encrypt && session.seals === null) throw new SmbError(Status.ACCESS_DENIED);
   const flags = server.encrypt ? MUST_ENCRYPT : 0;
   if (token.bare) return answer(flags, Buffer.alloc(0));
   const wanted = mechanisms !== null && token.checksum !== null;
   const sum = (from: "client-to-server" | "server-to-client") =>
     mechanismChecksum(key, mechanisms ?? Buffer.alloc(0), from, exchangesKey(last));
-  if (wanted && !sum("client-to-server").equals(token.checksum)) throw new SmbError(Status.INVALID_PARAMETER);
+  if (wanted && !sum("client-to-server").equals(token.checksum))
+    reject(request, Status.INVALID_PARAMETER, "the SPNEGO mechListMIC is wrong", claim.user);
   return answer(flags, doneToken(wanted ? sum("server-to-client") : null));
 }
 
@@ -159,6 +182,21 @@ function prove({ connection }: Request, claim: Authentication) {
   const user = connection.server.users.find(claim.user);
   const key = user?.ntHash ? claim.keyOf(user.ntHash) : null;
   return user && key ? { user, key } : null;
+}
+
+/** For the log alone: the client gets one status for all of these. */
+function whyNotProven({ connection }: Request, claim: Authentication): string {
+  const user = connection.server.users.find(claim.user);
+  if (!user) return "unknown user";
+  return user.ntHash
+    ? "wrong password"
+    : "the user has no NT hash: set the password with `holdfast users passwd`";
+}
+
+function reject({ connection }: Request, status: number, reason: string, user?: string): never {
+  const { server, address } = connection;
+  server.rejections.add(LOGIN_REJECTED, { address, reason, ...(user === undefined ? {} : { user }) });
+  throw new SmbError(status);
 }
 
 function answer(flags: number, token: Buffer): Buffer {

@@ -27,7 +27,10 @@ export async function changeNotify(request: Request): Promise<Body> {
   request.pending();
   // The first request of a folder says for all what is wanted, and how much is kept.
   open.watch ??= watchOf(request, open, { filter, room, deep: (flags & WHOLE_TREE) !== 0 });
-  const { status, data } = await open.watch.next(room, request);
+  const heard = await open.watch.next(room, request);
+  // The client misses the changes until it has reconnected.
+  const isClosing = heard.status === Status.CANCELLED && !request.connection.isReading;
+  const { status, data } = isClosing ? { ...heard, status: Status.NOTIFY_ENUM_DIR } : heard;
   if (status === Status.CANCELLED || status === Status.DELETE_PENDING) throw new SmbError(status);
   request.status = status;
   return [dataAnswer.write({ dataOffset: DATA_AT, dataLength: data.length }), data];

@@ -1,3 +1,8 @@
+import { foldCase } from "./names.js";
+
+/** A pattern is a name component (MS-FSA 2.1.5.6.3). Matching costs its length times that of the name. */
+export const PATTERN_LENGTH_MAX = 255;
+
 const SPECIAL = /[*?<>"]/;
 
 export function isPattern(text: string): boolean {
@@ -7,53 +12,61 @@ export function isPattern(text: string): boolean {
 /** Tells which names a pattern means (MS-FSA 2.1.4.4); case does not matter. */
 export function matcher(pattern: string): (name: string) => boolean {
   if (pattern === "*") return () => true;
-  // Several stars in a row are one.
-  const wanted = pattern.toUpperCase().replace(/\*+/g, "*").split("");
-  return (name) => matches(wanted, name.toUpperCase().split(""));
+  const masks = masksOf(foldCase(pattern));
+  return (name) => matches(masks, foldCase(name));
 }
 
 /** Follows all ways through the pattern at once, so that no pattern takes long. */
-function matches(pattern: readonly string[], name: readonly string[]): boolean {
+function matches(masks: Masks, name: string): boolean {
   const lastDot = name.lastIndexOf(".");
-  let places = new Set([0]);
-  for (let i = 0; i <= name.length; i++) {
+  // Bit n: the name so far matches the first n parts of the pattern.
+  let places = 1n;
+  for (let i = 0; places !== 0n; i++) {
     const character = name[i];
-    // A set grows while it is gone through: what needs no character goes on at once.
-    for (const place of places) if (isOptional(pattern[place], character)) places.add(place + 1);
-    if (character === undefined) return places.has(pattern.length);
-    const next = new Set<number>();
-    for (const place of places) {
-      const step = taken(pattern[place], character, i === lastDot);
-      if (step !== null) next.add(place + step);
-    }
-    places = next;
-    if (places.size === 0) return false;
+    const optional =
+      character === undefined
+        ? masks.optionalAtEnd
+        : character === "."
+          ? masks.optionalAtDot
+          : masks.optional;
+    // The carry of the addition runs through each row of optional parts that has been reached.
+    places |= ((places & optional) + optional) ^ optional;
+    if (character === undefined) return places >> masks.length === 1n;
+    const kind = character !== "." ? masks.other : i === lastDot ? masks.lastDot : masks.dot;
+    const advancing = kind.advance | (masks.literals.get(character) ?? 0n);
+    places = (places & kind.stay) | ((places & advancing) << 1n);
   }
   return false;
 }
 
-/** Whether this part of a pattern may stand for nothing before `next`, which is undefined at the end of the name. */
-function isOptional(part: string | undefined, next: string | undefined): boolean {
-  if (part === "*" || part === "<") return true;
-  if (part === ">") return next === undefined || next === ".";
-  return part === '"' && next === undefined;
-}
+type Masks = ReturnType<typeof masksOf>;
 
-/** How far the pattern goes on when this part of it takes a character; null: it does not. */
-function taken(part: string | undefined, character: string, isLastDot: boolean): number | null {
-  switch (part) {
-    case "*":
-      return 0;
-    // Everything up to the last dot, and that.
-    case "<":
-      return isLastDot ? 1 : 0;
-    case "?":
-      return 1;
-    case ">":
-      return character === "." ? null : 1;
-    case '"':
-      return character === "." ? 1 : null;
-    default:
-      return part === character ? 1 : null;
-  }
+/** For each thing that a part of a pattern can do, a bit for each part that does it. */
+function masksOf(pattern: string) {
+  const literals = new Map<string, bigint>();
+  for (const [i, part] of pattern.split("").entries())
+    literals.set(part, (literals.get(part) ?? 0n) | (1n << BigInt(i)));
+  const [star = 0n, question = 0n, dosStar = 0n, dosQuestion = 0n, dosDot = 0n] = [
+    "*",
+    "?",
+    "<",
+    ">",
+    '"',
+  ].map((wildcard) => {
+    const mask = literals.get(wildcard);
+    literals.delete(wildcard);
+    return mask;
+  });
+  return {
+    length: BigInt(pattern.length),
+    literals,
+    // Parts that may stand for nothing, by what comes next in the name.
+    optional: star | dosStar,
+    optionalAtDot: star | dosStar | dosQuestion,
+    optionalAtEnd: star | dosStar | dosQuestion | dosDot,
+    // Parts that take a character, and then take more or are done. DOS_STAR takes everything up to the last dot, and that.
+    other: { stay: star | dosStar, advance: question | dosQuestion },
+    dot: { stay: star | dosStar, advance: question | dosDot },
+    lastDot: { stay: star, advance: question | dosDot | dosStar },
+  };
 }

@@ -248,7 +248,8 @@ async function sizesOf(request: Request, share: string, full: boolean): Promise<
     data: Buffer.concat([
       units(space?.totalBytes),
       available,
-      ...(full ? [units(space?.freeBytes)] : []),
+      // ActualAvailableAllocationUnits (MS-FSCC 2.5.4), which clients show as free: without the blocks reserved for root.
+      ...(full ? [available] : []),
       number32(UNIT / SECTOR),
       number32(SECTOR),
     ]),

@@ -3,6 +3,7 @@ import type { CallOptions, Cancellation } from "../caller.js";
 import type { Connection } from "./connection.js";
 import { ALL_ONES, Command, Flag, type Header, HEADER, type Part } from "./header.js";
 import { costOf } from "./credits.js";
+import { Dialect } from "./dialects.js";
 import type { Open } from "./opens.js";
 import type { Session } from "./session.js";
 import { SmbError, Status } from "./errors.js";
@@ -36,10 +37,12 @@ export class Request implements Cancellation {
   signed: boolean;
   /** Runs when the answer has gone out, with its bytes. */
   onAnswer: ((answer: readonly Uint8Array[]) => void) | null = null;
-  /** Tells the client that the answer takes long. Only the last request of a message can be answered alone, and later. */
+  /** Sends the interim response at once, for a wait without end. Only the last request of a compound may (MS-SMB2 3.3.5.2.7). */
   pending: () => void = () => {
     throw new SmbError(Status.INTERNAL_ERROR);
   };
+  /** It has had an interim response. */
+  isAsync = false;
   cancelled = false;
   onCancel: (() => void) | null = null;
 
@@ -65,7 +68,12 @@ export class Request implements Cancellation {
   }
 
   get replay(): boolean {
-    return (this.header.flags & Flag.REPLAY) !== 0;
+    return this.isSmb3 && (this.header.flags & Flag.REPLAY) !== 0;
+  }
+
+  /** Replays, channel sequences and session binding are not part of SMB 2.x. */
+  get isSmb3(): boolean {
+    return this.connection.terms.dialect >= Dialect.SMB_3_0;
   }
 
   /** Ends what waits for others when the client gives the request up. */
@@ -85,7 +93,7 @@ export class Request implements Cancellation {
     }: Pick<CallOptions, "once" | "waits" | "replay"> = {},
   ): Promise<v1.IFileResponse> {
     return this.session.caller.call(body, {
-      channelSequence: this.header.channelSequence,
+      channelSequence: this.isSmb3 ? this.header.channelSequence : 0,
       replay,
       once,
       waits,
@@ -95,7 +103,9 @@ export class Request implements Cancellation {
 
   /** Refuses a request whose credits do not pay for this many bytes. */
   pays(payload: number): void {
-    if (costOf(payload) > Math.max(1, this.header.creditCharge)) throw new SmbError(Status.INVALID_PARAMETER);
+    const isSingleCredit = this.connection.terms.dialect === Dialect.SMB_2_0_2;
+    if (costOf(payload) > (isSingleCredit ? 1 : Math.max(1, this.header.creditCharge)))
+      throw new SmbError(Status.INVALID_PARAMETER);
   }
 
   /** What the client means by a file id: all ones stand for that of the request before. */

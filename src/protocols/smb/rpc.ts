@@ -1,4 +1,6 @@
-import { bytes, gap, part, struct, u16, u32, u8, utf16 } from "./layout.js";
+import { bytes, gap, part, struct, u16, u32, u8 } from "./layout.js";
+import { uint32s } from "./ndr.js";
+import { callSrvsvc } from "./srvsvc.js";
 import { SmbError, Status } from "./errors.js";
 
 /** The head of a message of DCE RPC (C706, 12.6). */
@@ -21,12 +23,11 @@ const MESSAGE_MAX = 4280;
 
 const binding = struct(28, { count: u8(24) });
 const bindingContext = struct(44, { id: u16(0), syntaxes: u8(2), syntax: bytes(24, 20) });
-const call = struct(24, { operation: u16(22) });
+const call = struct(24, { contextId: u16(20), operation: u16(22) });
 
 /** The way to write parameters that every client knows, with its version. */
 const NDR = Buffer.from("045d888aeb1cc9119fe808002b10486002000000", "hex");
 const NO_SUCH_OPERATION = 0x1c010002;
-const LIST_SHARES = 15;
 
 /** Answers the calls to the share service in `input`. */
 export function answerCalls(input: Buffer, shares: readonly string[]): Buffer {
@@ -50,12 +51,6 @@ function pdu(type: number, callId: number, content: Buffer, flags: number = Flag
   ]);
 }
 
-function numbers(...values: readonly number[]): Buffer {
-  const buffer = Buffer.alloc(4 * values.length);
-  values.forEach((value, i) => buffer.writeUInt32LE(value, 4 * i));
-  return buffer;
-}
-
 /** Each binding is taken that writes its parameters as we do. */
 function bound(message: Buffer): Buffer {
   const { count } = binding.read(message);
@@ -64,50 +59,29 @@ function bound(message: Buffer): Buffer {
     const { syntaxes, syntax } = bindingContext.read(part(message, at, 44));
     results.push(
       syntax.equals(NDR)
-        ? Buffer.concat([numbers(0), NDR])
-        : Buffer.concat([numbers(0x20002), Buffer.alloc(20)]),
+        ? Buffer.concat([uint32s(0), NDR])
+        : Buffer.concat([uint32s(0x20002), Buffer.alloc(20)]),
     );
     at += 24 + 20 * syntaxes;
   }
   const name = Buffer.from("\\PIPE\\srvsvc\0", "latin1");
   const address = Buffer.concat([Buffer.from([name.length, 0]), name]);
-  const sizes = numbers(MESSAGE_MAX | (MESSAGE_MAX << 16), 1);
-  return Buffer.concat([sizes, address, Buffer.alloc(gap(address.length, 4)), numbers(count), ...results]);
+  const sizes = uint32s(MESSAGE_MAX | (MESSAGE_MAX << 16), 1);
+  return Buffer.concat([sizes, address, Buffer.alloc(gap(address.length, 4)), uint32s(count), ...results]);
 }
 
 function answerCall(message: Buffer, callId: number, shares: readonly string[]): Buffer {
-  const { operation } = call.read(message);
-  if (operation !== LIST_SHARES) return pdu(Type.FAULT, callId, numbers(0, 0, NO_SUCH_OPERATION, 0));
-  const data = shareList(shares);
+  const { contextId, operation } = call.read(message);
+  const data = callSrvsvc(operation, message.subarray(24), shares);
+  if (data === null) return pdu(Type.FAULT, callId, uint32s(0, contextId, NO_SUCH_OPERATION, 0));
   const room = MESSAGE_MAX - HEAD - 8;
   const pieces: Buffer[] = [];
   for (let at = 0; at < data.length; at += room) {
     const flags = (at === 0 ? Flag.FIRST : 0) | (at + room >= data.length ? Flag.LAST : 0);
     const piece = data.subarray(at, at + room);
-    pieces.push(pdu(Type.ANSWER, callId, Buffer.concat([numbers(data.length - at, 0), piece]), flags));
+    pieces.push(
+      pdu(Type.ANSWER, callId, Buffer.concat([uint32s(data.length - at, contextId), piece]), flags),
+    );
   }
   return Buffer.concat(pieces);
-}
-
-const DISK = 0;
-const HIDDEN_PIPES = 0x80000003;
-
-/** The answer of NetrShareEnum, level 1 (MS-SRVS 3.1.4.8). */
-function shareList(names: readonly string[]): Buffer {
-  const shares = [...names.map((name) => ({ name, type: DISK })), { name: "IPC$", type: HIDDEN_PIPES }];
-  // What a pointer is does not matter, as long as it is not zero.
-  let pointer = 0x20000;
-  const next = () => (pointer += 4);
-  return Buffer.concat([
-    numbers(1, 1, next(), shares.length, next(), shares.length),
-    ...shares.map(({ type }) => numbers(next(), type, next())),
-    ...shares.flatMap(({ name }) => [text(name), text("")]),
-    numbers(shares.length, 0, 0),
-  ]);
-}
-
-function text(value: string): Buffer {
-  const characters = utf16(`${value}\0`);
-  const count = characters.length / 2;
-  return Buffer.concat([numbers(count, 0, count), characters, Buffer.alloc(gap(characters.length, 4))]);
 }

@@ -7,8 +7,9 @@ import type { Door, Protocol } from "../api.js";
 import type { GuessGuard } from "../users/guess-guard.js";
 import type { Users } from "../users/users.js";
 import { Clients } from "./clients.js";
-import { Connection } from "./connection.js";
+import { Connection, type Wire } from "./connection.js";
 import { LeftOpens } from "./opens.js";
+import { RejectionLog } from "./rejections.js";
 import { Framer, frameOf } from "./frames.js";
 
 /** What the connections of a node share. */
@@ -22,22 +23,30 @@ export interface SmbServer {
   readonly shares: () => readonly v1.IShareRecord[];
   /** Refuses clients that do not encrypt. */
   readonly encrypt: boolean;
+  /** The oldest dialect that is accepted; by default SMB 2.0.2. */
+  readonly minDialect?: number;
+  /** False: SMB2_GLOBAL_CAP_MULTI_CHANNEL is not announced. */
+  readonly multichannel?: boolean;
+  readonly rejections: RejectionLog;
   readonly guid: Buffer;
   readonly clients: Clients;
   readonly leftOpens: LeftOpens;
-  /** The node stops: what runs is answered, and nothing else. */
+  /** The node stops: it takes no new connections, and closes the others gracefully. */
   draining: boolean;
 }
 
 /** A client whose machine is gone is noticed after this and a few questions more. */
 const KEEP_ALIVE_MS = 10_000;
 
+/** How long a node that stops waits for a pause in the requests of a client. */
+const QUIET_WITHIN_MS = 250;
+
 const GOODBYE_MS = 1_000;
 const COPIED_MAX = 16 * 1024;
 
-/** SMB 3 for Windows, macOS and Linux, above the file node. */
+/** SMB 2 and 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
-  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "draining">,
+  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "rejections" | "draining">,
   door: Door,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
@@ -46,9 +55,15 @@ export function smbProtocol(
     guid,
     clients: new Clients(),
     leftOpens: new LeftOpens(),
+    rejections: new RejectionLog(parts.runtime),
     draining: false,
   };
   const links = new Map<Connection, Socket>();
+  const drain = async () => {
+    if (!server.draining) door.close();
+    server.draining = true;
+    await Promise.all([...links.keys()].map((connection) => connection.closeGracefully(QUIET_WITHIN_MS)));
+  };
   return {
     name: "smb",
     start: () =>
@@ -61,10 +76,8 @@ export function smbProtocol(
           connection.end();
         });
       }),
-    async drain() {
-      server.draining = true;
-      door.close();
-    },
+    prepareStop: () => void drain(),
+    drain,
     close() {
       for (const connection of links.keys()) connection.end();
     },
@@ -73,7 +86,7 @@ export function smbProtocol(
 
 /** Serves one client until its socket closes. */
 function serve(server: SmbServer, socket: Socket): Connection {
-  const wire = {
+  const wire: Wire = {
     here: socket.localAddress ?? "",
     unsent: () => socket.writableLength,
     send(message: readonly Uint8Array[]) {
@@ -84,17 +97,19 @@ function serve(server: SmbServer, socket: Socket): Connection {
       for (const piece of [head, ...message]) socket.write(piece);
       socket.uncork();
     },
-    // Answers that were given still go out, if the client reads them.
+    // Responses that were given still go out, if the client reads them. After a graceful close it closes its side first: a request
+    // that meets a closed socket resets the connection, and that discards responses in transit.
     close() {
-      socket.end(() => socket.destroy());
+      socket.end(() => (connection.isClosing ? socket.resume() : socket.destroy()));
       server.runtime.scheduler.after(GOODBYE_MS, () => socket.destroy());
     },
   };
   const connection = new Connection(server, wire, socket.remoteAddress ?? "");
   // A client that sends faster than it is served, or does not read, waits.
   const flow = () => {
+    if (connection.isEnded) return;
     if (connection.load > limits.smbBytesUnderWayMax || socket.writableNeedDrain) socket.pause();
-    else if (!server.draining) socket.resume();
+    else socket.resume();
   };
   const framer = new Framer((message) => void connection.receive(message).then(flow));
   socket.setNoDelay(true);
@@ -105,15 +120,11 @@ function serve(server: SmbServer, socket: Socket): Connection {
   });
   socket.on("error", () => {});
   socket.on("data", (chunk: Buffer) => {
-    if (server.draining) return;
+    if (!connection.isReading) return;
     try {
       framer.take(chunk);
     } catch (thrown) {
-      server.runtime.log.info(
-        { address: connection.address, error: String(thrown) },
-        "an SMB client was cut off",
-      );
-      connection.end();
+      connection.abort(thrown);
     }
     flow();
   });

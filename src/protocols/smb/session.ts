@@ -99,6 +99,9 @@ export class Session {
     if (notice.handleClosed) this.forget(persistentOf(notice.handleClosed));
     if (notice.handleMoved?.handleId) this.forget(persistentOf(notice.handleMoved.handleId));
     if (notice.closing) void this.closing();
+    // Requests that arrive once the session is frozen could not be answered here.
+    if (notice.moveSoon)
+      for (const connection of this.connections) void connection.closeGracefully(limits.moveSoonMs / 2);
     // It goes on at another node, where the address that the client knows will be.
     if (notice.moveTo) this.hangUp();
   }

@@ -11,14 +11,15 @@ export type Sign = (
   head: Pick<Header, "messageId" | "command" | "flags">,
 ) => Buffer;
 
+export const HMAC = 0;
+export const CMAC = 1;
 export const GMAC = 2;
 /** The ways to sign by the numbers that they have in a negotiation, the quickest first. */
 export const signings = new Map<number, (key: Buffer) => Sign>([
   [GMAC, gmacUnder],
-  [1, cmacUnder],
-  [0, hmacUnder],
+  [CMAC, cmacUnder],
+  [HMAC, hmacUnder],
 ]);
-export const CMAC = 1;
 
 function gmacUnder(secret: Buffer): Sign {
   const key = createSecretKey(secret);

@@ -3,11 +3,13 @@ import type { v1 } from "../../wire/index.js";
 /** Milliseconds from 1601, where Windows begins to count, to 1970. */
 const BEFORE_1970 = 11_644_473_600_000n;
 const TICKS = 10_000n;
+/** FILETIME is signed; some storage holds later times. */
+const TIME_MAX = 2n ** 63n - 1n;
 
 /** A time as SMB has it: units of 100 ns. `ticks`: of these, beyond the millisecond. */
 export function windowsTime(unixMs: number, ticks = 0): bigint {
   const time = (BigInt(Math.floor(unixMs)) + BEFORE_1970) * TICKS + BigInt(ticks);
-  return time < 0n ? 0n : time;
+  return time < 0n ? 0n : time > TIME_MAX ? TIME_MAX : time;
 }
 
 /** The same for a file node. */

@@ -2,6 +2,7 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access as rights } from "../../wire/access.js";
 import { body, part, u16, u32, u8 } from "./layout.js";
+import { foldCase } from "./names.js";
 import type { Body, Request } from "./request.js";
 import type { ShareRight } from "../../filenode/api.js";
 import { closeAll } from "./close.js";
@@ -11,8 +12,6 @@ import { SmbError, Status } from "./errors.js";
 /** A share that a session has connected to. */
 export interface Tree {
   readonly id: number;
-  /** What the client calls this node. */
-  readonly server: string;
   /** As the cluster has it; null: the pipes. */
   readonly share: v1.IShareRecord | null;
   /** The most that its user may. */
@@ -36,15 +35,20 @@ export function treeConnect(request: Request): Body {
   const { session, connection, message } = request;
   const { pathOffset, pathLength } = connectRequest.read(request.body);
   // Of \\server\share the server is the node that was reached.
-  const path = part(message, pathOffset, pathLength).toString("utf16le").toLowerCase().split("\\");
+  const path = part(message, pathOffset, pathLength).toString("utf16le").split("\\");
   const name = path.at(-1) ?? "";
-  const share = connection.server.shares().find((each) => each.name?.toLowerCase() === name) ?? null;
-  if (share === null && name !== "ipc$") throw new SmbError(Status.BAD_NETWORK_NAME);
+  const folded = foldCase(name);
+  const shares = connection.server.shares();
+  const share =
+    shares.find((each) => each.name === name) ??
+    shares.find((each) => foldCase(each.name ?? "") === folded) ??
+    null;
+  if (share === null && folded !== "IPC$") throw new SmbError(Status.BAD_NETWORK_NAME);
   const right = share === null ? "write" : rightOf(session, share);
   if (right === "none") throw new SmbError(Status.ACCESS_DENIED);
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(Status.INSUFFICIENT_RESOURCES);
   const access = right === "write" ? ALL_ACCESS : READ_ACCESS;
-  const tree: Tree = { id: ++session.lastTree, server: path.at(-2) ?? "", share, access };
+  const tree: Tree = { id: ++session.lastTree, share, access };
   session.trees.set(tree.id, tree);
   request.chain.tree = tree;
   const { keepsHandles } = connection.terms;

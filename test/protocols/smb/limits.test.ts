@@ -2,35 +2,35 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { Credits } from "../../../src/protocols/smb/credits.js";
-import { Framer, frameOf } from "../../../src/protocols/smb/frames.js";
 import { Command, HEADER } from "../../../src/protocols/smb/header.js";
+import { SESSIONS_PER_CONNECTION_MAX } from "../../../src/protocols/smb/logon.js";
 import { Room } from "../../../src/protocols/smb/room.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
 import { Status } from "../../../src/protocols/smb/errors.js";
-import { SimDoor, type SimSocket } from "../../../src/testing/cluster-world/sim-socket.js";
+import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
+import { firstMessage } from "../../../src/testing/smb/ntlm-client.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
-import { fixed, PASSWORD, SmbClient, SmbTalker } from "./client.js";
+import { fixed, overSocket, PASSWORD, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
-
-/** A client with a socket, as from the network. */
-async function overSocket(door: SimDoor, user = "anna"): Promise<[SmbTalker, SimSocket]> {
-  const framer = new Framer((message) => talker.receive(message));
-  const socket = door.enter({ send: (bytes) => framer.take(bytes), close: () => talker.end() });
-  const guid = Buffer.alloc(16, user);
-  const talker: SmbTalker = new SmbTalker(
-    (message) => void socket.emit("data", Buffer.concat([frameOf([message]), message])),
-    guid,
-  );
-  return [await talker.ready(user), socket];
-}
 
 describe("SMB: limits hold at their edge", () => {
   it("sessions of a connection", async () => {
     const anna = await client(await new SmbWorld().server());
-    for (let sessions = 1; sessions < limits.smbSessionsMax; sessions++)
+    for (let sessions = 1; sessions < SESSIONS_PER_CONNECTION_MAX; sessions++)
       assert.equal(await anna.logon(), 0, `session ${sessions + 1}`);
     assert.equal(await anna.logon(), Status.INSUFFICIENT_RESOURCES);
+  });
+
+  it("sessions of a connection that are not authenticated yet", async () => {
+    const stranger = new SmbClient(await new SmbWorld().server());
+    await stranger.negotiate();
+    const token = firstMessage();
+    const body = Buffer.concat([fixed(25, { u16_12: HEADER + 24, u16_14: token.length }), token]);
+    const begin = async () => (await stranger.one(Command.SESSION_SETUP, body)).status;
+    for (let begun = 0; begun < limits.smbSessionsMax; begun++)
+      assert.equal(await begin(), Status.MORE_PROCESSING_REQUIRED);
+    assert.equal(await begin(), Status.INSUFFICIENT_RESOURCES);
   });
 
   it("connections of a session", async () => {

@@ -1,12 +1,14 @@
 import type { ShareRight } from "../../../src/filenode/api.js";
 import { Clients } from "../../../src/protocols/smb/clients.js";
 import { LeftOpens } from "../../../src/protocols/smb/opens.js";
+import { RejectionLog } from "../../../src/protocols/smb/rejections.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
 import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
-import { type TestNode, World } from "../../filenode/world.js";
+import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { SmbClient } from "./client.js";
 import { userNamed } from "./loopback.js";
+import { withSlowCommits } from "./slow-commits.js";
 
 /** What an SMB connection needs of a node that serves `demo`. `number` tells the servers of one test apart. */
 export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, number: number): SmbServer {
@@ -19,6 +21,7 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
     guid: Buffer.alloc(16, number),
     clients: new Clients(),
     leftOpens: new LeftOpens(),
+    rejections: new RejectionLog(at.runtime),
     draining: false,
   };
 }
@@ -27,10 +30,30 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
 export class SmbWorld extends World {
   readonly log = memoryLog();
   private readonly servers = new Map<string, SmbServer>();
+  /** How long the next commit takes. */
+  commitMsOf: () => number = () => 0;
+
+  set commitMs(ms: number) {
+    this.commitMsOf = () => ms;
+  }
+
+  /** Lets time pass until the promise has settled. */
+  async until<T>(promise: Promise<T>): Promise<T> {
+    let settled = false;
+    void Promise.allSettled([promise]).then(() => (settled = true));
+    for (let ms = 0; ms < 60_000; ms += 5) {
+      await quiet();
+      if (settled) return promise;
+      this.time.advance(5);
+    }
+    throw new Error("still pending after a minute");
+  }
 
   async server(name = "n1", rights?: (principal: string) => ShareRight): Promise<SmbServer> {
     if (this.servers.size === 0) this.init();
-    const { node } = await this.start(name, rights ? { rights } : {});
+    const { scheduler } = this.time.runtime(0);
+    const coordinator = withSlowCommits(this.coordinator.client(), scheduler, () => this.commitMsOf());
+    const { node } = await this.start(name, { coordinator, ...(rights ? { rights } : {}) });
     const runtime = { ...this.time.runtime(77 + this.servers.size), log: this.log };
     const server = smbServer({ name, runtime, node }, this.servers.size);
     this.servers.set(name, server);

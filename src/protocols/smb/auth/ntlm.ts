@@ -1,5 +1,6 @@
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { bytes, part, struct, u16, u32, utf16 } from "../layout.js";
+import { upcase } from "../names.js";
 import { rc4 } from "./rc4.js";
 
 const SIGNATURE = Buffer.from("NTLMSSP\0", "latin1");
@@ -138,8 +139,9 @@ export function readAuthentication(exchange: Exchange): Authentication | null {
     workstation: text(workstation),
     keyOf(ntHash) {
       // Some clients leave the domain out of the sum.
-      for (const place of new Set([text(domain), ""])) {
-        const owner = hmac(ntHash, utf16(name.toUpperCase() + place));
+      const identities = uppercaseForms(name).flatMap((upper) => [upper + text(domain), upper]);
+      for (const identity of new Set(identities)) {
+        const owner = hmac(ntHash, utf16(identity));
         const base = baseKey(owner, exchange.challenge, answer);
         if (base === null) continue;
         const exchanged = (flags & Negotiate.KEY_EXCHANGE) !== 0 && wrapped.length === 16;
@@ -149,6 +151,29 @@ export function readAuthentication(exchange: Exchange): Authentication | null {
       return null;
     },
   };
+}
+
+/** Letters that got their uppercase after Unicode 2, or share it with another letter: Samba's table leaves them as they are. */
+const NEWER_LETTERS = new RegExp(
+  "[\u00b5\u0131\u017f\u0180\u0195\u019a-\u019e\u01bf-\u01c5\u01c8\u01cb\u01f2\u01f9\u0219-\u0252\u025c\u0261\u0265\u0266" +
+    "\u026a-\u026c\u0271\u027d-\u0282\u0287\u0289\u028c\u029d-\u037d\u03d0-\u03e1\u03f0-\u03fb\u0450\u045d\u048b-\u048f" +
+    "\u04c6\u04ca\u04ce\u04cf\u04ed\u04f7\u04fb-\u052f\u10d0-\u1d8e\u1e9b\u1efb-\u1eff\u2c30-\uabbf]",
+);
+
+/** NTOWFv2 is over the user name in uppercase (MS-NLMP 3.3.2), and clients differ in what that is. */
+function uppercaseForms(name: string): string[] {
+  const upcaseIf = (applies: (letter: string) => boolean) =>
+    Array.from(name, (letter) => (applies(letter) ? upcase(letter) : letter)).join("");
+  return [
+    // Go: the simple mapping.
+    upcaseIf(() => true),
+    // Java and Python: ß becomes SS.
+    name.toUpperCase(),
+    upcaseIf((letter) => !NEWER_LETTERS.test(letter)),
+    // Only pairs of letters, without ı and µ.
+    upcaseIf((letter) => upcase(letter).toLowerCase() === letter),
+    upcaseIf((letter) => letter <= "z"),
+  ];
 }
 
 function baseKey(owner: Buffer, challenge: Buffer, answer: Buffer): Buffer | null {

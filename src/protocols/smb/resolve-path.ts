@@ -1,0 +1,61 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import { SmbError, Status } from "./errors.js";
+import { componentsOf, decodeName, encodeName, wireName } from "./names.js";
+import type { Request } from "./request.js";
+
+/**
+ * The path in the share that a client means. A component with substitute characters means the name that it decodes to, unless only
+ * a file with those very characters exists. Other components cost no lookup.
+ */
+export async function resolvePath(request: Request, name: string): Promise<string> {
+  // No character takes less than a byte on the storage; an escaped one takes two here and three there.
+  if (name.length > 2 * limits.pathBytesMax) throw new SmbError(Status.OBJECT_NAME_INVALID);
+  let path = "";
+  for (const component of componentsOf(name))
+    path =
+      decodeName(component) === component
+        ? childOf(path, component)
+        : await resolveChild(request, path, component);
+  return path;
+}
+
+/** The path of what a client calls `component` in a directory. */
+export async function resolveChild(request: Request, directory: string, component: string): Promise<string> {
+  const decoded = childOf(directory, decodeName(component));
+  const literal = childOf(directory, component);
+  if (decoded === literal || (await statPath(request, literal)) === null) return decoded;
+  return (await statPath(request, decoded)) === null ? literal : decoded;
+}
+
+/** The name for a listing: one that `resolveChild` takes back to this very entry. */
+export async function listedName(request: Request, directory: string, name: string): Promise<string> {
+  const listed = wireName(name);
+  const decoded = decodeName(listed);
+  if (decoded === name) return listed;
+  return (await statPath(request, childOf(directory, decoded))) === null ? listed : encodeName(name);
+}
+
+/** Null where nothing has this path. */
+export async function statPath(request: Request, path: string): Promise<v1.IFileInfo | null> {
+  try {
+    const share = request.tree.share?.name ?? "";
+    const { stat } = await request.ask({ stat: { share, path, ignoreCase: true } });
+    return stat?.info ?? null;
+  } catch (thrown) {
+    if (ABSENT.has(HoldfastError.from(thrown).code)) return null;
+    throw thrown;
+  }
+}
+
+const ABSENT: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
+  ErrorCode.OBJECT_PATH_NOT_FOUND,
+  ErrorCode.OBJECT_NAME_INVALID,
+  ErrorCode.NOT_A_DIRECTORY,
+]);
+
+function childOf(directory: string, name: string): string {
+  return directory === "" ? name : `${directory}/${name}`;
+}

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { INTERIM_IN_COMPOUND_AFTER_MS } from "../../../src/protocols/smb/connection.js";
+import { Status } from "../../../src/protocols/smb/errors.js";
+import { Command, Flag, partsOf } from "../../../src/protocols/smb/header.js";
+import { quiet } from "../../filenode/world.js";
+import { context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
+import { closeRequest, MAY_DELETE, NO_FILE, related, renameRequest } from "./requests.js";
+import { client, SmbWorld } from "./world.js";
+
+const KEY = Buffer.alloc(16, 0x1e);
+const leased = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(KEY, 7)]) };
+
+/** The messages since the last call, each as the commands that it responds to; "?" marks an interim response. */
+function messagesTo(smb: SmbClient): string[] {
+  return smb.messages.splice(0).map((message) =>
+    partsOf(message)
+      .map(({ header }) => `${header.command}${header.status === Status.PENDING ? "?" : ""}`)
+      .join(" "),
+  );
+}
+
+const { CREATE, CLOSE, SET_INFO, QUERY_INFO } = Command;
+
+describe("SMB: interim responses", () => {
+  it("never share a message with another response, however slow the commits are", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    messagesTo(anna);
+    world.commitMs = 50;
+    const responses = await world.until(
+      anna.ask(
+        { command: CREATE, body: createBody("new", leased) },
+        related({ command: QUERY_INFO, body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: NO_FILE }) }),
+        related(closeRequest(NO_FILE)),
+      ),
+    );
+    assert.deepEqual(
+      responses.map(({ status, header }) => [status, header.flags & Flag.ASYNC]),
+      [
+        [0, Flag.ASYNC],
+        [0, 0],
+        [0, Flag.ASYNC],
+      ],
+    );
+    assert.deepEqual(messagesTo(anna), [`${CREATE}?`, `${CREATE} ${QUERY_INFO}`, `${CLOSE}?`, `${CLOSE}`]);
+  });
+
+  it("are sent for a CREATE that waits for a lease break at the head of a compound", async () => {
+    const world = new SmbWorld();
+    const server = await world.server();
+    const [anna, ben] = [await client(server), await client(server, "ben", 2)];
+    await anna.create("book", leased);
+    messagesTo(ben);
+    const compound = ben.ask({ command: CREATE, body: createBody("book") }, related(closeRequest(NO_FILE)));
+    await quiet();
+    world.time.advance(20);
+    assert.deepEqual(messagesTo(ben), [`${CREATE}?`]);
+    await anna.must(Command.OPLOCK_BREAK, fixed(36, { b_8: KEY, u32_24: 3 }));
+    assert.deepEqual(
+      (await compound).map(({ status }) => status),
+      [0, 0],
+    );
+    assert.deepEqual(messagesTo(ben), [`${CREATE} ${CLOSE}`]);
+  });
+
+  it("are sent for another request inside a compound only when it takes very long", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { file } = await anna.create("old", { access: MAY_DELETE, ...leased });
+    messagesTo(anna);
+    world.commitMs = 2 * INTERIM_IN_COMPOUND_AFTER_MS;
+    const compound = anna.ask(renameRequest(file, "new"), related(closeRequest(NO_FILE)));
+    await quiet();
+    world.commitMs = 0;
+    world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS - 1);
+    assert.deepEqual(messagesTo(anna), []);
+    world.time.advance(1);
+    assert.deepEqual(messagesTo(anna), [`${SET_INFO}?`]);
+    world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS);
+    assert.deepEqual(
+      (await compound).map(({ status }) => status),
+      [0, 0],
+    );
+  });
+});

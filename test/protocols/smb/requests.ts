@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { Status } from "../../../src/protocols/smb/errors.js";
+import { Command, Flag } from "../../../src/protocols/smb/header.js";
+import { utf16 } from "../../../src/protocols/smb/layout.js";
+import { type Asked, fixed, type SmbTalker } from "./client.js";
+
+/** The FileId that stands for that of the request before, and for none. */
+export const NO_FILE = Buffer.alloc(16, 0xff);
+export const OPEN_DIRECTORY = { disposition: 1, access: 0x1200a9, options: 1 } as const;
+export const MAY_DELETE = 0x13019f;
+
+export const related = (asked: Asked): Asked => ({ ...asked, flags: Flag.RELATED });
+
+export const closeRequest = (file: Buffer): Asked => ({
+  command: Command.CLOSE,
+  body: fixed(24, { b_8: file }),
+});
+
+export function writeRequest(file: Buffer, text: string, offset = 0): Asked {
+  const data = Buffer.from(text);
+  const head = fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: file });
+  return { command: Command.WRITE, body: Buffer.concat([head, data]) };
+}
+
+export function renameRequest(file: Buffer, target: string): Asked {
+  const name = utf16(target);
+  const info = Buffer.concat([Buffer.alloc(20), name]);
+  info.writeUInt32LE(name.length, 16);
+  const head = fixed(33, { u8_2: 1, u8_3: 10, u32_4: info.length, u16_8: 96, b_16: file });
+  return { command: Command.SET_INFO, body: Buffer.concat([head, info]) };
+}
+
+export function ioctlRequest(code: number, file: Buffer, input: Buffer = Buffer.alloc(0)): Asked {
+  const head = fixed(57, {
+    u32_4: code,
+    b_8: file,
+    u32_24: 120,
+    u32_28: input.length,
+    u32_44: 65_536,
+    u32_48: 1,
+  });
+  return { command: Command.IOCTL, body: Buffer.concat([head, input]) };
+}
+
+export const notifyRequest = (directory: Buffer): Asked => ({
+  command: Command.CHANGE_NOTIFY,
+  body: fixed(32, { u16_2: 1, u32_4: 4_096, b_8: directory, u32_24: 3 }),
+});
+
+/** Asks for FileNamesInformation. */
+export function listRequest(directory: Buffer, pattern: string, flags = 0): Asked {
+  const text = utf16(pattern);
+  const head = fixed(33, {
+    u8_2: 12,
+    u8_3: flags,
+    b_8: directory,
+    u16_24: 96,
+    u16_26: text.length,
+    u32_28: 65_536,
+  });
+  return { command: Command.QUERY_DIRECTORY, body: Buffer.concat([head, text]) };
+}
+
+/** The names in the response to `listRequest` or `notifyRequest`. */
+export function namesIn(body: Buffer): string[] {
+  const names: string[] = [];
+  for (let at = 8, next = -1; next !== 0; at += next) {
+    next = body.readUInt32LE(at);
+    names.push(body.toString("utf16le", at + 12, at + 12 + body.readUInt32LE(at + 8)));
+  }
+  return names;
+}
+
+export const send = (client: SmbTalker, { command, body }: Asked) => client.one(command, body);
+export const must = (client: SmbTalker, { command, body }: Asked) => client.must(command, body);
+
+/** The entries of a directory, without "." and "..". */
+export async function list(client: SmbTalker, directory: string, pattern = "*"): Promise<string[]> {
+  const { file, status } = await client.create(directory, OPEN_DIRECTORY);
+  assert.equal(status, 0);
+  const names: string[] = [];
+  for (;;) {
+    const page = await send(client, listRequest(file, pattern));
+    if (page.status === Status.NO_MORE_FILES || page.status === Status.NO_SUCH_FILE) break;
+    assert.equal(page.status, 0);
+    names.push(...namesIn(page.body));
+  }
+  await must(client, closeRequest(file));
+  return names.filter((name) => name !== "." && name !== "..");
+}
