@@ -8,6 +8,7 @@ import { crashPoint } from "./crash-points.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./effects/index.js";
 import { type EffectRun, fateOf, outcomeOpen, TakenBack } from "./effects/outcome.js";
 import { effectReply } from "./effects/reply.js";
+import type { KnownWorkspaces } from "./effects/workspace.js";
 import type { OwnedSession } from "./sessions.js";
 import { type Gate, guardedVfs } from "./vfs/guarded-vfs.js";
 
@@ -21,6 +22,13 @@ export class EffectRuns {
   readonly unfinished = new Map<number, v1.IEffectRecord>();
   /** Outcomes that the log may not have taken. */
   readonly performed = new Map<number, Performed>();
+  private readonly workspaces = new Map<string, KnownWorkspaces>();
+
+  workspacesIn(share: string): KnownWorkspaces {
+    const known = this.workspaces.get(share) ?? new Set();
+    this.workspaces.set(share, known);
+    return known;
+  }
 }
 
 interface Run {
@@ -38,7 +46,7 @@ interface Performed {
 
 const FINISHED_KEPT = 10_000;
 
-type Act = (vfs: Vfs) => Promise<EffectOutcome>;
+type Act = (vfs: Vfs, known: KnownWorkspaces) => Promise<EffectOutcome>;
 
 /** What a call gives along with an effect. */
 export interface Performance {
@@ -65,8 +73,8 @@ export async function perform(
     });
   // An earlier attempt stopped at an unknown point.
   const resolves = core.effects.unfinished.has(id);
-  return once(core, record, session, take, (vfs) =>
-    resolves ? resolveEffect(vfs, record) : performEffect(vfs, record, data, how),
+  return once(core, record, session, take, (vfs, known) =>
+    resolves ? resolveEffect(vfs, record, known) : performEffect(vfs, record, data, how, known),
   );
 }
 
@@ -80,7 +88,7 @@ export async function resolve(
   session: OwnedSession | null,
 ): Promise<void> {
   try {
-    await once(core, record, session, undefined, (vfs) => resolveEffect(vfs, record));
+    await once(core, record, session, undefined, (vfs, known) => resolveEffect(vfs, record, known));
   } catch (error) {
     core.options.runtime.log.info(
       { effect: record.id, path: record.path, error: HoldfastError.from(error).message },
@@ -168,7 +176,7 @@ async function performNow(
     const change: Gate = (run) => core.writeGate.run(admit, run);
     // What was written may be synced however late it is.
     const sync: Gate = (run) => core.writeGate.run(() => {}, run);
-    const outcome = await act(guardedVfs(vfs, change, sync));
+    const outcome = await act(guardedVfs(vfs, change, sync), core.effects.workspacesIn(record.share ?? ""));
     return { incarnation, finish: finishOf(record, outcome), failure: null };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
@@ -255,7 +263,7 @@ function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
 // What is left behind is swept up later; it is no reason to fail a call that worked.
 async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promise<void> {
   try {
-    await cleanEffect(vfs, record.id ?? 0, record);
+    await cleanEffect(vfs, record.id ?? 0, record, core.effects.workspacesIn(record.share ?? ""));
   } catch (error) {
     const { log } = core.options.runtime;
     log.warn({ effect: record.id, error: String(error) }, "temporary names of an effect remain");

@@ -118,8 +118,7 @@ function sessionEnded(core: NodeCore, event: v1.IEvent): void {
   session.notify({ closing: event.text ?? "the session ended" });
   void endOrphans(core, session.id).then(async () => {
     // What cannot be removed now goes with the next sweep.
-    if (session.staged || session.record.previousOwner)
-      await core.staging.sweep(async (id) => id === session.id).catch(() => undefined);
+    await core.staging.sessionEnded(session).catch(() => undefined);
   });
 }
 

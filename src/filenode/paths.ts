@@ -68,9 +68,18 @@ function checkComponent(path: string, component: string): void {
  * where it does.
  */
 export async function refuseOtherSpelling(vfs: Pick<Vfs, "stat">, path: string): Promise<void> {
-  const first = path.split("/", 1)[0] ?? "";
-  if (!LOOKS_RESERVED.test(first)) return;
-  const there = await vfs.stat(first);
-  if (there !== null && there.fileId === (await vfs.stat(EFFECTS_FOLDER))?.fileId)
-    throw invalid(path, `begins with "${EFFECTS_FOLDER}" in other letters, which Holdfast keeps for itself`);
+  const parts = path.split("/");
+  for (const [i, part] of parts.entries()) {
+    if (!LOOKS_RESERVED.test(part)) continue;
+    const idOf = async (name: string) => {
+      const stat = await vfs.stat([...parts.slice(0, i), name].join("/")).catch((error: unknown) => {
+        if (HoldfastError.from(error).code !== ErrorCode.OBJECT_PATH_NOT_FOUND) throw error;
+        return null;
+      });
+      return stat?.fileId;
+    };
+    const own = await idOf(EFFECTS_FOLDER);
+    if (own !== undefined && own === (await idOf(part)))
+      throw invalid(path, `has "${EFFECTS_FOLDER}" in other letters, which Holdfast keeps for itself`);
+  }
 }

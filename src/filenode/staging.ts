@@ -4,8 +4,15 @@ import type { Vfs, VfsFile } from "./api.js";
 import type { NodeCore } from "./core.js";
 import { msOf } from "./effects/attributes.js";
 import { birthplace, makeAsIn } from "./effects/birth.js";
-import { ensureEffectsFolder, removeTemporary, sessionOfStaged, stagedName } from "./effects/names.js";
+import {
+  ensureEffectsFolder,
+  removeTemporary,
+  sessionOfStaged,
+  stagedName,
+  statIfThere,
+} from "./effects/names.js";
 import { attributesOf } from "./effects/put.js";
+import { allWorkspaces, inWorkspace } from "./effects/workspace.js";
 import { KernelGate } from "./kernel-gate.js";
 import { EFFECTS_FOLDER } from "./paths.js";
 import type { OwnedSession } from "./sessions.js";
@@ -18,6 +25,8 @@ import { StagedFile } from "./staged-file.js";
 export class Staging {
   private readonly open = new Map<string, Promise<StagedFile>>();
   private readonly folders = new Map<string, StagedFolder>();
+  /** By session: the workspaces below the roots in which it has staged something at this node. */
+  private readonly visited = new Map<number, Map<string, Place>>();
 
   constructor(private readonly core: NodeCore) {}
 
@@ -28,7 +37,8 @@ export class Staging {
     let staged = this.open.get(key);
     if (staged === undefined) {
       const { writeGate } = this.core;
-      staged = openStaged(vfs, piece.path, name).then((file) => new StagedFile(file, writeGate));
+      const opened = this.inWorkspace(session, vfs, piece, (there) => openStaged(there, piece.path, name));
+      staged = opened.then((file) => new StagedFile(file, writeGate));
       this.open.set(key, staged);
       // Tried anew with the next piece.
       staged.catch(() => this.open.delete(key));
@@ -41,7 +51,7 @@ export class Staging {
   async copy(
     session: OwnedSession,
     vfs: Vfs,
-    { path, staged }: Pick<StagedPiece, "path" | "staged">,
+    { share, path, staged }: Destination,
     from: string,
   ): Promise<void> {
     const name = stagedName(session.id, staged);
@@ -53,7 +63,12 @@ export class Staging {
     // The group and the access list are those of its new folder.
     await vfs.copy(from, made);
     await vfs.setAttributes(made, { readOnly: false });
-    await vfs.rename(made, name);
+    try {
+      await this.inWorkspace(session, vfs, { share, path, staged }, (there) => there.rename(made, name));
+    } catch (error) {
+      await removeTemporary(vfs, made).catch(() => undefined);
+      throw error;
+    }
   }
 
   /** Whole files of a folder that is to be made; on stable storage when it resolves. */
@@ -66,16 +81,17 @@ export class Staging {
     const key = `${share}:${name}`;
     let folder = this.folders.get(key);
     if (folder === undefined) {
-      folder = { made: makeStagedFolder(vfs, path, name, wish.mode || 0o777), filling: new Set() };
+      const make = (there: Vfs) => makeStagedFolder(there, path, name, wish.mode || 0o777).then(() => there);
+      folder = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
       this.folders.set(key, folder);
       folder.made.catch(() => this.folders.delete(key));
     }
     session.staged = true;
-    await folder.made;
+    const there = await folder.made;
     const admit = () => this.core.admit(session);
     const few = new KernelGate(OPEN_AT_ONCE);
     const write = (file: v1.StagedFile) =>
-      few.run(admit, () => this.writeWhole(vfs, `${name}/${file.name}`, file, admit));
+      few.run(admit, () => this.writeWhole(there, `${name}/${file.name}`, file, admit));
     const filling = Promise.all(files.map(write));
     folder.filling.add(filling);
     try {
@@ -86,8 +102,24 @@ export class Staging {
     // Each new file moves the time, and any message may be the last.
     const { modified } = wish;
     if (modified)
-      await vfs.setAttributes(name, { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 });
-    await vfs.syncDirectory(name);
+      await there.setAttributes(name, { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 });
+    await there.syncDirectory(name);
+  }
+
+  private inWorkspace<T>(
+    session: OwnedSession,
+    vfs: Vfs,
+    { share, path, staged }: Destination,
+    use: (there: Vfs) => Promise<T>,
+  ): Promise<T> {
+    const work = { path, names: [], input: stagedName(session.id, staged), isNew: false };
+    return inWorkspace(vfs, work, this.core.effects.workspacesIn(share), (workspace) => {
+      if (workspace.top !== "") {
+        const places = this.visited.get(session.id) ?? new Map<string, Place>();
+        this.visited.set(session.id, places.set(`${share}:${workspace.top}`, { share, vfs: workspace.vfs }));
+      }
+      return use(workspace.vfs);
+    });
   }
 
   private async writeWhole(vfs: Vfs, name: string, wish: v1.StagedFile, admit: () => void): Promise<void> {
@@ -130,22 +162,40 @@ export class Staging {
     return name;
   }
 
-  /** Removes what a session has left that is over, or what all have left that `isOver` names. */
+  /** Removes what a session has left. Only of one that came from another node is it unknown in which workspaces. */
+  async sessionEnded({ id, staged, record }: OwnedSession): Promise<void> {
+    const isOver = async (sessionId: number) => sessionId === id;
+    const visited = [...(this.visited.get(id)?.values() ?? [])];
+    this.visited.delete(id);
+    if (record.previousOwner) return this.sweep(isOver);
+    if (!staged) return;
+    for (const [share, vfs] of this.core.options.shares) await this.sweepIn({ share, vfs }, isOver);
+    for (const place of visited) await this.sweepIn(place, isOver);
+  }
+
+  /** Removes what the sessions have left that `isOver` names. */
   async sweep(isOver: (sessionId: number) => Promise<boolean>): Promise<void> {
-    for (const [share, vfs] of this.core.options.shares) {
-      if ((await vfs.stat(EFFECTS_FOLDER)) === null) continue;
-      for await (const names of vfs.names(EFFECTS_FOLDER))
-        for (const name of names) {
-          const sessionId = sessionOfStaged(name);
-          if (sessionId === null || !(await isOver(sessionId))) continue;
-          const path = `${EFFECTS_FOLDER}/${name}`;
-          const staged = this.open.get(`${share}:${path}`);
-          this.open.delete(`${share}:${path}`);
-          await staged?.then((file) => file.close()).catch(() => undefined);
-          this.folders.delete(`${share}:${path}`);
-          await removeTemporary(vfs, path);
-        }
-    }
+    for (const [share, root] of this.core.options.shares)
+      for (const { vfs } of await allWorkspaces(root)) await this.sweepIn({ share, vfs }, isOver);
+    for (const id of this.visited.keys()) if (await isOver(id)) this.visited.delete(id);
+  }
+
+  private async sweepIn(
+    { share, vfs }: Place,
+    isOver: (sessionId: number) => Promise<boolean>,
+  ): Promise<void> {
+    if ((await statIfThere(vfs, EFFECTS_FOLDER)) === null) return;
+    for await (const names of vfs.names(EFFECTS_FOLDER))
+      for (const name of names) {
+        const sessionId = sessionOfStaged(name);
+        if (sessionId === null || !(await isOver(sessionId))) continue;
+        const path = `${EFFECTS_FOLDER}/${name}`;
+        const staged = this.open.get(`${share}:${path}`);
+        this.open.delete(`${share}:${path}`);
+        await staged?.then((file) => file.close()).catch(() => undefined);
+        this.folders.delete(`${share}:${path}`);
+        await removeTemporary(vfs, path);
+      }
   }
 }
 
@@ -161,6 +211,14 @@ export interface StagedPiece {
   readonly data: Uint8Array;
 }
 
+type Destination = Pick<StagedPiece, "share" | "path" | "staged">;
+
+/** A workspace of a share. */
+interface Place {
+  readonly share: string;
+  readonly vfs: Vfs;
+}
+
 /** Whole files for a new folder `path`. */
 export interface StagedFiles {
   readonly share: string;
@@ -171,7 +229,8 @@ export interface StagedFiles {
 }
 
 interface StagedFolder {
-  readonly made: Promise<void>;
+  /** Resolves with the share as its workspace sees it. */
+  readonly made: Promise<Vfs>;
   readonly filling: Set<Promise<unknown>>;
 }
 

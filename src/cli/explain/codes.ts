@@ -338,4 +338,9 @@ export const CODES: Readonly<Record<keyof typeof ErrorCode, CodeText>> = {
     caller: "Do without, or ask a node that can.",
     next: "holdfast members, holdfast nodes",
   },
+  NOT_SAME_DEVICE: {
+    means: "The storage does not rename or link between these directories, as between two CephFS quotas.",
+    caller: "Copy, then delete the source.",
+    next: "holdfast files get, holdfast files put, holdfast files rm",
+  },
 };

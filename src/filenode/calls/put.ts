@@ -5,9 +5,9 @@ import { limits } from "../../wire/limits.js";
 import type { Vfs, VfsStat } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
-import { removeTemporary } from "../effects/names.js";
+import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../handles.js";
-import { clientName, refuseOtherSpelling } from "../paths.js";
+import { clientName, clientPath, refuseOtherSpelling } from "../paths.js";
 import { type Call, handleOf, needAccess, onHandle, position, type Reply } from "./call.js";
 import { type EffectWish, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
@@ -23,7 +23,8 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   const vfs = shareFor(core, call.session, share, "write");
   const staged = stagedId(request.staged);
   if (request.discard) {
-    await removeTemporary(vfs, await core.staging.end(call.session, share, staged));
+    const name = await core.staging.end(call.session, share, staged);
+    await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name);
     return { done: {} };
   }
   const path = clientName(request.path ?? "").join("/");

@@ -3,7 +3,8 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { goneName } from "../effects/gone.js";
-import { ensureEffectsFolder, removeFolder } from "../effects/names.js";
+import { ensureEffectsFolder } from "../effects/names.js";
+import { removeFromWorkspaces } from "../effects/workspace.js";
 import type { Call, Reply } from "./call.js";
 import { byPath, checkRemovable, existing } from "./names.js";
 
@@ -16,7 +17,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.session.id,
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
-  let storage: Vfs | undefined;
+  let removed: { readonly vfs: Vfs; readonly path: string } | undefined;
   const reply = await byPath(core, call, request, async ({ vfs, share, path, stat }) => {
     const there = existing(call, path, stat);
     if (there !== null) {
@@ -24,7 +25,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
       await checkBelow(vfs, share, path);
     }
     await ensureEffectsFolder(vfs);
-    storage = vfs;
+    removed = { vfs, path };
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
       share,
@@ -35,7 +36,8 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     };
   });
   // What is left of it goes with the next sweep.
-  if (storage !== undefined) void removeFolder(storage, targetPath).catch(() => undefined);
+  if (removed !== undefined)
+    void removeFromWorkspaces(removed.vfs, removed.path, targetPath).catch(() => undefined);
   return reply;
 }
 

@@ -1,9 +1,8 @@
 import { closing } from "../../runtime/closing.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
-import { readNote } from "./make-directory.js";
-import { effectName } from "./names.js";
+import { effectName, statIfThere } from "./names.js";
+import { readNote } from "./notes.js";
 import { type Effect, type EffectOutcome, fateOf, orNobodyKnows, TakenBack } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
@@ -49,12 +48,7 @@ async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
 }
 
 async function idAt(vfs: Vfs, path: string): Promise<string | null> {
-  try {
-    return (await vfs.stat(path))?.fileId ?? null;
-  } catch (error) {
-    if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return null;
-    throw error;
-  }
+  return (await statIfThere(vfs, path))?.fileId ?? null;
 }
 
 async function stands(vfs: Vfs, path: string, fileId: string): Promise<boolean> {

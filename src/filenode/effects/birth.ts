@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../paths.js";
-import { unless } from "./names.js";
+import { ensureEffectsFolder, removeIfThere, statIfThere, unless } from "./names.js";
 
 /** Where what will stand at `path` is made: beside it, under a name that no client sees or may use. */
 export function birthplace(path: string, own: string): string {
@@ -34,4 +34,25 @@ export async function makeAsIn(
     await (kind === "folder" ? vfs.removeDirectory(made) : vfs.unlink(made));
     throw error;
   }
+}
+
+/**
+ * Moves a name to `aside` in the effects folder, or beside itself where the storage does not rename that far. Answers where it is.
+ * Null: a new name may need free space, and on a full share people delete to get some.
+ */
+export async function moveAside(vfs: Vfs, path: string, aside: string): Promise<string | null> {
+  let place = aside;
+  const move = async () => {
+    await ensureEffectsFolder(vfs);
+    if (await unless(ErrorCode.NOT_SAME_DEVICE, vfs.rename(path, aside))) return;
+    place = birthplace(path, aside);
+    await vfs.rename(path, place);
+  };
+  return (await unless(ErrorCode.DISK_FULL, move())) ? place : null;
+}
+
+/** Removes the name that an operation has beside `path`, if it is there. No sweep looks there. */
+export async function removeBeside(vfs: Vfs, path: string, own: string): Promise<void> {
+  const beside = birthplace(path, own);
+  if ((await statIfThere(vfs, beside)) !== null) await removeIfThere(vfs, beside);
 }

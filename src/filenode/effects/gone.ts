@@ -2,6 +2,7 @@ import type { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { EFFECTS_FOLDER } from "../paths.js";
 import { removeFolder } from "./names.js";
+import { allWorkspaces } from "./workspace.js";
 
 const GONE = "gone-";
 
@@ -16,7 +17,10 @@ export function goneName(sessionId: number, request: v1.IRequestId | Uint8Array)
 
 /** Removes what removed folders have left. `pendingNow`: the new names of renames that may still be taken back. */
 export async function clearGone(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>): Promise<void> {
-  if ((await vfs.stat(EFFECTS_FOLDER)) === null) return;
+  for (const workspace of await allWorkspaces(vfs)) await clearIn(workspace.vfs, pendingNow);
+}
+
+async function clearIn(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>): Promise<void> {
   const found: string[] = [];
   for await (const names of vfs.names(EFFECTS_FOLDER))
     for (const name of names) if (name.startsWith(GONE)) found.push(`${EFFECTS_FOLDER}/${name}`);

@@ -1,20 +1,21 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
-import { EFFECTS_FOLDER } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../paths.js";
 import { afterRefusal } from "./after-refusal.js";
 import { setAttributes } from "./attributes.js";
 import { appendData, resolveAppend } from "./append.js";
 import { createFile } from "./create.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
-import { effectName, effectOfName, removeTemporary } from "./names.js";
+import { effectName, effectOfName, removeTemporary, stagedName } from "./names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
-import { isStaged, putStaged } from "./put.js";
+import { isStaged, putStaged, stagedOf } from "./put.js";
 import { putSmall } from "./put-small.js";
 import { deleteNamed } from "./remove.js";
 import { linkNamed, renameNamed } from "./rename.js";
 import { overwriteFile, supersedeFile, truncateFile } from "./replace.js";
+import { allWorkspaces, inWorkspace, type KnownWorkspaces, type Work, workspacesOf } from "./workspace.js";
 
 export type { EffectOutcome } from "./outcome.js";
 
@@ -27,12 +28,45 @@ export async function performEffect(
   record: v1.IEffectRecord,
   data?: Uint8Array,
   how: EffectRun = "first",
+  known?: KnownWorkspaces,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
-  try {
-    return await act(vfs, effect, how, data);
-  } catch (error) {
-    return afterRefusal(vfs, effect, error, () => act(vfs, effect, "resolve", data));
+  const run = async (there: Vfs) => {
+    try {
+      return await act(there, effect, how, data);
+    } catch (error) {
+      return afterRefusal(there, effect, error, () => act(there, effect, "resolve", data));
+    }
+  };
+  const work = workOf(effect, how);
+  return work === null ? run(vfs) : inWorkspace(vfs, work, known, (workspace) => run(workspace.vfs));
+}
+
+/** Null for an effect that renames nothing into or out of the effects folder, or that can do without. */
+function workOf(effect: Effect, how: EffectRun): Work | null {
+  const { kind, path, targetPath } = effect;
+  const names = ALL.map((part) => effectName(effect.id, part));
+  const isNew = how !== "resolve";
+  const from = (input: string): Work => ({ path, names, input, isNew: false });
+  switch (kind) {
+    case v1.EffectKind.EFFECT_CREATE:
+    case v1.EffectKind.EFFECT_SUPERSEDE:
+      return { path, names, isNew };
+    case v1.EffectKind.EFFECT_FENCE:
+      // A search is cheaper than a copy in the wrong place.
+      return { path, names, isNew: false };
+    case v1.EffectKind.EFFECT_MKDIR:
+      return effect.description.length > 0
+        ? from(stagedName(effect.sessionId, effect.description))
+        : { path, names, isNew };
+    case v1.EffectKind.EFFECT_PUT:
+      return isStaged(effect) ? from(stagedOf(effect)) : { path, names, isNew };
+    case v1.EffectKind.EFFECT_LINK:
+      return effect.replace ? { path: targetPath, names, isNew } : null;
+    case v1.EffectKind.EFFECT_RENAME:
+      return parentOf(targetPath) === EFFECTS_FOLDER ? { ...from(targetPath), isNew } : null;
+    default:
+      return null;
   }
 }
 
@@ -40,8 +74,12 @@ export async function performEffect(
  * Ends an effect that was left pending, by looking at the storage: completes it, or takes it back and throws
  * why. Running it twice, or beside a late original, does no more than running it once (semantics.md C4).
  */
-export function resolveEffect(vfs: Vfs, record: v1.IEffectRecord): Promise<EffectOutcome> {
-  return performEffect(vfs, record, undefined, "resolve");
+export function resolveEffect(
+  vfs: Vfs,
+  record: v1.IEffectRecord,
+  known?: KnownWorkspaces,
+): Promise<EffectOutcome> {
+  return performEffect(vfs, record, undefined, "resolve", known);
 }
 
 /** The temporary names that are still there when an effect of a kind is done. */
@@ -55,15 +93,22 @@ const LEFT: Partial<Record<v1.EffectKind, readonly string[]>> = {
   [v1.EffectKind.EFFECT_FENCE]: ["", ".n", ".w"],
   [v1.EffectKind.EFFECT_PUT]: ["", ".n"],
 };
-const ALL = ["", ".id", ".n", ".d", ".w"];
+/** The note of a mkdir comes first: without its directory it would say that the mkdir is done. */
+const ALL = [".id", "", ".n", ".d", ".w"];
 
 /** Removes the temporary names of an effect whose outcome is recorded; without its record, all that it may have. */
-export async function cleanEffect(vfs: Vfs, effectId: number, record?: v1.IEffectRecord): Promise<void> {
+export async function cleanEffect(
+  vfs: Vfs,
+  effectId: number,
+  record?: v1.IEffectRecord,
+  known?: KnownWorkspaces,
+): Promise<void> {
   const kind = record?.directory ? v1.EffectKind.EFFECT_MKDIR : record?.kind;
   const parts = record === undefined ? ALL : (LEFT[kind ?? 0] ?? []);
-  for (const part of parts) {
-    await removeTemporary(vfs, effectName(effectId, part));
-  }
+  if (parts.length === 0) return;
+  const path = (kind === v1.EffectKind.EFFECT_LINK ? record?.targetPath : record?.path) ?? "";
+  for (const workspace of await workspacesOf(vfs, path, known))
+    for (const part of parts) await removeTemporary(workspace.vfs, effectName(effectId, part));
 }
 
 /**
@@ -74,7 +119,13 @@ export async function cleanLeavings(
   vfs: Vfs,
   pendingNow: () => Promise<ReadonlySet<number>>,
 ): Promise<number> {
-  if ((await vfs.stat(EFFECTS_FOLDER)) === null) return 0;
+  let cleaned = 0;
+  for (const workspace of await allWorkspaces(vfs))
+    cleaned += await cleanWorkspace(workspace.vfs, pendingNow);
+  return cleaned;
+}
+
+async function cleanWorkspace(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<number>>): Promise<number> {
   const found = new Set<number>();
   for await (const names of vfs.names(EFFECTS_FOLDER))
     for (const name of names) found.add(effectOfName(name) ?? -1);
@@ -102,9 +153,9 @@ function act(vfs: Vfs, effect: Effect, how: EffectRun, data: Uint8Array | undefi
     case v1.EffectKind.EFFECT_SUPERSEDE:
       return supersedeFile(vfs, effect);
     case v1.EffectKind.EFFECT_DELETE:
-      return deleteNamed(vfs, effect);
+      return deleteNamed(vfs, effect, how);
     case v1.EffectKind.EFFECT_RENAME:
-      return renameNamed(vfs, effect);
+      return renameNamed(vfs, effect, how);
     case v1.EffectKind.EFFECT_LINK:
       return linkNamed(vfs, effect);
     case v1.EffectKind.EFFECT_TRUNCATE:

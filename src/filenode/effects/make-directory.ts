@@ -1,4 +1,3 @@
-import { closing } from "../../runtime/closing.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -8,10 +7,8 @@ import { EFFECTS_FOLDER, parentOf } from "../paths.js";
 import { folderAttributesOf } from "./attributes.js";
 import { birthplace, makeAsIn } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, removeFolder, stagedName, unless } from "./names.js";
+import { readNote, writeNote } from "./notes.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
-
-const encoder = new TextEncoder();
-const decoder = new TextDecoder();
 
 /**
  * Makes a folder under the effect's own name, writes down its identity beside it, and renames it into place. A folder
@@ -62,26 +59,4 @@ async function named(vfs: Vfs, effect: Effect, fileId: string): Promise<EffectOu
 
 function done(fileId: string): EffectOutcome {
   return { fileId, size: 0, directory: true, createAction: v1.CreateAction.CREATED };
-}
-
-/** Torn or empty notes end without the mark: then the rename cannot have been done. */
-export async function readNote(vfs: Vfs, path: string): Promise<string> {
-  if ((await vfs.stat(path)) === null) return "";
-  return closing(await vfs.open(path, { write: false }), async (file) => {
-    const text = decoder.decode(await file.read(0, 256));
-    return text.endsWith("\n") ? text.slice(0, -1) : "";
-  });
-}
-
-async function writeNote(vfs: Vfs, path: string, fileId: string): Promise<void> {
-  await unless(
-    ErrorCode.OBJECT_NAME_COLLISION,
-    vfs.create(path).then((file) => file.close()),
-  );
-  await closing(await vfs.open(path, { write: true }), async (file) => {
-    await file.truncate(0);
-    await file.write(0, encoder.encode(`${fileId}\n`));
-    await file.sync();
-  });
-  await vfs.syncDirectory(EFFECTS_FOLDER);
 }

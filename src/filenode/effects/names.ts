@@ -31,7 +31,7 @@ export function effectOfName(name: string): number | null {
 export async function ensureEffectsFolder(vfs: Vfs): Promise<void> {
   const stat = await vfs.stat(EFFECTS_FOLDER);
   if (stat !== null) return;
-  await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory(EFFECTS_FOLDER));
+  await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory(EFFECTS_FOLDER, 0o700));
   await vfs.syncDirectory("");
 }
 
@@ -56,6 +56,16 @@ export async function removeIfThere(vfs: Vfs, path: string): Promise<void> {
   }
 }
 
+/** Null also where the directory for it is missing. */
+export async function statIfThere(vfs: Vfs, path: string): Promise<VfsStat | null> {
+  try {
+    return await vfs.stat(path);
+  } catch (error) {
+    if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return null;
+    throw error;
+  }
+}
+
 /** What is said of a name that is not there, or whose folder is not. */
 export const ABSENT: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OBJECT_NAME_NOT_FOUND,
@@ -69,7 +79,20 @@ export async function removeFolder(vfs: Vfs, path: string): Promise<void> {
   for await (const names of vfs.names(path)) held.push(...names);
   for (let i = 0; i < held.length; i += AT_ONCE)
     await Promise.all(held.slice(i, i + AT_ONCE).map((name) => removeTemporary(vfs, `${path}/${name}`)));
-  await vfs.removeDirectory(path);
+  await removeEmptyFolder(vfs, path);
+}
+
+/** Removes a directory in which clients see nothing. A workspace in it goes with it. */
+export async function removeEmptyFolder(vfs: Vfs, path: string): Promise<void> {
+  try {
+    await vfs.removeDirectory(path);
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
+    const workspace = `${path}/${EFFECTS_FOLDER}`;
+    if ((await vfs.stat(workspace)) === null || (await vfs.list(path, "", 1)).names.length > 0) throw error;
+    await removeFolder(vfs, workspace);
+    await vfs.removeDirectory(path);
+  }
 }
 
 /** Removes what lies under a temporary name, if anything does. */
@@ -106,10 +129,4 @@ export async function expectIdentity(
 /** The refusal of a name that is taken. */
 export function collision(path: string): HoldfastError {
   return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
-}
-
-/** Moves a name into the effects folder. False: a new name may need room, and on a full share people delete to get some. */
-export function moveAside(vfs: Vfs, path: string, aside: string): Promise<boolean> {
-  const moved = ensureEffectsFolder(vfs).then(() => vfs.rename(path, aside));
-  return unless(ErrorCode.DISK_FULL, moved);
 }

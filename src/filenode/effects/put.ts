@@ -55,7 +55,8 @@ export function isStaged(effect: Effect): boolean {
   return v1.PutRequest.decode(effect.description).staged.length > 0;
 }
 
-function stagedOf(effect: Effect): string {
+/** The name under which the content was staged. */
+export function stagedOf(effect: Effect): string {
   return stagedName(effect.sessionId, v1.PutRequest.decode(effect.description).staged);
 }
 

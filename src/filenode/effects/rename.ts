@@ -2,15 +2,17 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import { collision, effectName, ensureEffectsFolder, moveAside, removeIfThere, unless } from "./names.js";
-import type { Effect, EffectOutcome } from "./outcome.js";
+import { birthplace, moveAside, removeBeside } from "./birth.js";
+import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
+import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
 /**
  * Gives the file that the intent named another name. Decided by identity: the target is our file means that it is done
  * but for the old name. Without replace a file is linked first, since a rename would silently replace.
  */
-export async function renameNamed(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
+export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
+  if (how === "resolve") await removeSpareNames(vfs, effect);
   const source = await vfs.stat(effect.path);
   const target = await vfs.stat(effect.targetPath);
   const ours = (stat: VfsStat | null) => stat !== null && stat.fileId === effect.fileId;
@@ -39,6 +41,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: VfsStat, target: VfsStat
     return;
   }
   try {
+    if (parentOf(effect.path) !== parentOf(effect.targetPath)) await checkSameRealm(vfs, effect);
     if (!(await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, effect.targetPath))))
       throw collision(effect.targetPath);
   } catch (error) {
@@ -61,8 +64,31 @@ async function moveTo(vfs: Vfs, effect: Effect, source: VfsStat, target: VfsStat
  */
 async function dropOldName(vfs: Vfs, effect: Effect): Promise<void> {
   const grave = effectName(effect.id, ".d");
-  if (await moveAside(vfs, effect.path, grave)) await vfs.unlink(grave);
-  else await vfs.unlink(effect.path);
+  await vfs.unlink((await moveAside(vfs, effect.path, grave)) ?? effect.path);
+}
+
+/**
+ * CephFS links between quota realms and refuses only the rename: link and unlink would carry a file past the quota. So a hidden
+ * name of the file makes the way first. Throws NOT_SAME_DEVICE.
+ */
+async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
+  const spare = effectName(effect.id, ".d");
+  const [from, to] = [birthplace(effect.path, spare), birthplace(effect.targetPath, spare)];
+  try {
+    await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, from));
+    await vfs.rename(from, to);
+    await vfs.unlink(to);
+  } catch (error) {
+    if (fateOf(error) !== "recorded") throw error;
+    await removeSpareNames(vfs, effect);
+    await vfs.syncDirectory(parentOf(from));
+    throw error;
+  }
+}
+
+async function removeSpareNames(vfs: Vfs, effect: Effect): Promise<void> {
+  for (const path of [effect.path, effect.targetPath])
+    await removeBeside(vfs, path, effectName(effect.id, ".d"));
 }
 
 /**

@@ -327,7 +327,18 @@ export class PosixVfs implements Vfs {
     use: (from: string, to: string) => Promise<void>,
   ): Promise<void> {
     this.guard.check();
-    return this.at(from, what, (source) => this.at(to, what, (target) => use(source, target)));
+    return this.at(from, what, (source) =>
+      this.at(to, what, (target) =>
+        use(source, target).catch((error: unknown) => {
+          if (errnoOf(error) !== "EXDEV") throw error;
+          throw new HoldfastError(
+            ErrorCode.NOT_SAME_DEVICE,
+            `${what}: the directories have different quotas or file systems (EXDEV)`,
+            { next: "copy it, then delete the source", cause: error },
+          );
+        }),
+      ),
+    );
   }
 }
 

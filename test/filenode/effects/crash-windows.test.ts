@@ -10,6 +10,8 @@ import { MemoryShare } from "../../../src/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import type { v1 } from "../../../src/wire/index.js";
+import { withRealms } from "../realms.js";
+import { inQuotas, inSubvolumes } from "./in-realms.js";
 import { build, checkOnce, type Operation, operations, takeOver } from "./operations.js";
 
 class Crash extends Error {}
@@ -68,11 +70,12 @@ async function eachPoint(
 }
 
 describe("an effect that stops anywhere is done exactly once or taken back", () => {
-  for (const operation of operations) {
+  for (const operation of [...operations, ...inQuotas, ...inSubvolumes]) {
+    const seeds = operations.includes(operation) ? 20 : 3;
     it(`${operation.name}: on a real directory, after each step`, async () => {
       const points = await eachPoint(operation, async () => {
         const root = await mkdtemp(join(tmpdir(), "holdfast-effect-"));
-        const vfs = await PosixVfs.open(root);
+        const vfs = withRealms(await PosixVfs.open(root));
         const end = async () => {
           await vfs.close();
           await rm(root, { recursive: true });
@@ -82,18 +85,18 @@ describe("an effect that stops anywhere is done exactly once or taken back", () 
       assert.ok(points > 0, "no crash point was passed");
     });
 
-    it(`${operation.name}: with the power cut after each step, 20 seeds`, async () => {
+    it(`${operation.name}: with the power cut after each step, ${seeds} seeds`, async () => {
       const first = Number(process.env["SEED"] ?? 1);
-      for (let seed = first; seed < first + 20; seed++) {
+      for (let seed = first; seed < first + seeds; seed++) {
         const random = new Prng([seed, 0x9e3779b9, 0x243f6a88, 0xb7e15162]);
         try {
           await eachPoint(operation, async () => {
             const share = new MemoryShare(() => 1_700_000_000_000);
             const next = () => {
               share.powerCut(random);
-              return new MemoryVfs(share, "n2");
+              return withRealms(new MemoryVfs(share, "n2"));
             };
-            return { vfs: new MemoryVfs(share, "n1"), next, end: async () => {} };
+            return { vfs: withRealms(new MemoryVfs(share, "n1")), next, end: async () => {} };
           });
         } catch (error) {
           throw new Error(`SEED=${seed}: ${error instanceof Error ? error.message : String(error)}`, {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../../src/filenode/api.js";
+import type { MemoryInode, MemoryShare } from "../../../src/memory/memory-share.js";
 import { birthplace } from "../../../src/filenode/effects/birth.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
 import { ensureEffectsFolder, stagedName } from "../../../src/filenode/effects/names.js";
@@ -331,5 +332,27 @@ export async function checkOnce(
       null,
       where,
     );
-  assert.deepEqual((await vfs.list(".holdfast", "", 100).catch(() => ({ names: [] }))).names, [], where);
+  assert.deepEqual(await namesInWorkspaces(vfs, operation), [], where);
+}
+
+/** The temporary names in the workspaces that an operation may have used. */
+export async function namesInWorkspaces(vfs: Vfs, { before }: Operation): Promise<string[]> {
+  const found: string[] = [];
+  for (const top of ["", ...Object.keys(before).map((path) => `${path}/`)])
+    found.push(...(await vfs.list(`${top}.holdfast`, "", 100).catch(() => ({ names: [] }))).names);
+  return found.filter((name) => !isRealmNote(name, before));
+}
+
+function isRealmNote(name: string, tree: Tree): boolean {
+  return name.startsWith("workspace-") && Object.keys(tree).some((path) => /quota|subvolume/.test(path));
+}
+
+/** Every temporary name in a share, wherever it lies. */
+export function hiddenNames(share: MemoryShare): string[] {
+  const below = (folder: MemoryInode, path: string): string[] =>
+    [...(folder.names ?? [])].flatMap(([name, inode]) => [
+      `${path}/${name}`,
+      ...below(inode, `${path}/${name}`),
+    ]);
+  return below(share.root, "").filter((path) => /\/\.holdfast(?!$|\/workspace-|\/canary-)/.test(path));
 }

@@ -1,6 +1,4 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../../src/filenode/api.js";
-import { birthplace } from "../../../src/filenode/effects/birth.js";
 import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
 import { sessionOfStaged } from "../../../src/filenode/effects/names.js";
 import { MemoryShare } from "../../../src/memory/memory-share.js";
@@ -8,7 +6,9 @@ import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { Attribute } from "../../../src/wire/attributes.js";
 import { v1 } from "../../../src/wire/index.js";
-import { build, type Operation, operations, readTree } from "./operations.js";
+import { withRealms } from "../realms.js";
+import { inQuotas } from "./in-realms.js";
+import { build, hiddenNames, type Operation, operations, readTree } from "./operations.js";
 
 const READS: ReadonlySet<MemoryOperation> = new Set(["stat", "open", "read", "list"]);
 
@@ -47,12 +47,13 @@ async function refusedAt(operation: Operation, refusal: Refusal, n: number): Pro
   const data = operation.data === undefined ? undefined : new TextEncoder().encode(operation.data);
   let changes = 0;
   let refused = "";
-  const vfs = new MemoryVfs(share, "n1", (what, path, phase) => {
+  const refusing = new MemoryVfs(share, "n1", (what, path, phase) => {
     if (READS.has(what) || phase !== refusal.phase || ++changes !== n) return;
     refused = `${what} ${path}`;
     const code = refusal.code(what);
     if (code !== undefined) throw new HoldfastError(code, `${refused}: refused`);
   });
+  const vfs = withRealms(refusing);
   const where = () => `${operation.name}: ${refusal.name} at change ${n}, ${refused}`;
   let told = await codeOf(performEffect(vfs, record, data));
   // Told as unknown: whoever looks later finds out.
@@ -60,7 +61,7 @@ async function refusedAt(operation: Operation, refusal: Refusal, n: number): Pro
     told = await codeOf(resolveEffect(vfs, record));
   await cleanEffect(calm, 7, record);
   assert.deepEqual(await readTree(calm), told === null ? operation.after : operation.before, where());
-  assert.deepEqual(await leavings(calm), [], where());
+  assert.deepEqual(leavings(share), [], where());
   for (const path of operation.readOnly ?? [])
     assert.equal((await calm.stat(path))?.readOnly ?? false, told === null, where());
   return refused !== "";
@@ -76,17 +77,14 @@ async function codeOf(run: Promise<unknown>): Promise<ErrorCode | null> {
   }
 }
 
-async function leavings(vfs: Vfs): Promise<readonly string[]> {
-  const own = (await vfs.list(".holdfast", "", 100).catch(() => ({ names: [] }))).names;
+function leavings(share: MemoryShare): readonly string[] {
   // Content that found no place stays staged: its client may try again, and it goes with the session.
-  const left = own.filter((name) => sessionOfStaged(name) === null);
-  const beside = await vfs.stat(birthplace("x", "e7"));
-  return beside === null ? left : [...left, "beside its target"];
+  return hiddenNames(share).filter((path) => path.split("/").every((name) => sessionOfStaged(name) === null));
 }
 
 describe("an effect of which the storage refuses a step", () => {
   for (const refusal of REFUSALS)
-    for (const operation of operations)
+    for (const operation of [...operations, ...inQuotas])
       it(`${operation.name}, ${refusal.name}: is done, or leaves nothing behind`, async () => {
         let refusals = 0;
         for (let n = 1; await refusedAt(operation, refusal, n); n++) refusals++;

@@ -1,0 +1,247 @@
+/**
+ * Where temporary names lie. That is `.holdfast` at the share's root, unless the storage does not rename between there and the target:
+ * CephFS refuses that between quota realms and subvolumes, XFS and ext4 between project quotas. Such a realm gets a `.holdfast` of its
+ * own. All temporary names of one operation lie in one workspace.
+ */
+import { createHash } from "node:crypto";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { Vfs } from "../api.js";
+import { baseName, EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { birthplace } from "./birth.js";
+import { syncFile } from "./create.js";
+import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "./names.js";
+import { readNote, writeNote } from "./notes.js";
+import { fateOf } from "./outcome.js";
+
+/** A directory that has a `.holdfast`. */
+export interface Workspace {
+  /** Empty for the share's root. */
+  readonly top: string;
+  /** The share, in which `.holdfast` means this workspace's. */
+  readonly vfs: Vfs;
+}
+
+/** What needs a workspace. */
+export interface Work {
+  /** The name that it makes or replaces. */
+  readonly path: string;
+  /** Its temporary names, in the order in which they are removed when it moves to another workspace. */
+  readonly names: readonly string[];
+  /** A temporary name that is its input, and is never removed here. */
+  readonly input?: string;
+  /** None of its names can exist yet. */
+  readonly isNew: boolean;
+}
+
+/** The tops of the workspaces that this process has used in one share. They save it a search, and a rename that fails. */
+export type KnownWorkspaces = Set<string>;
+
+/** Runs `use` in the workspace where the work has begun, or in one from which the storage renames to its path. */
+export async function inWorkspace<T>(
+  share: Vfs,
+  work: Work,
+  known: KnownWorkspaces | undefined,
+  use: (workspace: Workspace) => Promise<T>,
+): Promise<T> {
+  try {
+    return await inFittingWorkspace(share, work, known, use);
+  } catch (error) {
+    // The refused step may have been the removal of a name outside the workspace, where no sweep looks.
+    if (fateOf(error) === "recorded") await removeStrays(share, work).catch(() => undefined);
+    throw error;
+  }
+}
+
+async function inFittingWorkspace<T>(
+  share: Vfs,
+  work: Work,
+  known: KnownWorkspaces | undefined,
+  use: (workspace: Workspace) => Promise<T>,
+): Promise<T> {
+  const enter = async (top: string) => {
+    if (top !== "" && !known?.has(top)) {
+      await register(share, top);
+      known?.add(top);
+    }
+    return use(workspaceAt(share, top));
+  };
+  const first = await (work.isNew ? nearestKnown(share, work.path, known) : search(share, work));
+  try {
+    return await enter(first);
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;
+    // A name that came back there after a power cut would mislead the next owner.
+    await removeForGood(workspaceAt(share, first).vfs, work.names);
+    const top = await topOfRealm(share, work);
+    if (top === first) throw error;
+    if (top !== "") await makeWorkspace(share, top);
+    known?.delete(top);
+    return enter(top);
+  }
+}
+
+/** The workspaces in which work on `path` may have left names, the root's last. With `known`: work of this process. */
+export async function workspacesOf(
+  share: Vfs,
+  path: string,
+  known?: KnownWorkspaces,
+): Promise<readonly Workspace[]> {
+  const tops: string[] = [];
+  for (const top of ancestors(path))
+    if (known === undefined ? await hasWorkspace(share, top) : known.has(top)) tops.push(top);
+  return [...tops, ""].map((top) => workspaceAt(share, top));
+}
+
+/** Removes a temporary name of work on `path`, in whichever workspace it lies. */
+export async function removeFromWorkspaces(share: Vfs, path: string, name: string): Promise<void> {
+  for (const { vfs } of await workspacesOf(share, path)) await removeTemporary(vfs, name);
+}
+
+const NOTE = "workspace-";
+
+/** Every workspace of the share, by the notes in the root's. One whose directory was renamed is noted again at its next use. */
+export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
+  if ((await share.stat(EFFECTS_FOLDER)) === null) return [];
+  const notes: string[] = [];
+  for await (const names of share.names(EFFECTS_FOLDER))
+    for (const name of names) if (name.startsWith(NOTE)) notes.push(`${EFFECTS_FOLDER}/${name}`);
+  const found = [workspaceAt(share, "")];
+  for (const note of notes) {
+    const top = await readNote(share, note);
+    // Its writer may still be at it.
+    if (noteName(top) !== note) continue;
+    if (await hasWorkspace(share, top)) found.push(workspaceAt(share, top));
+    else await removeIfThere(share, note);
+  }
+  return found;
+}
+
+/** The workspace in `top`, whether it exists or not. */
+export function workspaceAt(share: Vfs, top: string): Workspace {
+  if (top === "") return { top, vfs: share };
+  const at = (path: string) =>
+    path === EFFECTS_FOLDER || path.startsWith(`${EFFECTS_FOLDER}/`) ? `${top}/${path}` : path;
+  const vfs: Vfs = {
+    stat: (path) => share.stat(at(path)),
+    open: (path, options) => share.open(at(path), options),
+    create: (path) => share.create(at(path)),
+    link: (from, to) => share.link(at(from), at(to)),
+    rename: (from, to) => share.rename(at(from), at(to)),
+    unlink: (path) => share.unlink(at(path)),
+    makeDirectory: (path, mode) => share.makeDirectory(at(path), mode),
+    removeDirectory: (path) => share.removeDirectory(at(path)),
+    list: (path, after, limit) => share.list(at(path), after, limit),
+    names: (path) => share.names(at(path)),
+    unlisted: (path) => share.unlisted(at(path)),
+    statAll: (path, names) => share.statAll(at(path), names),
+    syncDirectory: (path) => share.syncDirectory(at(path)),
+    setAttributes: (path, attributes) => share.setAttributes(at(path), attributes),
+    adopt: (path, from) => share.adopt(at(path), at(from)),
+    copy: (from, to) => share.copy(at(from), at(to)),
+    space: () => share.space(),
+  };
+  return { top, vfs };
+}
+
+/** The directories above `path`, nearest first, without the root. */
+function ancestors(path: string): string[] {
+  const found: string[] = [];
+  for (let at = parentOf(path); at !== ""; at = parentOf(at)) found.push(at);
+  return found;
+}
+
+async function hasWorkspace(share: Vfs, top: string): Promise<boolean> {
+  return (await statIfThere(share, `${top}/${EFFECTS_FOLDER}`))?.directory ?? false;
+}
+
+async function nearestKnown(share: Vfs, path: string, known: KnownWorkspaces | undefined): Promise<string> {
+  if (known === undefined || known.size === 0) return "";
+  for (const top of ancestors(path)) {
+    if (!known.has(top)) continue;
+    if (await hasWorkspace(share, top)) return top;
+    known.delete(top);
+  }
+  return "";
+}
+
+/** The workspace that holds a name of the work; the nearest if none does. */
+async function search(share: Vfs, work: Work): Promise<string> {
+  await removeForGood(share, probesOf(work));
+  const workspaces = await workspacesOf(share, work.path);
+  if (workspaces.length === 1) return "";
+  for (const name of work.input === undefined ? work.names : [...work.names, work.input])
+    for (const { top, vfs } of workspaces) if ((await statIfThere(vfs, name)) !== null) return top;
+  return workspaces[0]?.top ?? "";
+}
+
+/** One after the other, each durably. */
+async function removeForGood(vfs: Vfs, paths: readonly string[]): Promise<void> {
+  for (const path of paths) {
+    if ((await statIfThere(vfs, path)) === null) continue;
+    await removeTemporary(vfs, path);
+    await vfs.syncDirectory(parentOf(path));
+  }
+}
+
+function removeStrays(share: Vfs, work: Work): Promise<void> {
+  return removeForGood(share, [...work.names.map((name) => birthplace(work.path, name)), ...probesOf(work)]);
+}
+
+function probesOf(work: Work): string[] {
+  return ancestors(work.path).map((directory) => probeIn(directory, work));
+}
+
+function probeIn(directory: string, { names, input }: Work): string {
+  return birthplace(`${directory}/x`, `${baseName(names[0] ?? input ?? "")}.probe`);
+}
+
+/** No call names a realm on every file system. So an empty file finds the highest directory that it can be renamed into. */
+async function topOfRealm(share: Vfs, work: Work): Promise<string> {
+  const [parent = "", ...above] = ancestors(work.path);
+  if (above.length === 0) return parent;
+  const probe = probeIn(parent, work);
+  await unless(
+    ErrorCode.OBJECT_NAME_COLLISION,
+    share.create(probe).then((file) => file.close()),
+  );
+  const tried = [parent];
+  try {
+    for (const top of above.reverse()) {
+      tried.push(top);
+      if (await isRenamed(share, probe, probeIn(top, work))) return top;
+      tried.pop();
+    }
+    return parent;
+  } finally {
+    for (const top of tried) {
+      await removeIfThere(share, probeIn(top, work));
+      await share.syncDirectory(top);
+    }
+  }
+}
+
+function isRenamed(share: Vfs, from: string, to: string): Promise<boolean> {
+  const renamed = unless(ErrorCode.NOT_SAME_DEVICE, share.rename(from, to));
+  return renamed.catch((error: unknown) => {
+    if (error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED) return false;
+    throw error;
+  });
+}
+
+async function makeWorkspace(share: Vfs, top: string): Promise<void> {
+  await unless(ErrorCode.OBJECT_NAME_COLLISION, share.makeDirectory(`${top}/${EFFECTS_FOLDER}`, 0o700));
+}
+
+function noteName(top: string): string {
+  return `${EFFECTS_FOLDER}/${NOTE}${createHash("sha256").update(top).digest("hex").slice(0, 32)}`;
+}
+
+/** Makes a workspace durable, which its maker may not have lived to do, and tells the sweep of it. */
+async function register(share: Vfs, top: string): Promise<void> {
+  await share.syncDirectory(top);
+  await ensureEffectsFolder(share);
+  const note = noteName(top);
+  if ((await readNote(share, note)) !== top) return writeNote(share, note, top);
+  await syncFile(share, note);
+  await share.syncDirectory(EFFECTS_FOLDER);
+}
