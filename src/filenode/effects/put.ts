@@ -104,9 +104,11 @@ export function attributesOf(wish: Wishes, made: VfsStat): FileAttributes {
   const modifiedMs = wish.modifiedMs - wish.beforeEpochMs;
   // Its folder gave it no right to execute, as to any file: it may have that where it may be read.
   const allowed = made.mode | ((made.mode >> 2) & EXECUTE);
+  // Both parts absent: now. The epoch itself is sent as two equal parts.
+  const isNow = wish.modifiedMs === 0 && wish.beforeEpochMs === 0;
   return {
     ...(wish.mode === 0 ? {} : { mode: allowed & wish.mode }),
-    ...(modifiedMs === 0 ? {} : { modifiedMs, modifiedTicks: wish.modifiedTicks }),
+    ...(isNow ? {} : { modifiedMs, modifiedTicks: wish.modifiedTicks }),
   };
 }
 
