@@ -123,6 +123,11 @@ export class LeaseKeeper implements NodeLease {
     for (const canary of this.canaries) canary.stop();
   }
 
+  /** A majority has revoked the present incarnation, says the leader: a node that sends no heartbeats learns it no other way. */
+  revoked(): void {
+    if (!this.renewing && !this.stopped) this.renew();
+  }
+
   /** Why no heartbeat is sent at present; empty when one is. For health checks. */
   get withheld(): string {
     if (this.unserved !== "") return this.unserved;

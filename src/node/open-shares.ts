@@ -25,6 +25,8 @@ interface ShareParts {
   readonly runtime: Runtime;
   readonly replica: Replica;
   fatal(error: NodeExitError): void;
+  /** Awaited each time a share's path was opened, before anything is served from it: a fence has to know the mount. */
+  opened?(share: string, path: string): Promise<void>;
 }
 
 /** The keepers of the shares of the configuration; each looks at its share once it is started. */
@@ -40,7 +42,16 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
       share: name,
       path,
       runtime,
-      open: () => PosixVfs.open(path, (error) => parts.fatal(shareFailure(name, path, error))),
+      async open() {
+        const vfs = await PosixVfs.open(path, (error) => parts.fatal(shareFailure(name, path, error)));
+        try {
+          await parts.opened?.(name, path);
+        } catch (error) {
+          await vfs.close();
+          throw error;
+        }
+        return vfs;
+      },
       mount: async (id) => mountWith(await readFile("/proc/self/mountinfo", "utf8").catch(() => ""), id),
       nodes: () => [...replica.state.members()].map((member) => member.name),
       serving: () =>
