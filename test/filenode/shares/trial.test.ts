@@ -63,6 +63,29 @@ describe("what storage has to be able to do", () => {
     assert.match(why(fitness), /do not keep their inode number/);
   });
 
+  it("refuses files that all have one inode number", async () => {
+    let births = 0;
+    const { fitness } = await tried(undefined, (vfs) => ({
+      create: async (path) => {
+        const file = await vfs.create(path);
+        const stat = { ...(await file.stat()), fileId: `7-${++births}` };
+        return Object.assign(file, { stat: async () => stat });
+      },
+    }));
+    assert.match(why(fitness), /two files have the same inode number/);
+  });
+
+  it("refuses an open file that keeps showing overwritten bytes", async () => {
+    const { fitness } = await tried(undefined, (vfs) => ({
+      open: async (path, options) => {
+        const file = await vfs.open(path, options);
+        const pages = await file.read(0, 100);
+        return Object.assign(file, { read: async () => pages });
+      },
+    }));
+    assert.match(why(fitness), /does not show bytes that another descriptor has overwritten/);
+  });
+
   it("refuses a rename that does not replace, and a create that does", async () => {
     const { fitness } = await tried(undefined, () => ({ rename: async () => {} }));
     assert.match(why(fitness), /rename/);
