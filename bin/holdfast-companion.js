@@ -1,4 +1,2 @@
 #!/usr/bin/env node
-import { start } from "./start.js";
-
-await start("node/companion/main.js");
+void require("./start.js").start("node/companion/main.js");

@@ -1,13 +1,15 @@
-import { existsSync, readFileSync } from "node:fs";
+const { existsSync } = require("node:fs");
+const { join } = require("node:path");
+const { pathToFileURL } = require("node:url");
 
 /** Runs a compiled program. Says in one line what to do where there is none, or where this Node cannot run it. */
-export async function start(program) {
-  const { engines } = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8"));
-  const main = new URL(`../dist/src/${program}`, import.meta.url);
-  const isCheckout = existsSync(new URL("../Makefile", import.meta.url));
+async function start(program) {
+  const { engines } = require("../package.json");
+  const main = join(__dirname, "..", "dist", "src", program);
+  const isCheckout = existsSync(join(__dirname, "..", "Makefile"));
   if (isOlder(process.versions.node, engines.node))
     refuse(`needs Node.js ${engines.node}, this is ${process.versions.node}. Next: install a newer one`);
-  else if (existsSync(main)) await import(main.href);
+  else if (existsSync(main)) await import(pathToFileURL(main).href);
   else if (isCheckout) refuse("not built yet. Next: make build");
   else
     refuse(
@@ -16,7 +18,7 @@ export async function start(program) {
 }
 
 /** True if a version is below the one in a range such as ">=20.19". */
-export function isOlder(version, range) {
+function isOlder(version, range) {
   const [major, minor] = version.split(".").map(Number);
   const [leastMajor, leastMinor] = range.replace(">=", "").split(".").map(Number);
   return major < leastMajor || (major === leastMajor && minor < leastMinor);
@@ -26,3 +28,5 @@ function refuse(why) {
   process.stderr.write(`holdfast: ${why}\n`);
   process.exitCode = 1;
 }
+
+module.exports = { start, isOlder };

@@ -12,7 +12,7 @@ COPY src src
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 
 FROM node:20-bookworm-slim
-ENV NODE_ENV=production UV_THREADPOOL_SIZE=16
+ENV NODE_ENV=production
 WORKDIR /opt/holdfast
 COPY --from=build /src/package.json ./
 COPY --from=build /src/node_modules node_modules

@@ -10,5 +10,5 @@
  */
 export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=64", "--initial-old-space-size=192"];
 
-/** The database's syncs and the share's files use the thread pool; four threads are few. */
-export const NODE_ENVIRONMENT: Readonly<Record<string, string>> = { UV_THREADPOOL_SIZE: "16" };
+/** A call that hangs in a share keeps its thread of the pool, so there are many; bin/holdfast.js says the same. */
+export const NODE_ENVIRONMENT: Readonly<Record<string, string>> = { UV_THREADPOOL_SIZE: "128" };
