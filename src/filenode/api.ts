@@ -27,8 +27,17 @@ export interface VfsSpace {
   readonly availableBytes: number;
 }
 
-/** An open file of the share. Offsets are bytes. */
+/** Reads of a file through this host's page cache, which does not learn of other hosts' writes. */
+export interface CachedReads {
+  read(offset: number, length: number): Promise<Uint8Array>;
+  /** Drops what is cached of the file. */
+  drop(): Promise<void>;
+}
+
+/** An open file of the share. Offsets are bytes. A read returns what any host has written before. */
 export interface VfsFile {
+  /** Only where `read` has to bypass the page cache for that. */
+  readonly cached?: CachedReads | undefined;
   read(offset: number, length: number): Promise<Uint8Array>;
   write(offset: number, data: Uint8Array): Promise<void>;
   truncate(size: number): Promise<void>;

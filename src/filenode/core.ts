@@ -12,6 +12,7 @@ import { KernelGate } from "./kernel-gate.js";
 import { Listings } from "./listings.js";
 import { OpenFiles } from "./open-file.js";
 import { filenodeLimits } from "./options.js";
+import { PageCache } from "./page-cache.js";
 import { Pauses } from "./pauses.js";
 import { RefusedOpens } from "./refused-opens.js";
 import { PendingCalls } from "./pending-calls.js";
@@ -58,7 +59,9 @@ export class NodeCore {
   readonly changes = new ShareChanges();
   readonly staging = new Staging(this);
   readonly holds = new FolderHolds(this);
+  readonly pageCache = new PageCache(this);
   readonly writeGate: KernelGate;
+  private readonly writeGates = new Map<string, KernelGate>();
   readonly readGate: KernelGate;
   /** Bytes of all writes that wait or run. */
   queuedWriteBytes = 0;
@@ -104,6 +107,22 @@ export class NodeCore {
     });
   }
 
+  /** Each share has its own, so that one that hangs holds up no other. */
+  writeGateOf(share: string): KernelGate {
+    let gate = this.writeGates.get(share);
+    if (gate === undefined) {
+      const overdue = { scheduler: this.options.runtime.scheduler, afterMs: this.limits.writeOverdueMs };
+      gate = new KernelGate(this.limits.writesInKernelMax, overdue);
+      this.writeGates.set(share, gate);
+    }
+    return gate;
+  }
+
+  /** Writes and syncs that are in the kernel, of all shares. */
+  get writesInKernel(): number {
+    return [this.writeGate, ...this.writeGates.values()].reduce((sum, gate) => sum + gate.busy, 0);
+  }
+
   rightOf(principal: string, share: string): ShareRight {
     return this.options.rights?.(principal, share) ?? "write";
   }
@@ -127,7 +146,7 @@ export class NodeCore {
   async giveUp(): Promise<void> {
     this.givenUp = true;
     const { running } = this.effects;
-    while (running.size > 0 || this.writeGate.busy > 0) {
+    while (running.size > 0 || this.writesInKernel > 0) {
       await Promise.allSettled([...running.values()].map(({ end }) => end));
       await sleep(this.options.runtime.scheduler, GIVE_UP_LOOK_MS);
     }

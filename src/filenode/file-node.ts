@@ -44,14 +44,19 @@ export class FileNodeImpl implements FileNode {
     this.endWatch();
     this.endLost();
     this.dropAll("the node registered anew");
+    core.pageCache.forget();
     this.endLost = core.options.lease.onLost(() => this.dropAll("the node lost its lease"));
     this.endWatch = core.options.coordinator.watch(core.node, {
       onEvents: (events) => {
-        for (const event of events) onEvent(core, event);
+        for (const event of events) {
+          core.pageCache.heard(event);
+          onEvent(core, event);
+        }
       },
       onResync: () => {
         core.pending.resync();
         core.changes.lost();
+        core.pageCache.forget();
         void this.loadUntilDone();
       },
     });

@@ -139,6 +139,7 @@ function isNamed({ record }: OpenHandle): boolean {
 function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
   let named: Promise<void> | null = null;
   return {
+    cached: file.cached,
     read: (offset, length) => file.read(offset, length),
     write: (offset, data) => file.write(offset, data),
     truncate: (size) => file.truncate(size),
@@ -166,7 +167,7 @@ function evict(core: NodeCore): void {
 /** The handle's queue of writes. */
 export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
   handle.pipe ??= new WritePipe({
-    gate: core.writeGate,
+    gate: core.writeGateOf(handle.share),
     file: () => descriptor(core, handle),
     admit: () => admitWrite(core, handle),
     writesPerSyncMax: core.limits.writesPerSyncMax,

@@ -57,6 +57,15 @@ export interface LeaseKeeperOptions {
   readonly onRegistered: () => void | Promise<void>;
 }
 
+/** Shares that do not answer at this node. */
+interface Stall {
+  readonly shares: readonly string[];
+  /** The first heartbeat that named them. */
+  readonly fromSequence: number;
+  /** Another node has said that one of them answers there, or is too old to say. */
+  isOwn: boolean;
+}
+
 const MEMBERS_EVERY_MS = 2000;
 const RETRY_MS = 200;
 /** Heartbeats that come so much later than planned, several in a row, are not sent: the event loop is stuck. */
@@ -65,8 +74,9 @@ const LATE_IN_A_ROW_MAX = 3;
 
 /**
  * Keeps this node's lease: registers the node, sends heartbeats to all coordinators, and knows until when a majority has
- * promised not to declare it down. Heartbeats stop while a share does not answer or the event loop is stuck. An
- * incarnation that a majority has revoked is given up; the node registers a new one.
+ * promised not to declare it down. Heartbeats stop while the event loop is stuck, or while a share does not answer here and
+ * does at another node. Where it hangs for all, a failover would cure nothing and stop the other shares. An incarnation that
+ * a majority has revoked is given up; the node registers a new one.
  */
 export class LeaseKeeper implements NodeLease {
   private readonly times: LeaseTimes;
@@ -81,6 +91,7 @@ export class LeaseKeeper implements NodeLease {
   private renewing = false;
   private coordinators: readonly string[] = [];
   private stopped = false;
+  private stall: Stall | null = null;
 
   constructor(private readonly env: LeaseKeeperOptions) {
     this.times = env.lease ?? TIMES;
@@ -131,9 +142,33 @@ export class LeaseKeeper implements NodeLease {
   /** Why no heartbeat is sent at present; empty when one is. For health checks. */
   get withheld(): string {
     if (this.unserved !== "") return this.unserved;
-    if (this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
+    const isShared = this.stall?.isOwn === false && this.leftMs() > 0;
+    if (!isShared && this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
     if (this.lateInARow >= LATE_IN_A_ROW_MAX) return "the event loop is stuck";
     return "";
+  }
+
+  /** For an operator: each share that does not answer. */
+  get doubts(): string[] {
+    const kept = this.withheld === "" ? "; no other node does better, so calls wait here" : "";
+    return this.canaries
+      .filter((canary) => !canary.healthy && this.unserved === "")
+      .map(({ share, failure }) =>
+        failure === ""
+          ? `share ${share}: its storage hangs${kept}`
+          : `share ${share}: its mount fails (${failure})${kept}: check the storage, and mount it again`,
+      );
+  }
+
+  /** For a node whose shares stall: true unless this one could serve one of them. */
+  stalledToo(shares: readonly string[]): boolean {
+    const proven = this.canaries.filter((canary) => shares.includes(canary.share) && canary.proves());
+    return proven.length === 0 || this.leftMs() <= 0;
+  }
+
+  /** A share was mounted again. Descriptors and unsynced writes of the old mount end with this incarnation. */
+  remounted(): void {
+    if (this.present > 0) this.revoked();
   }
 
   private get unserved(): string {
@@ -190,18 +225,25 @@ export class LeaseKeeper implements NodeLease {
 
   private send(nowMs: number): void {
     const sequence = this.term.sent(nowMs);
+    const shares = this.canaries.filter((canary) => canary.stalled).map(({ share }) => share);
+    if (shares.length === 0) this.stall = null;
+    else if (shares.join("/") !== this.stall?.shares.join("/"))
+      this.stall = { shares, fromSequence: sequence, isOwn: false };
     for (const name of this.coordinators)
       this.env.network.send(name, {
         node: this.env.node.name,
         incarnation: this.present,
         sequence,
         leaseMs: this.times.leaseMs,
+        ...(shares.length === 0 ? {} : { stalledShares: shares }),
         ...(this.env.endDigest === undefined ? {} : { endDigest: this.env.endDigest }),
       });
   }
 
   private answered(coordinator: string, response: v1.IHeartbeatResponse): void {
     if (this.renewing || this.stopped) return;
+    if (this.stall !== null && (response.sequence ?? 0) >= this.stall.fromSequence && !response.stalledToo)
+      this.stall.isOwn = true;
     this.term.reported(coordinator, response.sequence ?? 0, response.coordinators ?? 0);
     if (response.granted) this.term.granted(coordinator, response.sequence ?? 0);
     else if (response.error?.code === ErrorCode.LEASE_LOST) {

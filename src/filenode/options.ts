@@ -1,7 +1,9 @@
 /** Limits of one file node, each with its reason. */
 export const filenodeLimits = {
-  /** Writes and syncs that are in the kernel at once: what a lease cannot recall any more (guarantees.md). */
+  /** Writes and syncs on one share that are in the kernel at once: what a lease cannot recall any more (guarantees.md). */
   writesInKernelMax: 4,
+  /** One that storage holds for so long no longer counts among them: files that hang must not stop writes to others. */
+  writeOverdueMs: 1000,
   /** Small writes that follow each other in a file are one of these, up to so many bytes: a copy costs less than a thread. */
   joinedWriteBytesMax: 256 * 1024,
   /** Reads in the kernel at once: a hung share must leave threads for the node's own disk. */

@@ -53,10 +53,11 @@ export class WritePipe {
   private async runBatch(batch: readonly QueuedWrite[]): Promise<void> {
     const written: QueuedWrite[] = [];
     try {
+      // Outside the gate: an open may hang for as long as a dead host holds the file.
+      const file = await this.env.file();
       await this.env.gate.run(
         () => this.env.admit(),
         async () => {
-          const file = await this.env.file();
           for (const row of rowsOf(batch)) await this.writeRow(file, row, written);
           crashPoint("write.written");
           if (this.env.writeThrough && written.length > 0) await file.sync();

@@ -6,6 +6,7 @@ import { ShareKeeper } from "../filenode/shares/keeper.js";
 import { mountWith } from "../filenode/shares/mounts.js";
 import { hasExactTimes } from "../filenode/vfs/exact-times.js";
 import { PosixVfs } from "../filenode/vfs/posix-vfs.js";
+import { ThreadBudget, threadsForShares } from "../filenode/vfs/thread-budget.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import { levelOf } from "../state/index.js";
@@ -34,6 +35,7 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
   const { config, runtime, replica } = parts;
   const othersLetGo = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
+  const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
   return config.shares.map((share) => {
     const { name, path, adopt } = share;
     const register = shareRegister(replica, settingsOf(share));
@@ -60,6 +62,8 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
           .map((node) => node.name),
       belonging: new Belonging({ node: config.name, register, adopt, newId, othersLetGo }),
       fileIds: register,
+      budget,
+      acceptIncoherent: share.acceptIncoherent ?? false,
     });
   });
 }

@@ -13,6 +13,8 @@ class Coordinators implements HeartbeatNetwork, CoordinatorClient {
   readonly heartbeats: v1.IHeartbeatRequest[] = [];
   readonly dead = new Set<string>();
   readonly revoked = new Map<string, number>();
+  /** Those on whose hosts the share does not answer either. */
+  readonly stalled = new Set<string>();
   names = ["c1", "c2", "c3"];
   private listener: (coordinator: string, response: v1.IHeartbeatResponse) => void = () => {};
 
@@ -35,6 +37,7 @@ class Coordinators implements HeartbeatNetwork, CoordinatorClient {
     else if ((this.revoked.get(coordinator) ?? 0) >= incarnation)
       response.error = { code: ErrorCode.LEASE_LOST };
     else response.granted = true;
+    if (request.stalledShares?.length && this.stalled.has(coordinator)) response.stalledToo = true;
     this.listener(coordinator, response);
   }
 
@@ -182,6 +185,57 @@ describe("the keeper of the node lease", () => {
     await pass(1000);
     assert.equal(keeper.withheld, "");
     assert.ok(keeper.leftMs() > 0);
+    keeper.stop();
+  });
+
+  it("keeps its lease while the share hangs at all nodes, and gives it up once it answers at another", async () => {
+    let hung = false;
+    const { coordinators, keeper, pass } = await setup(() =>
+      hung ? new Promise<void>(() => {}) : undefined,
+    );
+    for (const name of coordinators.names) coordinators.stalled.add(name);
+    hung = true;
+    for (let second = 0; second < 30; second++) {
+      await pass(1000);
+      assert.ok(keeper.leftMs() > 0);
+    }
+    assert.match(keeper.doubts.join(), /^share demo: its storage hangs; no other node does better/);
+    coordinators.stalled.delete("c3");
+    await pass(1200);
+    assert.equal(keeper.withheld, "a share does not answer");
+    assert.ok(keeper.leftMs() <= 0);
+    keeper.stop();
+  });
+
+  it("tells another node that the share answers here only after a second of timely writes", async () => {
+    let stall: { promise: Promise<void> } | null = null;
+    const { keeper, pass } = await setup(
+      () => stall?.promise,
+      () => false,
+    );
+    const askedUntilProven = async (mostMs: number) => {
+      for (let ms = 0; ms < mostMs; ms += 100) {
+        if (!keeper.stalledToo(["demo"])) return ms;
+        await pass(100);
+      }
+      return Infinity;
+    };
+    let resolve = () => {};
+    stall = { promise: new Promise<void>((end) => (resolve = end)) };
+    assert.equal(await askedUntilProven(1_400), Infinity);
+    stall = null;
+    resolve();
+    const ms = await askedUntilProven(5_000);
+    assert.ok(ms >= 1_000 && ms <= 1_700, `${ms} ms`);
+    assert.ok(keeper.stalledToo(["other"]), "of a share that it does not have");
+    keeper.stop();
+  });
+
+  it("registers again when a share was mounted again", async () => {
+    const { coordinators, keeper, pass } = await setup();
+    keeper.remounted();
+    await pass(400);
+    assert.deepEqual(coordinators.registered, [5, 6]);
     keeper.stop();
   });
 

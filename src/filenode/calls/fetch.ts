@@ -23,7 +23,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   const fetch = async (name: string, room: number): Promise<v1.IFetchReply> => {
     const path = clientName(name).join("/");
     await refuseOtherSpelling(vfs, path);
-    return fetchOne(core, call, vfs, { share, path, room });
+    return fetchOne(core, vfs, { share, path, room });
   };
   const path = request.path ?? "";
   const fetched = request.names?.length
@@ -71,7 +71,6 @@ async function fetchMany(
 
 async function fetchOne(
   core: NodeCore,
-  call: Call,
   vfs: Vfs,
   { share, path, room }: { readonly share: string; readonly path: string; readonly room: number },
 ): Promise<v1.IFetchReply> {
@@ -80,10 +79,7 @@ async function fetchOne(
     const before = await file.stat();
     const info = fileInfo(path, before);
     if (before.size > room || (await isInUse(core, share, before.fileId))) return { info };
-    const content = await core.readGate.run(
-      () => core.admit(call.session),
-      () => file.read(0, before.size),
-    );
+    const content = await file.read(0, before.size);
     const isOneVersion = content.length === before.size && isSame(before, await file.stat());
     return isOneVersion ? { info, whole: true, content } : { info };
   } finally {

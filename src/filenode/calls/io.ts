@@ -30,11 +30,10 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
   const offset = position(request.offset, "offset");
   const length = checkedLength(request.length ?? 0);
   return onHandle(core, call, handle, READING, async () => {
-    const data = await withoutConflict(handle, offset, length, false, () =>
-      core.readGate.run(
-        () => core.admit(call.session),
-        async () => (await descriptor(core, handle)).read(offset, length),
-      ),
+    const { share, record } = handle;
+    const of = { share, fileId: record.fileId ?? "", deniesWrite: record.shareMode?.write === false };
+    const data = await withoutConflict(handle, offset, length, false, async () =>
+      core.pageCache.read(await descriptor(core, handle), of, offset, length),
     );
     return { read: { data, endOfFile: data.length < length } };
   });
@@ -195,9 +194,10 @@ async function appendWish(
 export function flushCall(core: NodeCore, call: Call, request: v1.IFlushRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, READING, async () => {
-    await core.writeGate.run(
+    const file = await descriptor(core, handle);
+    await core.writeGateOf(handle.share).run(
       () => core.admit(call.session),
-      async () => (await descriptor(core, handle)).sync(),
+      () => file.sync(),
     );
     return { done: {} };
   });

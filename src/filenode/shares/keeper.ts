@@ -2,10 +2,14 @@ import type { Runtime, Timer } from "../../runtime/api.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { NodeLease, Vfs } from "../api.js";
+import { boundedVfs } from "../vfs/bounded-vfs.js";
+import { isDisconnected } from "../vfs/posix-errors.js";
 import { ReplaceableVfs } from "../vfs/replaceable-vfs.js";
+import type { ThreadBudget } from "../vfs/thread-budget.js";
 import type { Belonging } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
+import { MountWatch } from "./mount-watch.js";
 import { type Mount, mountAdvice, mountProblem } from "./mounts.js";
 import { Sight } from "./sight.js";
 import { tryStorage } from "./trial.js";
@@ -32,6 +36,10 @@ export interface ShareKeeperEnv {
   serving(): readonly string[];
   readonly belonging: Pick<Belonging, "check" | "known" | "accepted">;
   readonly fileIds: FileIdRegister;
+  /** Of all shares of the node. */
+  readonly budget: ThreadBudget;
+  /** The operator accepts that several nodes serve a mount that is not coherent. */
+  readonly acceptIncoherent: boolean;
 }
 
 /** While the nodes get to know each other's mounts; while something is amiss, or not on record yet; and when all is well. */
@@ -48,11 +56,19 @@ const AGREE_ALONE_MS = 10_000;
  */
 export class ShareKeeper {
   readonly share: string;
+  /** Unbounded; clients' calls go through `forClients`. */
   readonly vfs: ReplaceableVfs;
+  /** For the canary, which must not wait behind clients' calls. */
+  readonly forProbes: Vfs;
+  /** Called when another mount takes the place of one that was in use. */
+  onRemount: () => void = () => {};
   private readonly sight: Sight;
   private standing = false;
   private place = "";
   private mount: Mount | null = null;
+  private mountId = "";
+  /** Shares on one device hang together. */
+  private device: string;
   private tried = false;
   private timer: Timer | null = null;
   private stopped = false;
@@ -64,6 +80,9 @@ export class ShareKeeper {
     this.begunMs = env.runtime.clock.monotonicMs();
     this.share = env.share;
     this.vfs = new ReplaceableVfs(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    this.device = env.path;
+    const { share, budget } = env;
+    this.forProbes = boundedVfs(this.vfs, { share, budget, group: () => this.probeGroup, lease: null });
     this.sight = new Sight(env.node, () => Buffer.from(env.runtime.random.bytes(6)).toString("hex"));
   }
 
@@ -76,37 +95,76 @@ export class ShareKeeper {
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
+    this.sight.close();
+  }
+
+  /** The share as clients' calls reach it: bounded, and with a failed mount told from a refusal. */
+  forClients(lease: NodeLease): Vfs {
+    const { node, share, budget } = this.env;
+    const { vfs } = new MountWatch(node, share, this.vfs);
+    return boundedVfs(vfs, { share, budget, group: () => this.device, lease });
   }
 
   /** Why this node does not serve the share; empty while it does. */
   get unserved(): string {
-    return this.refusal === "" ? "" : `share ${this.env.share} (${this.env.path}): ${this.refusal}`;
+    const why = this.refusal || this.leftToOthers();
+    return why === "" ? "" : `share ${this.env.share} (${this.env.path}): ${why}`;
   }
 
   /** What is wrong with a share that is served all the same. */
   get doubts(): string[] {
     const doubts: string[] = [];
     const tell = (text: string) => doubts.push(`share ${this.env.share}: ${text}`);
-    const alone = this.sight.present().length === 0;
-    const late = this.sight.lateFor();
-    const known = this.mount === null || alone ? "" : mountProblem(this.mount);
-    if (late.length > 0)
-      tell(
-        `changes of ${late.join(", ")} are seen late here, so appends can be lost: ${mountAdvice(this.mount)}`,
-      );
-    else if (known !== "") tell(known);
-    const others = this.sight.otherNumbers();
-    if (others.length > 0)
-      tell(
-        `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so handles do not survive a failover: ` +
-          "mount it at all nodes in the same way, with numbers of the server's",
-      );
+    const incoherence = this.incoherence();
+    if (incoherence !== "" && this.leftToOthers() === "")
+      tell(this.env.acceptIncoherent ? incoherence : `one node at a time serves it, since ${incoherence}`);
     const apart = this.apart();
     if (apart.length > 0)
       tell(
         `${apart.join(", ")} has it, too, and is not seen in ${this.env.path}: is it the same storage at all nodes?`,
       );
     return doubts;
+  }
+
+  /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
+  private incoherence(): string {
+    const { sight, mount } = this;
+    const late = sight.lateFor();
+    if (late.length > 0)
+      return `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`;
+    const peers = sight.present().length;
+    const others = sight.otherNumbers();
+    if (others.length > 0 && others.length * 2 > peers)
+      return (
+        `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so locks do not meet and handles ` +
+        "do not survive a failover: mount it at all nodes in the same way, with numbers of the server's"
+      );
+    const isAlone = peers === 0 && this.othersServing().length === 0;
+    return mount === null || isAlone ? "" : mountProblem(mount);
+  }
+
+  /**
+   * A node with an incoherent mount serves only while no other does. It does not begin beside one, and of several that have
+   * begun, the first by name goes on.
+   */
+  private leftToOthers(): string {
+    const { node, acceptIncoherent } = this.env;
+    const incoherence = acceptIncoherent ? "" : this.incoherence();
+    if (incoherence === "") return "";
+    const hasBegun = this.env.serving().includes(node);
+    const others = this.othersServing().filter(
+      (name) => !hasBegun || name < node || !this.sight.isIncoherent(name),
+    );
+    if (others.length === 0) return "";
+    return `left to ${others.join(", ")}, since ${incoherence} (acceptIncoherent: true serves it all the same)`;
+  }
+
+  private othersServing(): string[] {
+    return this.env.serving().filter((name) => name !== this.env.node);
+  }
+
+  private get probeGroup(): string {
+    return `${this.device} probes`;
   }
 
   /** Nodes that serve another directory under the share's name, as long as nothing is on record that tells which is right. */
@@ -119,7 +177,7 @@ export class ShareKeeper {
 
   private next(): void {
     if (this.stopped) return;
-    const isWell = this.told === "" && this.env.belonging.accepted !== "";
+    const isWell = this.place !== "" && this.told === "" && this.env.belonging.accepted !== "";
     const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : LOOK_MS;
     this.timer = this.env.runtime.scheduler.after(
       pauseMs,
@@ -128,10 +186,17 @@ export class ShareKeeper {
     );
   }
 
-  private async look(): Promise<void> {
+  /** Its calls follow each other, so it takes one thread. */
+  private look(): Promise<void> {
+    const claim = { group: this.probeGroup, lane: `look ${this.share}`, laneMax: 1 };
+    return this.env.budget.run(claim, () => this.lookNow());
+  }
+
+  private async lookNow(): Promise<void> {
     try {
       this.refusal = await this.examine();
-      if (this.refusal === "") await this.sight.exchange(this.vfs, this.env.nodes());
+      if (this.refusal === "")
+        await this.sight.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
       else this.place = "";
     } catch (thrown) {
       // Whether storage in use answers is the canary's affair. The next look opens it anew: what is held may be stale.
@@ -147,7 +212,10 @@ export class ShareKeeper {
   private async examine(): Promise<string> {
     if (this.standing && !this.env.belonging.known) return "";
     const found = await this.env.open().catch((thrown: unknown) => HoldfastError.from(thrown));
-    if (found instanceof HoldfastError) return `${found.message}; is the storage mounted?`;
+    if (found instanceof HoldfastError) {
+      if (!isDisconnected(found)) return `${found.message}; is the storage mounted?`;
+      throw new HoldfastError(found.code, `the mount has failed (${found.message}): mount it again`);
+    }
     let kept = false;
     try {
       const { directory, mountId } = await found.place();
@@ -169,7 +237,13 @@ export class ShareKeeper {
       this.place = place;
       this.mount = await this.env.mount(mountId);
       this.vfs.stand(found);
-      this.sight.begin();
+      this.device = directory.split(":")[0] ?? "";
+      const isRemount = this.standing && mountId !== this.mountId;
+      this.mountId = mountId;
+      if (isRemount) {
+        this.sight.remounted();
+        this.onRemount();
+      } else this.sight.begin();
       this.standing = true;
       kept = true;
       return "";
@@ -197,8 +271,11 @@ export class ShareKeeper {
     this.told = present;
     const { log } = this.env.runtime;
     const share = this.env.share;
-    if (this.refusal !== "")
-      log.error({ share, path: this.env.path, why: this.refusal }, "the share is not served");
+    if (this.unserved !== "")
+      log.error(
+        { share, path: this.env.path, why: this.refusal || this.leftToOthers() },
+        "the share is not served",
+      );
     else if (present !== "")
       log.warn({ share, why: present }, "the share is served, but its storage is in doubt");
     else log.info({ share, mount: this.mount }, "the share is served");

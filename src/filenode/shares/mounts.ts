@@ -43,15 +43,22 @@ export function mountProblem(mount: Mount): string {
   return `${named(mount)} caches what other nodes change: mount it with ${missing.join(",")}`;
 }
 
+/** What a FUSE file system caches stands in no list of mounts, and each spells its options in its own way. */
+const FUSE_ADVICE: Readonly<Record<string, string>> = {
+  "fuse.glusterfs":
+    "attribute-timeout=0,entry-timeout=0,negative-timeout=0, and set performance.stat-prefetch, performance.quick-read, " +
+    "performance.open-behind and performance.write-behind off for the volume",
+  "fuse.ceph-fuse": "ceph-fuse's default options",
+};
+
 /** What to do about a mount that was seen to cache. */
 export function mountAdvice(mount: Mount | null): string {
   if (mount === null) return "mount the storage without caches for attributes and names";
   const options = UNCACHED[mount.type];
   if (options !== undefined) return `mount ${mount.point} with ${options.join(",")}`;
-  // What a FUSE file system caches is its own affair and stands in no list of mounts; most take these.
-  if (mount.type.startsWith("fuse"))
-    return `mount ${mount.point} (${mount.type}) with attr_timeout=0,entry_timeout=0,negative_timeout=0`;
-  return `see what ${named(mount)} caches`;
+  if (!mount.type.startsWith("fuse")) return `see what ${named(mount)} caches`;
+  const advice = FUSE_ADVICE[mount.type] ?? "attr_timeout=0,entry_timeout=0,negative_timeout=0";
+  return `mount ${mount.point} (${mount.type}) with ${advice}`;
 }
 
 function named(mount: Mount): string {

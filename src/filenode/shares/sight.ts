@@ -1,9 +1,11 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs, VfsFile } from "../api.js";
+import type { Vfs } from "../api.js";
 import { EFFECTS_FOLDER } from "../paths.js";
+import { LookCounts, openOwn } from "./look-counts.js";
 
 /** What a node says in its own file of the share's folder. */
-interface Statement {
+export interface Statement {
   /** Of the process: looks are counted anew in each. */
   readonly life: string;
   readonly look: number;
@@ -11,10 +13,16 @@ interface Statement {
   readonly folder: string;
   /** This node is told when files were made. */
   readonly births: boolean;
-  /** The length of each other node's growing file: its count of looks, as the file system tells it. */
+  /** Each other node's count of looks, as the file system tells it. */
   readonly saw: Readonly<Record<string, readonly [life: string, look: number]>>;
   /** Nodes that were found to see this one's changes late. */
   readonly late: readonly string[];
+  /** Nodes that have been seeing them in time for long. */
+  readonly timely: readonly string[];
+  /** This node knows that its mount is not coherent. */
+  readonly incoherent: boolean;
+  /** It also counts by overwriting, as earlier releases do not. */
+  readonly overwrites: boolean;
 }
 
 /** What this node knows of another one. */
@@ -45,17 +53,19 @@ const ANSWERS_WANTED = 40;
 const PEERS_MAX = 8;
 
 /**
- * Whether this node sees at once what the others change in a share: they find out, and tell it. Each node has a file that grows
- * by a byte with each of its looks, and says in another one which lengths it saw of the others'. The first is never opened by
- * others, since that would refresh what a cache knows of it. After a change of its own, a node lets two statements of a peer
- * pass: the next one was made later, and has to tell of that change. However slow a machine is, an older length there can only
- * come from a cache.
+ * The coherence probe: whether this node sees at once what the others change in a share. They find out, and tell it. Each node
+ * counts its looks on the storage (`LookCounts`), and says in a statement which counts it saw of the others. After a change of
+ * its own, a node lets two statements of a peer pass: the next one was made later, and has to tell of that change. However slow
+ * a machine is, an older count there can only come from a cache.
  */
 export class Sight {
   private readonly peers = new Map<string, Peer>();
   private look = 0;
   private life: string;
   private folder = "";
+  private readonly counts = new LookCounts();
+  /** Kept while those nodes are away: the mount is no better when they come back. */
+  private seenLate: string[] = [];
 
   constructor(
     private readonly node: string,
@@ -69,29 +79,58 @@ export class Sight {
     this.life = this.newLife();
     this.look = 0;
     for (const peer of this.peers.values()) peer.question = null;
+    this.counts.close();
   }
 
-  /** Reads what the others say, then says what was seen of them. */
-  async exchange(vfs: Vfs, names: readonly string[]): Promise<void> {
+  /** The share stands on another mount. */
+  remounted(): void {
+    this.seenLate = [];
+    this.begin();
+  }
+
+  close(): void {
+    this.counts.close();
+  }
+
+  /** Reads what the others say, then says what was seen of them, and whether this node's mount is `incoherent`. */
+  async exchange(vfs: Vfs, names: readonly string[], incoherent = false): Promise<void> {
     const saw: Record<string, readonly [string, number]> = {};
     const others = neighbours(names, this.node);
     for (const name of this.peers.keys()) if (!others.includes(name)) this.peers.delete(name);
     for (const name of others) {
-      const length = (await vfs.stat(growing(name)))?.size ?? 0;
-      const statement = await read(vfs, said(name));
+      const count = await this.counts.read(vfs, name, this.peers.get(name)?.statement.overwrites ?? false);
+      const statement = await readStatement(vfs, name);
       if (statement === null) continue;
+      // Its files may be new ones. And the count is from before it was known which process they belong to.
+      const isNew = statement.life !== this.peers.get(name)?.statement.life;
+      if (isNew) this.counts.close(name);
       this.heard(name, statement);
-      saw[name] = [statement.life, length];
+      if (!isNew) saw[name] = [statement.life, count];
     }
+    this.judge();
     if (this.look === LOOKS_MAX) this.begin();
     const own = await vfs.stat(EFFECTS_FOLDER);
     this.folder = own?.fileId.split("-")[0] ?? "";
-    const late = [...this.peers].filter(([, peer]) => peer.late >= LATE_MIN).map(([name]) => name);
+    const those = (are: (peer: Peer) => boolean) =>
+      [...this.peers].filter(([, peer]) => are(peer)).map(([name]) => name);
+    const late = those((peer) => peer.late >= LATE_MIN);
+    const timely = those((peer) => peer.inTime >= IN_TIME_MIN);
     const births = (own?.createdMs ?? 0) > 0;
-    const statement = { life: this.life, look: this.look + 1, folder: this.folder, births, saw, late };
+    const { life, folder } = this;
+    const statement: Statement = {
+      life,
+      look: this.look + 1,
+      folder,
+      births,
+      saw,
+      late,
+      timely,
+      incoherent,
+      overwrites: true,
+    };
     const text = Buffer.from(JSON.stringify(statement).padEnd(TEXT_BYTES));
-    await change(vfs, said(this.node), (file) => file.write(0, text));
-    await change(vfs, growing(this.node), (file) => file.truncate(statement.look));
+    await this.counts.write(vfs, this.node, statement.look);
+    await closing(await openOwn(vfs, said(this.node)), (file) => file.write(0, text));
     this.look += 1;
   }
 
@@ -102,8 +141,12 @@ export class Sight {
 
   /** Nodes that say that this one sees their changes late. */
   lateFor(): string[] {
-    const saysSo = (name: string) => this.peers.get(name)?.statement.late.includes(this.node);
-    return this.present().filter(saysSo).sort();
+    return this.seenLate;
+  }
+
+  /** Whether another node says that its own mount is not coherent. */
+  isIncoherent(name: string): boolean {
+    return this.peers.get(name)?.statement.incoherent ?? false;
   }
 
   /** Nodes for which the very same folder has another inode number: they know no file by the identity that it has here. */
@@ -119,6 +162,17 @@ export class Sight {
   /** True until enough is known of every node that is present. */
   get curious(): boolean {
     return this.present().some((name) => (this.peers.get(name)?.answers ?? 0) < ANSWERS_WANTED);
+  }
+
+  private judge(): void {
+    const saying = (list: "late" | "timely") =>
+      this.present().filter((name) => {
+        const { saw, [list]: names } = (this.peers.get(name) as Peer).statement;
+        // What it says of an earlier mount of this node does not count.
+        return names.includes(this.node) && saw[this.node]?.[0] === this.life;
+      });
+    const late = saying("late");
+    if (late.length > 0 || saying("timely").length > 0) this.seenLate = late.sort();
   }
 
   private heard(name: string, statement: Statement): void {
@@ -166,13 +220,10 @@ function said(node: string): string {
   return `${EFFECTS_FOLDER}/look-${node}`;
 }
 
-function growing(node: string): string {
-  return `${EFFECTS_FOLDER}/looks-${node}`;
-}
-
-async function read(vfs: Vfs, path: string): Promise<Statement | null> {
+/** What a node has said last; null: nothing that can be read. */
+export async function readStatement(vfs: Vfs, node: string): Promise<Statement | null> {
   try {
-    const file = await vfs.open(path, { write: false });
+    const file = await vfs.open(said(node), { write: false });
     try {
       return statementOf(Buffer.from(await file.read(0, TEXT_BYTES)).toString());
     } finally {
@@ -187,24 +238,19 @@ async function read(vfs: Vfs, path: string): Promise<Statement | null> {
 /** Null for what is half written, or not ours. */
 function statementOf(text: string): Statement | null {
   try {
-    const { life, look, folder, births, saw, late } = JSON.parse(text) as Partial<Statement>;
+    const said = JSON.parse(text) as Partial<Statement>;
+    const { life, look, folder, saw, late } = said;
     if (typeof life !== "string" || !Number.isSafeInteger(look) || typeof folder !== "string") return null;
     if (typeof saw !== "object" || saw === null || !Array.isArray(late)) return null;
-    return { life, look: look as number, folder, births: births === true, saw, late };
+    if (!Object.values(saw).every(Array.isArray)) return null;
+    return {
+      ...{ life, look: look as number, folder, saw, late },
+      timely: Array.isArray(said.timely) ? said.timely : [],
+      births: said.births === true,
+      incoherent: said.incoherent === true,
+      overwrites: said.overwrites === true,
+    };
   } catch {
     return null;
-  }
-}
-
-/** Changes a file of this node's own, which is made when it is not there. */
-async function change(vfs: Vfs, path: string, use: (file: VfsFile) => Promise<void>): Promise<void> {
-  const file = await vfs.open(path, { write: true }).catch((error: unknown) => {
-    if (HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_NOT_FOUND) return vfs.create(path);
-    throw error;
-  });
-  try {
-    await use(file);
-  } finally {
-    await file.close();
   }
 }

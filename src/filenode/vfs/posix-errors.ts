@@ -24,7 +24,6 @@ const CODES: Record<string, ErrorCode> = {
   EXDEV: ErrorCode.NOT_SUPPORTED,
   EOPNOTSUPP: ErrorCode.NOT_SUPPORTED,
   ESTALE: ErrorCode.FILE_NOT_AVAILABLE,
-  ENOTCONN: ErrorCode.FILE_NOT_AVAILABLE,
   EINVAL: ErrorCode.INVALID_PARAMETER,
 };
 
@@ -37,17 +36,58 @@ const WORDS: Record<string, string> = {
   ENOTEMPTY: "the folder is not empty",
 };
 
-/** A descriptor of storage that was mounted anew (ESTALE), or whose server process ended (ENOTCONN): it never works again. */
+/**
+ * The way to the storage is broken, which says nothing about the file: a FUSE server has ended (ECONNABORTED, then ENOTCONN),
+ * Ceph has evicted the mount (ESHUTDOWN), a soft mount has given up.
+ */
+const DISCONNECTED: ReadonlySet<string> = new Set([
+  "ENOTCONN",
+  "ECONNABORTED",
+  "ECONNREFUSED",
+  "ECONNRESET",
+  "ESHUTDOWN",
+  "EHOSTDOWN",
+  "EHOSTUNREACH",
+  "ENETDOWN",
+  "ENETUNREACH",
+  "ETIMEDOUT",
+]);
+
+/** Errors that a file or a name accounts for, whatever the state of the mount. */
+const OF_THE_FILE: ReadonlySet<string> = new Set([
+  ...Object.keys(WORDS),
+  "ELOOP",
+  "ENAMETOOLONG",
+  "ENOSPC",
+  "EDQUOT",
+  "EXDEV",
+  "EOPNOTSUPP",
+  "EMFILE",
+  "ENFILE",
+]);
+
+/** Whether a file status stems from a broken way to the storage. */
+export function isDisconnected(error: HoldfastError): boolean {
+  return DISCONNECTED.has(errnoOf(error.cause));
+}
+
+/** Whether a failed mount could be behind a file status. Each storage has its own errno for that, EACCES and EROFS among them. */
+export function mayBeOfMount(error: HoldfastError): boolean {
+  const errno = errnoOf(error.cause);
+  return errno !== "" && !OF_THE_FILE.has(errno);
+}
+
+/** The descriptor never works again: its storage was mounted again, has lost its state, or is disconnected. */
 export function isStale(thrown: unknown): boolean {
   const errno = errnoOf(thrown);
-  return errno === "ESTALE" || errno === "ENOTCONN";
+  return errno === "ESTALE" || errno === "EBADF" || errno === "EBADFD" || DISCONNECTED.has(errno);
 }
 
 /** What the operating system said, as a file status; `what` names the operation and the path for people. */
 export function fileError(thrown: unknown, what: string): HoldfastError {
   if (thrown instanceof HoldfastError) return thrown;
   const errno = errnoOf(thrown);
-  const code = CODES[errno] ?? ErrorCode.STORAGE_FAILED;
+  const code = CODES[errno] ?? (isStale(thrown) ? ErrorCode.LEASE_LOST : ErrorCode.STORAGE_FAILED);
   const reason = WORDS[errno] ?? (errno === "" ? String(thrown) : errno);
   return new HoldfastError(code, `${what}: ${reason}`, { cause: thrown });
 }

@@ -1,7 +1,8 @@
-import { fchmod, fstatSync, ftruncate } from "node:fs";
-import type { FileAttributes, VfsFile, VfsStat } from "../api.js";
+import { constants, fchmod, fstatSync, ftruncate } from "node:fs";
+import type { DirectIo } from "./direct-io.js";
+import type { CachedReads, FileAttributes, VfsFile, VfsStat } from "../api.js";
 import type { SetTimes } from "./exact-times.js";
-import { closeFd, dataSync, fullSync, readAt, statFd, writeAt } from "./posix-calls.js";
+import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
@@ -9,6 +10,9 @@ import type { SyncGuard } from "./sync-guard.js";
 
 /** A regular file behind a descriptor. */
 export class PosixFile implements VfsFile {
+  readonly cached: CachedReads | undefined;
+  /** A second descriptor of the file, which uses the page cache. */
+  private cachedFd: Promise<number> | null = null;
   private closed = false;
   /** A sync of the data alone might leave them behind. */
   private attributesSet = false;
@@ -21,7 +25,18 @@ export class PosixFile implements VfsFile {
     /** What a local file system knows of an open file is in memory, and needs no thread to wait for it. */
     private readonly isLocal: boolean,
     private readonly onStale: () => void = () => {},
-  ) {}
+    /** Null: the page cache of this storage can be trusted. */
+    direct: DirectIo | null = null,
+  ) {
+    if (direct === null) return;
+    // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
+    direct.bypass(fd);
+    const cachedFd = () => (this.cachedFd ??= openFd(`/proc/self/fd/${fd}`, constants.O_RDONLY));
+    this.cached = {
+      read: (offset, length) => this.run("read", async () => readAt(await cachedFd(), offset, length)),
+      drop: () => this.run("drop the cache of", () => direct.drop(fd)),
+    };
+  }
 
   read(offset: number, length: number): Promise<Uint8Array> {
     return this.run("read", () => readAt(this.fd, offset, length));
@@ -81,6 +96,7 @@ export class PosixFile implements VfsFile {
   async close(): Promise<void> {
     if (this.closed) return;
     this.closed = true;
+    await this.cachedFd?.then(closeFd, () => undefined);
     await closeFd(this.fd);
   }
 

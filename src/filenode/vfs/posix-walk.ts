@@ -2,7 +2,8 @@ import { type BigIntStats, closeSync, constants } from "node:fs";
 import { lstat, readFile, statfs } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { EFFECTS_FOLDER } from "../paths.js";
-import { LOCAL_TYPES } from "./local-storage.js";
+import { type DirectIo, directIo } from "./direct-io.js";
+import { isIncoherent, LOCAL_TYPES } from "./local-storage.js";
 import { closeFd, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
 import { fileError } from "./posix-errors.js";
@@ -29,17 +30,27 @@ export class PosixWalk {
     readonly device: bigint,
     /** No other host has this storage. */
     readonly isLocal: boolean,
+    /** Null: the page cache of this storage can be trusted. */
+    readonly direct: DirectIo | null,
   ) {}
 
   static async open(root: string): Promise<PosixWalk> {
+    let rootFd = -1;
     try {
       // With the dot the kernel mounts what is mounted on demand; the path alone would name the empty place for it.
-      const rootFd = await openFd(`${root}/.`, O_PATH | constants.O_DIRECTORY);
+      rootFd = await openFd(`${root}/.`, O_PATH | constants.O_DIRECTORY);
       const stats = await lstat(`/proc/self/fd/${rootFd}/.`, { bigint: true });
-      const { type } = await statfs(`/proc/self/fd/${rootFd}/.`).catch(() => ({ type: 0 }));
-      return new PosixWalk(rootFd, stats.dev, LOCAL_TYPES.has(type));
+      const { type } = await statfs(`/proc/self/fd/${rootFd}/.`);
+      return new PosixWalk(
+        rootFd,
+        stats.dev,
+        LOCAL_TYPES.has(type),
+        isIncoherent(type) ? await directIo() : null,
+      );
     } catch (error) {
-      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share folder ${root}: ${errnoOf(error)}`, {
+      if (rootFd >= 0) await closeFd(rootFd);
+      const why = errnoOf(error) || String(error);
+      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share folder ${root}: ${why}`, {
         next: "create the folder or mount the storage, then start the node again",
         cause: error,
       });
@@ -92,7 +103,7 @@ export class PosixWalk {
     const stats = await lstat(`/proc/self/fd/${this.rootFd}/.`, { bigint: true });
     const info = await readFile(`/proc/self/fdinfo/${this.rootFd}`, "utf8").catch(() => "");
     return {
-      directory: `${stats.dev}:${stats.ino}`,
+      directory: `${stats.dev}:${BigInt.asUintN(64, stats.ino)}`,
       mountId: /^mnt_id:\s*(\d+)/m.exec(info)?.[1] ?? "",
     };
   }

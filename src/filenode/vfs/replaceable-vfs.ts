@@ -114,6 +114,7 @@ export class ReplaceableVfs implements Vfs {
   private file(open: VfsFile): VfsFile {
     if (!this.numbersAlone()) return open;
     return {
+      cached: open.cached,
       read: (offset, length) => open.read(offset, length),
       write: (offset, data) => open.write(offset, data),
       truncate: (size) => open.truncate(size),

@@ -11,13 +11,13 @@ import type { StatAnswer, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void look(question));
 
-async function look({ id, directory, names, device }: StatQuestion): Promise<void> {
+async function look({ directory, names, device }: StatQuestion): Promise<void> {
   const marks = await fileMarks();
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);
     return stat && marks ? marked(stat, marks.read(`${directory}/${name}`)) : stat;
   });
-  parentPort?.postMessage({ id, stats } satisfies StatAnswer);
+  parentPort?.postMessage({ stats } satisfies StatAnswer);
 }
 
 function statOf(name: string, device: bigint): VfsStat | null {

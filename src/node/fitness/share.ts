@@ -2,9 +2,11 @@ import { readFile } from "node:fs/promises";
 import { ensureEffectsFolder } from "../../filenode/effects/names.js";
 import { EFFECTS_FOLDER } from "../../filenode/paths.js";
 import { readIdentities } from "../../filenode/shares/identity.js";
-import { mountProblem, mountWith } from "../../filenode/shares/mounts.js";
+import { type Mount, mountAdvice, mountProblem, mountWith } from "../../filenode/shares/mounts.js";
+import { watchOthers } from "../../filenode/shares/watch-others.js";
 import { tryStorage } from "../../filenode/shares/trial.js";
 import { PosixVfs } from "../../filenode/vfs/posix-vfs.js";
+import { realScheduler } from "../../runtime/index.js";
 import type { NodeConfig } from "../config.js";
 
 /** What was found out about one thing. `warn`: it works, and something is not as it should be. */
@@ -36,10 +38,7 @@ export async function checkShare(
     if (!fitness.fit) return [found("fail", `${share.path}: ${fitness.why}`)];
     const { mountId } = await vfs.place();
     const mount = mountWith(await readFile("/proc/self/mountinfo", "utf8").catch(() => ""), mountId);
-    const caches = mount === null ? "" : mountProblem(mount);
-    const findings = [
-      caches === "" ? found("ok", `${share.path} can do all that is needed`) : found("warn", caches),
-    ];
+    const findings = [found(...(await coherence(vfs, mount, config, share)))];
     const others = await meet(vfs, config);
     const [owner] = (await readIdentities(vfs)).filter(
       ({ clusterName }) => clusterName !== config.cluster.id,
@@ -59,6 +58,28 @@ export async function checkShare(
   } finally {
     await vfs.close();
   }
+}
+
+/** One host cannot test this alone: it needs a node that runs on another. */
+async function coherence(
+  vfs: PosixVfs,
+  mount: Mount | null,
+  { name, cluster }: NodeConfig,
+  share: NodeConfig["shares"][number],
+): Promise<[Finding["result"], string]> {
+  const others = cluster.members.map((member) => member.name).filter((each) => each !== name);
+  const bad = share.acceptIncoherent || others.length === 0 ? "warn" : "fail";
+  const caches = mount === null ? "" : mountProblem(mount);
+  if (caches !== "") return [bad, caches];
+  const { timely, late } = await watchOthers(vfs, others, realScheduler);
+  if (late.length > 0)
+    return [
+      bad,
+      `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`,
+    ];
+  const fit = `${share.path} can do all that is needed`;
+  if (timely.length > 0) return ["ok", `${fit}, and shows the writes of ${timely.join(", ")} at once`];
+  return ["ok", others.length === 0 ? fit : `${fit}; coherence is tested once another node runs`];
 }
 
 async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {

@@ -17,6 +17,12 @@ export const shareSchema = z.strictObject({
       "Takes what stands at `path` although it belonged to another cluster, or is new storage: the id that the refusal names. " +
         "`always`: whatever stands there, for a directory that only this host has.",
     ),
+  acceptIncoherent: z
+    .boolean()
+    .optional()
+    .describe(
+      "Serves the share from all nodes although a mount fails the coherence probe. Acknowledged writes can then be lost.",
+    ),
   users: z
     .array(z.string().min(1).max(limits.labelBytesMax))
     .optional()

@@ -6,6 +6,7 @@ import { Belonging, type ShareRegister } from "../../../src/filenode/shares/belo
 import type { Mount } from "../../../src/filenode/shares/mounts.js";
 import { ShareKeeper } from "../../../src/filenode/shares/keeper.js";
 import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { ThreadBudget } from "../../../src/filenode/vfs/thread-budget.js";
 import { realClock, realRandom, realScheduler } from "../../../src/runtime/index.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { until } from "../../until.js";
@@ -19,6 +20,7 @@ describe("the keeper of a share", () => {
   let lateMs = 0;
   let serving: string[] = [];
   let noRoom = false;
+  let acceptIncoherent = false;
   let refusedForRoom = 0;
   let known: { uid: string; name: string; share: string } | null = null;
   const register: ShareRegister = {
@@ -49,6 +51,8 @@ describe("the keeper of a share", () => {
       serving: () => serving,
       belonging: new Belonging({ node, register, adopt: undefined, newId: () => `${++ids}` }),
       fileIds: { fileIds: () => null, choose: async () => {} },
+      budget: new ThreadBudget(8),
+      acceptIncoherent,
     });
     keepers.push(keeper);
     await keeper.start();
@@ -61,6 +65,7 @@ describe("the keeper of a share", () => {
     lateMs = 0;
     serving = [];
     noRoom = false;
+    acceptIncoherent = false;
     known = { uid: "c", name: "cluster", share: "" };
   });
 
@@ -134,6 +139,30 @@ describe("the keeper of a share", () => {
     await keeper.start();
     assert.equal(keeper.unserved, "");
     assert.equal((await keeper.vfs.stat("file"))?.size, 3);
+  });
+
+  it("leaves the share to the others while its mount caches, and serves it once no other does", async () => {
+    await mkdir(path);
+    const caching = { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] };
+    const [n1, n2] = [await keep("n1", caching), await keep("n2", caching)];
+    serving = ["n2"];
+    assert.match(n1.unserved, /left to n2, since .*mount it with noac,lookupcache=none \(acceptIncoherent/);
+    assert.equal(n2.unserved, "");
+    serving = ["n1", "n2"];
+    await until("the first by name goes on", 20_000, () => n1.unserved === "");
+    assert.match(n1.doubts.join(), /one node at a time serves it/);
+    assert.match(n2.unserved, /left to n1/);
+    serving = [];
+    assert.equal(n2.unserved, "");
+  });
+
+  it("serves a mount that caches beside others where the operator accepts that", async () => {
+    await mkdir(path);
+    acceptIncoherent = true;
+    serving = ["n1", "n2"];
+    const keeper = await keep("n2", { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] });
+    assert.equal(keeper.unserved, "");
+    assert.match(keeper.doubts.join(), /mount it with noac,lookupcache=none$/);
   });
 
   it("doubts a mount that caches only where other nodes use the share", async () => {

@@ -7,6 +7,7 @@ const MOUNTS = `27 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard
 47 27 0:42 / /srv/half rw,relatime - nfs nas:/half rw,vers=3,noac
 48 27 0:43 / /srv/smb rw,relatime - cifs //nas/x rw,cache=strict,serverino,actimeo=1
 49 27 0:44 / /srv/fuse rw,relatime - fuse.sshfs user@nas:/x rw,user_id=0
+50 27 0:45 / /srv/gluster rw,relatime - fuse.glusterfs nas:/x rw,user_id=0
 `;
 
 const problem = (id: string) => {
@@ -35,6 +36,7 @@ describe("what the list of mounts says of a share", () => {
   it("knows what to do about a mount that was seen to cache, whatever its kind", () => {
     assert.match(mountAdvice(mountWith(MOUNTS, "45")), /\/srv\/two words with noac,lookupcache=none/);
     assert.match(mountAdvice(mountWith(MOUNTS, "49")), /\/srv\/fuse .*attr_timeout=0/);
+    assert.match(mountAdvice(mountWith(MOUNTS, "50")), / with attribute-timeout=0,.*write-behind off/);
     assert.match(mountAdvice(null), /without caches/);
   });
 });

@@ -60,6 +60,31 @@ describe("whether nodes see each other's changes", () => {
     }
   });
 
+  it("tells the node that reads old bytes through a descriptor that stays open", async () => {
+    const share = new MemoryShare();
+    /** Lengths and newly opened files are right, as on NFS with noac. */
+    class KeepingPages extends MemoryVfs {
+      override async open(...asked: Parameters<Vfs["open"]>): ReturnType<Vfs["open"]> {
+        const file = await super.open(...asked);
+        const read = file.read.bind(file);
+        let pages: Promise<Uint8Array> | undefined;
+        return Object.assign(file, {
+          read: (offset: number, length: number) => (pages ??= read(offset, length)),
+        });
+      }
+    }
+    const [plain, keeping] = [new MemoryVfs(share, "n1"), new KeepingPages(share, "n2")];
+    await plain.makeDirectory(".holdfast");
+    const [one, two] = [new Sight("n1", () => "one"), new Sight("n2", () => "two")];
+    for (let i = 0; i < 20; i++) {
+      await one.exchange(plain, NODES);
+      await two.exchange(keeping, NODES);
+    }
+    assert.deepEqual([one.lateFor(), two.lateFor()], [[], ["n1"]]);
+    for (let i = 0; i < 40; i++) await two.exchange(keeping, NODES);
+    assert.deepEqual([two.present(), two.lateFor()], [[], ["n1"]], "also while that node is away");
+  });
+
   it("forgets what was found out about a mount that was exchanged", async () => {
     const share = new MemoryShare();
     const plain = (node: string) => new MemoryVfs(share, node);
@@ -74,7 +99,7 @@ describe("whether nodes see each other's changes", () => {
     };
     await look(caching(plain("n2"), 12), 60);
     assert.deepEqual(two.lateFor(), ["n1"]);
-    two.begin();
+    two.remounted();
     await look(plain("n2"), 5);
     assert.deepEqual(two.lateFor(), []);
   });

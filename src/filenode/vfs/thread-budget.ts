@@ -1,0 +1,99 @@
+/** Calls on one path or descriptor that may be in the kernel at once, and whose they are. */
+export interface Claim {
+  /** Calls of a group tend to hang together: those on one mount. */
+  readonly group: string;
+  /** So do those of one lane: on one file. */
+  readonly lane: string;
+  readonly laneMax: number;
+}
+
+interface Lane {
+  readonly claim: Claim;
+  running: number;
+  readonly waiting: (() => void)[];
+}
+
+interface Group {
+  running: number;
+  readonly lanes: Map<string, Lane>;
+  /** Lanes that have room for a waiting call, in the order of their turn. */
+  readonly ready: Set<Lane>;
+}
+
+/** A group may take so many threads for each that it leaves free: three quarters of what the others have left. */
+const TAKEN_PER_FREE = 3;
+
+/** libuv's pool, which the write-ahead log, name lookups and password hashes need too. */
+const POOL_DEFAULT = 4;
+const RESERVED_MAX = 8;
+
+/** How many threads of a pool of this size (UV_THREADPOOL_SIZE) calls into shares may hold. */
+export function threadsForShares(poolSize: string | undefined): number {
+  const size = Number.parseInt(poolSize ?? "", 10) || POOL_DEFAULT;
+  return Math.max(1, size - Math.min(RESERVED_MAX, Math.ceil(size / 4)));
+}
+
+/**
+ * Shares the thread pool among calls that may never return. A call that hangs in the kernel cannot be recalled and keeps its
+ * thread, so no file gets all threads of its mount, no mount all of the budget, and the budget is less than the pool.
+ */
+export class ThreadBudget {
+  private running = 0;
+  private readonly groups = new Map<string, Group>();
+
+  constructor(private readonly threads: number) {}
+
+  /** Runs `call` in its turn, and tells it whether it had to wait for that. */
+  async run<T>(claim: Claim, call: (waited: boolean) => Promise<T>): Promise<T> {
+    const group = this.group(claim.group);
+    const lane = group.lanes.get(claim.lane) ?? { claim, running: 0, waiting: [] };
+    group.lanes.set(claim.lane, lane);
+    const waits = lane.running >= claim.laneMax || !this.hasRoom(group);
+    if (waits)
+      await new Promise<void>((resolve) => {
+        lane.waiting.push(resolve);
+        review(group, lane);
+      });
+    else this.count(group, lane, 1);
+    try {
+      return await call(waits);
+    } finally {
+      this.count(group, lane, -1);
+      review(group, lane);
+      this.admitWaiting();
+    }
+  }
+
+  private group(name: string): Group {
+    const group = this.groups.get(name) ?? { running: 0, lanes: new Map(), ready: new Set() };
+    this.groups.set(name, group);
+    return group;
+  }
+
+  private hasRoom(group: Group): boolean {
+    return group.running < TAKEN_PER_FREE * (this.threads - this.running);
+  }
+
+  private count(group: Group, lane: Lane, change: number): void {
+    this.running += change;
+    group.running += change;
+    lane.running += change;
+  }
+
+  private admitWaiting(): void {
+    for (const group of this.groups.values())
+      for (const lane of group.ready) {
+        if (!this.hasRoom(group)) break;
+        this.count(group, lane, 1);
+        lane.waiting.shift()?.();
+        // To the end of the line.
+        group.ready.delete(lane);
+        review(group, lane);
+      }
+  }
+}
+
+function review(group: Group, lane: Lane): void {
+  if (lane.waiting.length > 0 && lane.running < lane.claim.laneMax) group.ready.add(lane);
+  if (lane.waiting.length === 0 && lane.running === 0) group.lanes.delete(lane.claim.lane);
+}

@@ -1,0 +1,120 @@
+import assert from "node:assert/strict";
+import type { CoordinatorClient } from "../../src/coordinator/api.js";
+import type { Vfs } from "../../src/filenode/api.js";
+import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { ErrorCode } from "../../src/wire/errors.js";
+import type { v1 } from "../../src/wire/index.js";
+import { guidOf, TestClient, World } from "./world.js";
+
+/** A host whose page cache keeps what it has read until it is dropped or written here. */
+class CachingHost extends MemoryVfs {
+  storageReads = 0;
+  private pages: Uint8Array | null = null;
+
+  override async open(...asked: Parameters<Vfs["open"]>): ReturnType<Vfs["open"]> {
+    const file = await super.open(...asked);
+    const [read, write] = [file.read.bind(file), file.write.bind(file)];
+    const fromStorage = (offset: number, length: number) => {
+      this.storageReads += 1;
+      return read(offset, length);
+    };
+    const drop = async () => void (this.pages = null);
+    return Object.assign(file, {
+      read: fromStorage,
+      write: (offset: number, data: Uint8Array) => drop().then(() => write(offset, data)),
+      cached: {
+        read: async (offset: number, length: number) => (this.pages ??= await fromStorage(offset, length)),
+        drop,
+      },
+    });
+  }
+}
+
+/** A member that applies the log late: it has the events only once a linearizable query has made it catch up. */
+function lagging(client: CoordinatorClient, link: { lags: boolean; noQuorum: boolean }): CoordinatorClient {
+  const held: (() => void)[] = [];
+  return {
+    ...client,
+    async query(query) {
+      if (link.noQuorum) return { error: { code: ErrorCode.NO_QUORUM } };
+      if (!query.stale) for (const deliver of held.splice(0)) deliver();
+      return client.query(query);
+    },
+    watch: (node, listener) =>
+      client.watch(node, {
+        onResync: (revision) => listener.onResync(revision),
+        onEvents: (events) =>
+          link.lags ? held.push(() => listener.onEvents(events)) : listener.onEvents(events),
+      }),
+  };
+}
+
+/** Alice at n1 has written a file, and reads it from her host's cache. */
+async function cachedAtOneNode() {
+  const world = new World();
+  world.init();
+  const host = new CachingHost(world.share, "n1");
+  const link = { lags: false, noQuorum: false };
+  const n1 = await world.start("n1", { vfs: host, coordinator: lagging(world.coordinator.client(), link) });
+  const n2 = await world.start("n2");
+  const [alice, bob] = [await TestClient.make(1).open(n1), await TestClient.make(2, "bob").open(n2)];
+  const open = await alice.openFile("f");
+  await alice.write(open, 0, "old");
+  for (let i = 0; i < 20; i++) assert.equal(await alice.read(open), "old");
+  const bobOpens = (more: Partial<v1.IOpenRequest> = {}) =>
+    bob.openFile("f", { createGuid: guidOf("bob"), ...more });
+  const close = (client: TestClient, { handle }: v1.IOpenReply) =>
+    client.must({ close: { handle: handle ?? null } }, { request: client.requestId() });
+  return { world, host, link, alice, bob, open, bobOpens, close };
+}
+
+describe("reads on storage whose page cache is not coherent", () => {
+  it("come from the cache while no other node writes, also beside readers there and after a new open", async () => {
+    const { host, alice, open, bobOpens, close } = await cachedAtOneNode();
+    assert.equal(host.storageReads, 2);
+    await bobOpens({ desiredAccess: 1 });
+    await close(alice, open);
+    const again = await alice.openFile("f", { createGuid: guidOf("again") });
+    for (let i = 0; i < 20; i++) assert.equal(await alice.read(again), "old");
+    assert.equal(host.storageReads, 3);
+  });
+
+  for (const lags of [false, true])
+    it(`return each write of another node${lags ? ", though this node has not applied its open yet" : ""}`, async () => {
+      const { link, alice, bob, open, bobOpens } = await cachedAtOneNode();
+      link.lags = lags;
+      const theirs = await bobOpens();
+      for (const text of ["one", "two", "six"]) {
+        await bob.write(theirs, 0, text);
+        assert.equal(await alice.read(open), text);
+      }
+    });
+
+  it("return what another node wrote and closed, with size and time as before", async () => {
+    const { alice, bob, open, bobOpens, close } = await cachedAtOneNode();
+    await close(alice, open);
+    const theirs = await bobOpens();
+    await bob.write(theirs, 0, "new");
+    await close(bob, theirs);
+    const again = await alice.openFile("f", { createGuid: guidOf("again") });
+    for (let i = 0; i < 3; i++) assert.equal(await alice.read(again), "new");
+  });
+
+  it("return the writes of a handle whose open this node has missed", async () => {
+    const { world, link, alice, bob, open, bobOpens } = await cachedAtOneNode();
+    link.lags = true;
+    const theirs = await bobOpens();
+    world.coordinator.resync();
+    for (const text of ["one", "two", "six"]) {
+      await bob.write(theirs, 0, text);
+      assert.equal(await alice.read(open), text);
+    }
+  });
+
+  it("go to the storage while the node cannot learn what is committed", async () => {
+    const { link, alice, bob, open, bobOpens } = await cachedAtOneNode();
+    link.lags = link.noQuorum = true;
+    await bob.write(await bobOpens(), 0, "new");
+    assert.equal(await alice.read(open), "new");
+  });
+});

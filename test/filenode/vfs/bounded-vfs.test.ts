@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { KernelGate } from "../../../src/filenode/kernel-gate.js";
+import { boundedVfs } from "../../../src/filenode/vfs/bounded-vfs.js";
+import { ThreadBudget, threadsForShares } from "../../../src/filenode/vfs/thread-budget.js";
+import { MemoryShare } from "../../../src/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { Signal } from "../../../src/runtime/signal.js";
+import { Prng } from "../../../src/testing/sim/prng.js";
+import { ErrorCode } from "../../../src/wire/errors.js";
+import { quiet, TestLease, TestTime } from "../world.js";
+
+/** A share on which calls on paths that begin with "hung" wait until `release`. */
+function hanging(budget: ThreadBudget, group: string, lease: TestLease | null = null) {
+  const released = new Signal();
+  const seen = { inKernel: 0, calls: 0, hangs: true };
+  const plain = new MemoryVfs(new MemoryShare(), "n1", async (_operation, path, phase) => {
+    if (phase !== "before" || !path.startsWith("hung")) return;
+    seen.calls += 1;
+    seen.inKernel += 1;
+    if (seen.hangs) await released.next();
+    seen.inKernel -= 1;
+  });
+  const release = () => {
+    seen.hangs = false;
+    released.fire();
+  };
+  return {
+    vfs: boundedVfs(plain, { share: group, budget, group: () => group, lease }),
+    plain,
+    seen,
+    release,
+  };
+}
+
+describe("calls into a share that hangs", () => {
+  it("leave threads of the pool for the node's own disk", () => {
+    const sizes = [undefined, "", "many", "1", "2", "16", "128"];
+    assert.deepEqual(sizes.map(threadsForShares), [3, 3, 3, 1, 1, 12, 120]);
+  });
+
+  it("hold two threads for one name, however often clients retry, and other files are served", async () => {
+    const { vfs, seen, release } = hanging(new ThreadBudget(12), "a");
+    const retries = Array.from({ length: 1000 }, () => vfs.stat("hung"));
+    await quiet();
+    assert.equal(seen.inKernel, 2);
+    await vfs.makeDirectory("other");
+    assert.equal((await vfs.stat("other"))?.directory, true);
+    release();
+    await Promise.all(retries);
+    assert.equal(seen.calls, 3, "those that waited share one call");
+  });
+
+  it("never answer a stat with one that began before it was asked", async () => {
+    const { vfs, plain, seen, release } = hanging(new ThreadBudget(12), "a");
+    const early = vfs.stat("hung");
+    await quiet();
+    seen.hangs = false;
+    await plain.makeDirectory("hung");
+    assert.equal((await vfs.stat("hung"))?.directory, true);
+    release();
+    await early;
+  });
+
+  it("leave threads for other mounts", async () => {
+    const budget = new ThreadBudget(120);
+    const [a, b, c] = [hanging(budget, "a"), hanging(budget, "b"), hanging(budget, "c")];
+    const calls = [a, b].flatMap(({ vfs }) => Array.from({ length: 500 }, (_, i) => vfs.stat(`hung${i}`)));
+    await quiet();
+    assert.deepEqual([a.seen.inKernel, b.seen.inKernel], [90, 23]);
+    await c.vfs.makeDirectory("served");
+    a.release();
+    b.release();
+    await Promise.all(calls);
+  });
+
+  it("refuse a change that has waited past the node lease", async () => {
+    const lease = new TestLease(1);
+    const { vfs, plain, release } = hanging(new ThreadBudget(1), "a", lease);
+    const stuck = vfs.stat("hung");
+    const late = vfs.makeDirectory("late");
+    lease.held = false;
+    release();
+    await assert.rejects(late, { code: ErrorCode.LEASE_LOST });
+    await stuck;
+    assert.equal(await plain.stat("late"), null);
+  });
+
+  it("all get their turn, within the limits, in whatever order they end", async () => {
+    for (let seed = 1; seed <= 30; seed++) {
+      const random = Prng.fromSeed(seed);
+      const threads = 1 + random.below(12);
+      const budget = new ThreadBudget(threads);
+      const running: string[] = [];
+      const call = async () => {
+        const [group, lane] = [`${random.below(3)}`, `${random.below(6)}`];
+        const key = `${group} ${lane}`;
+        for (let turns = random.below(200); turns > 0; turns--) await Promise.resolve();
+        await budget.run({ group, lane, laneMax: 2 }, async () => {
+          running.push(key);
+          assert.ok(running.length <= threads && running.filter((each) => each === key).length <= 2);
+          for (let turns = random.below(30); turns > 0; turns--) await Promise.resolve();
+          running.splice(running.indexOf(key), 1);
+        });
+      };
+      await Promise.all(Array.from({ length: 200 }, call));
+    }
+  });
+
+  it("do not keep writes to other files out for more than a second", async () => {
+    const time = new TestTime();
+    const gate = new KernelGate(2, { scheduler: time.runtime(1).scheduler, afterMs: 1000 });
+    const admit = () => {};
+    for (let i = 0; i < 2; i++) void gate.run(admit, () => new Promise(() => {}));
+    let written = false;
+    void gate.run(admit, async () => (written = true));
+    time.advance(999);
+    await quiet();
+    assert.equal(written, false);
+    time.advance(1);
+    await quiet();
+    assert.deepEqual([written, gate.busy], [true, 2]);
+  });
+});
