@@ -1,7 +1,9 @@
 import {
-  chownSync,
   closeSync,
   existsSync,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
   fsyncSync,
   openSync,
   readFileSync,
@@ -9,8 +11,10 @@ import {
   renameSync,
   rmSync,
   statSync,
-  writeSync,
+  writeFileSync,
 } from "node:fs";
+import { dirname } from "node:path";
+import { OPEN_TO_OTHERS, usersText } from "../../protocols/users/read-file.js";
 import { parseUsers } from "../../protocols/users/users-file.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
@@ -32,17 +36,28 @@ export function editUsersFile(
   const fresh = `${target}.new`;
   const descriptor = create(fresh, file);
   try {
-    const text = edit(there ? readFileSync(target, "utf8") : HEAD);
+    const text = edit(there ? usersText(readFileSync(target)) : HEAD);
     parseUsers(text);
-    writeSync(descriptor, text);
+    // Unlike one write(2), this writes everything or throws.
+    writeFileSync(descriptor, text);
+    if (there) keepOwnerAndMode(target, descriptor);
     fsyncSync(descriptor);
-    if (there) keepOwner(target, fresh);
     renameSync(fresh, target);
   } catch (error) {
     rmSync(fresh, { force: true });
-    throw error;
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    throw new HoldfastError(ErrorCode.STORAGE_FAILED, `users file ${file} is unchanged: ${error.message}`, {
+      next: "check the free space there, and run the command as root or as the file's owner",
+    });
   } finally {
     closeSync(descriptor);
+  }
+  // Otherwise a power failure could bring a removed user back.
+  const directory = openSync(dirname(target), "r");
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
   }
 }
 
@@ -66,9 +81,10 @@ function create(fresh: string, file: string): number {
   }
 }
 
-/** The node reads it as its own user, whichever user gives a password. */
-function keepOwner(from: string, to: string): void {
-  const { uid, gid } = statSync(from);
-  const mine = statSync(to);
-  if (mine.uid !== uid || mine.gid !== gid) chownSync(to, uid, gid);
+/** The node reads it as its own user or through its group, whichever user gives a password. It refuses a file that is open to others. */
+function keepOwnerAndMode(from: string, descriptor: number): void {
+  const { uid, gid, mode } = statSync(from);
+  const mine = fstatSync(descriptor);
+  if (mine.uid !== uid || mine.gid !== gid) fchownSync(descriptor, uid, gid);
+  fchmodSync(descriptor, mode & 0o777 & ~OPEN_TO_OTHERS);
 }

@@ -37,12 +37,20 @@ type Line =
 const NAME_LENGTH_MAX = 64;
 const LABEL = /^[\w.-]{1,32}$/;
 const TOKEN = /^\$token\$([\w.-]{1,32})\$([0-9a-f]{64})$/;
+/** What follows the name in a line of smbpasswd(5): uid, LM hash, NT hash and, in all but the oldest, account flags. */
+const SMBPASSWD = /^[^:]*:\d{1,10}:[^:]{32}:([^:]{32}):(?:\[([A-Z ]*)\])?/;
+const NT_HASH = /^[0-9a-f]{32}$/i;
 const NAME_WORDS = `a name has 1 to ${NAME_LENGTH_MAX} characters, none of them : \\ / @ # " and no space at its ends`;
 
 /** The name by which two spellings are one person: `DOMAIN\Anna`, `anna@example.org` and `ANNA` are. */
 export function plainName(spelling: string): string {
   const local = spelling.slice(spelling.lastIndexOf("\\") + 1);
   return (local.split("@", 1)[0] ?? "").normalize("NFC").toLowerCase();
+}
+
+/** The principal that an entry of a share's `users` or `writers` means: the name in `user:NAME` counts as at a login. */
+export function plainPrincipal(entry: string): string {
+  return entry.replace(/(?<=^user:).*/s, plainName);
 }
 
 /** Throws unless it may be the name of a person. */
@@ -146,10 +154,12 @@ function parseLine(raw: string, at: number): Line | null {
   } catch {
     refuse(at, `${JSON.stringify(name)} cannot be a name: ${NAME_WORDS}`);
   }
+  const samba = SMBPASSWD.exec(text);
+  if (samba !== null) return { kind: "account", account: sambaAccount(name, samba[1] ?? "", samba[2] ?? "") };
   const token = TOKEN.exec(secret);
   if (token !== null)
     return { kind: "token", name, token: { label: token[1] ?? "", digest: token[2] ?? "" } };
-  if (nt !== "*" && !/^[0-9a-f]{32}$/i.test(nt)) refuse(at, "the NT hash is neither 32 hex digits nor *");
+  if (nt !== "*" && !NT_HASH.test(nt)) refuse(at, "the NT hash is neither 32 hex digits nor *");
   const password = secret === "*" ? null : parseHash(secret);
   if (password === null && secret !== "*")
     refuse(at, "the password hash is none that this version knows, nor *");
@@ -161,6 +171,12 @@ function parseLine(raw: string, at: number): Line | null {
     kind: "account",
     account: { name, ntHash, password, ...(principal === "" ? {} : { principal }) },
   };
+}
+
+/** No login for accounts that are disabled (D), locked (L), without a password (N), or of machines and domains (W, S, I). */
+function sambaAccount(name: string, nt: string, flags: string): Account {
+  const usable = NT_HASH.test(nt) && !/[DLNWSI]/.test(flags);
+  return { name, ntHash: usable ? Buffer.from(nt, "hex") : null, password: null };
 }
 
 function refuse(line: number, why: string): never {

@@ -6,6 +6,7 @@ import { HoldfastError } from "../../wire/errors.js";
 import { GuessGuard } from "./guess-guard.js";
 import { isPassword, parseHash, tokenDigest } from "./passwords.js";
 import { type ReadUsers, readUsersFile } from "./read-file.js";
+import { RefusalLog } from "./refusal-log.js";
 import { plainName, type User } from "./users-file.js";
 
 export type { User } from "./users-file.js";
@@ -24,6 +25,7 @@ const NOBODY = parseHash(`$scrypt$ln=14,r=8,p=1$${"A".repeat(22)}$${"A".repeat(4
 export class Users {
   /** One for all protocols, so that guessing passwords through several of them gives no more tries. */
   readonly guard: GuessGuard;
+  readonly refusals: RefusalLog;
   private readonly key: Uint8Array;
   private readonly remembered = new Map<
     string,
@@ -41,6 +43,7 @@ export class Users {
     private read: ReadUsers,
   ) {
     this.guard = new GuessGuard(runtime);
+    this.refusals = new RefusalLog(runtime);
     this.key = runtime.random.bytes(32);
     this.close = every(runtime.scheduler, LOOK_EVERY_MS, () => this.look());
   }

@@ -1,0 +1,44 @@
+import type { Runtime } from "../../runtime/api.js";
+import { shorten } from "../../wire/text.js";
+
+const WINDOW_MS = 60_000;
+/** Lines in a window. One client cannot use up all of them, and has enough for fail2ban to act. */
+export const LINES_PER_ADDRESS = 10;
+export const LINES_MAX = 200;
+const NAME_MAX = 80;
+
+/** A login that was refused. */
+export interface Refusal {
+  readonly protocol: string;
+  readonly address: string;
+  /** As the client sent it; empty without one. */
+  readonly user: string;
+  readonly reason: string;
+}
+
+/** Logs refused logins at a bounded rate. */
+export class RefusalLog {
+  private readonly byAddress = new Map<string, number>();
+  private lines = 0;
+  private omitted = 0;
+  private windowEndMs = -Infinity;
+
+  constructor(private readonly runtime: Pick<Runtime, "clock" | "log">) {}
+
+  /** `omitted` in a line counts the refusals since the line before that were not logged. */
+  note({ protocol, address, user, reason }: Refusal): void {
+    const nowMs = this.runtime.clock.monotonicMs();
+    if (nowMs >= this.windowEndMs) {
+      this.windowEndMs = nowMs + WINDOW_MS;
+      this.lines = 0;
+      this.byAddress.clear();
+    }
+    const own = this.byAddress.get(address) ?? 0;
+    if (own >= LINES_PER_ADDRESS || this.lines >= LINES_MAX) return void (this.omitted += 1);
+    this.byAddress.set(address, own + 1);
+    this.lines += 1;
+    const fields = { protocol, address: address.replace(/^::ffff:(?=.*\.)/i, ""), user: shorten(user, NAME_MAX), reason };
+    this.runtime.log.warn(this.omitted === 0 ? fields : { ...fields, omitted: this.omitted }, "login refused");
+    this.omitted = 0;
+  }
+}
