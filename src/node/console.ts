@@ -6,6 +6,7 @@ import { type Entry, isOwnPage, refuse, type Visitor } from "../console/entry.js
 import { ConsoleServer } from "../console/server.js";
 import { connectOver, GrpcClientNetwork, type Session } from "../client/index.js";
 import { ON_BEHALF_OF } from "../protocols/grpc/pass-on.js";
+import { enforceHeaderTimeout } from "../protocols/header-timeout.js";
 import { plainName } from "../protocols/users/users-file.js";
 import type { User, Users } from "../protocols/users/users.js";
 import { DavError } from "../protocols/webdav/errors.js";
@@ -60,7 +61,7 @@ export async function startConsole(
   };
   const entry = new SignIn(
     users,
-    new Login(users, users.guard),
+    new Login(users, users.guard, "console"),
     new Set(operators.map(plainName)),
     runtime.clock,
   );
@@ -72,7 +73,9 @@ export async function startConsole(
   http.on("request", server.serve);
   const listeners = new Listeners("the console");
   await listeners.listen(listen, (socket) => void http.emit("connection", socket));
+  enforceHeaderTimeout(http, SILENCE_MS);
   return async () => {
+    http.close();
     listeners.close();
     listeners.cut();
     await server.close();

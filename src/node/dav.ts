@@ -18,8 +18,9 @@ const BARRIER_MS = 5_000;
 export function webdav(parts: ProtocolParts): readonly Protocol[] {
   const { config, runtime, replica, fileNode, users, shares } = parts;
   if (config.dav === undefined || users === null) return [];
-  const { listen, certificate, key } = config.dav;
+  const { listen, certificate, key, ...settings } = config.dav;
   const dav = {
+    ...settings,
     node: fileNode,
     runtime,
     users,
@@ -64,6 +65,7 @@ export function clusterView(
       }
       return undefined;
     },
+    isDown: () => state.node(name)?.status === v1.NodeStatus.NODE_DOWN,
     takesSessions() {
       const own = state.node(name);
       return own === undefined || takes(own);

@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import type { Server } from "node:https";
+import { createSecureContext } from "node:tls";
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -24,7 +25,7 @@ export class Certificate {
   /** Throws HoldfastError when the files cannot be used. */
   constructor(
     private readonly files: { readonly certificate: string; readonly key: string },
-    private readonly runtime: Runtime,
+    private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
   ) {
     this.mark = this.seen();
     this.pems = this.read();
@@ -58,7 +59,6 @@ export class Certificate {
       const mark = this.seen();
       if (mark === this.mark) return;
       const pems = this.read();
-      // First what throws where the key is another certificate's.
       this.server?.setSecureContext(pems);
       this.pems = pems;
       this.mark = mark;
@@ -79,6 +79,8 @@ export class Certificate {
       const pems = { cert: readFileSync(certificate), key: readFileSync(key) };
       const { validTo } = new X509Certificate(pems.cert);
       if (Date.parse(validTo) < this.runtime.clock.wallMs()) throw new Error(`it was over on ${validTo}`);
+      // Throws where the key is that of another certificate.
+      createSecureContext(pems);
       return pems;
     } catch (error) {
       throw new HoldfastError(

@@ -37,6 +37,15 @@ export function modifiedOf(info: Info): number {
   return (info.modifiedMs ?? 0) - (info.beforeEpochMs ?? 0);
 }
 
+/** A time that a client writes as seconds since 1970, in milliseconds; NaN if it is no number, or not of the years 1 to 9999. */
+export function msOfSeconds(text: string): number {
+  const ms = /^\s*-?\d+(\.\d+)?\s*$/.test(text) ? Math.round(Number(text) * 1000) : Number.NaN;
+  return ms >= FIRST_MS && ms <= LAST_MS ? ms : Number.NaN;
+}
+
+const FIRST_MS = Date.parse("0001-01-01T00:00:00Z");
+const LAST_MS = Date.parse("9999-12-31T23:59:59Z");
+
 /** Judges the conditions of a request that changes something (RFC 9110, 13.2.2); throws 412. */
 export function checkConditions(headers: IncomingHttpHeaders, current: Current | null): void {
   if (!matchesPresent(headers, current) || matchesNone(headers, current))

@@ -1,5 +1,12 @@
 import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import { ASK_AGAIN, SESSION_GONE } from "../caller.js";
+import type { Place } from "./places.js";
+
+/** What a lock was taken on. */
+export interface LockRoot {
+  readonly place: Place;
+  readonly directory: boolean;
+}
 
 /** An answer that is no success. `reason`: the element of RFC 4918 section 16 that names the condition, and what is in it. */
 export class DavError extends Error {
@@ -8,19 +15,25 @@ export class DavError extends Error {
   constructor(
     readonly status: number,
     message: string,
-    readonly reason: { readonly element: string; readonly hrefs?: readonly string[] } | null = null,
+    readonly reason: { readonly element: string; readonly roots?: readonly LockRoot[] } | null = null,
     readonly headers: Readonly<Record<string, string>> = {},
   ) {
     super(message);
   }
 }
 
-/**
- * Nothing that can be said now is true for long. The connection is closed without an answer, and clients come again: Finder
- * takes 503 for "the file is gone", davfs2 throws an upload away at any 4xx.
- */
+/** The request cannot be completed here. The connection is closed without a response, and clients send it again at once. */
 export class NoAnswer extends Error {
   override readonly name = "NoAnswer";
+}
+
+/** The request has waited in vain for the storage or the cluster: 503. */
+export class Unavailable extends NoAnswer {}
+
+/** What a transient error of the file node means for a request that cannot go on waiting. */
+export function givenUp({ code, message }: HoldfastError): NoAnswer {
+  const waited = ASK_AGAIN.has(code) || code === ErrorCode.FILE_NOT_AVAILABLE;
+  return waited ? new Unavailable(message) : new NoAnswer(message);
 }
 
 /** Refusals that pass by themselves, or with the session that a request had here. */
@@ -63,6 +76,6 @@ const STATUS = new Map<ErrorCode, number>([
 export function statusOf(error: HoldfastError): number {
   // The rules tell a file that is in use from one that may not be touched by their words alone.
   if (error.code === ErrorCode.ACCESS_DENIED)
-    return /\bopen\b|marked for deletion/.test(error.message) ? 423 : 403;
+    return / (is open|are open|is marked for deletion)$/.test(error.message) ? 423 : 403;
   return NOTHING_THERE.has(error.code) ? 404 : (STATUS.get(error.code) ?? 500);
 }

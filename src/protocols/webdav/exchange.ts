@@ -9,10 +9,11 @@ import type { Files, Info } from "./files.js";
 import { type ConditionList, ifHolds, parseIf, tokensIn } from "./if-header.js";
 import type { LockKeeper } from "./lock-keeper.js";
 import { type Change, checkLocks, locksCovering } from "./locks.js";
-import { type Place, placeOfUrl } from "./places.js";
+import type { Place } from "./places.js";
 import type { PropertyStore } from "./property-store.js";
 import type { Sessions } from "./sessions.js";
-import { escaped } from "./xml.js";
+import type { Urls } from "./urls.js";
+import { type Element, escaped, parseXml } from "./xml.js";
 
 const DEPTHS = new Map(Object.entries({ 0: 0, 1: 1, infinity: Infinity }));
 
@@ -38,12 +39,17 @@ export class Exchange {
     readonly request: IncomingMessage,
     readonly response: ServerResponse,
     readonly user: User,
-    readonly place: Place,
+    readonly urls: Urls,
     readonly files: Files,
   ) {
     const header = this.header("if");
     this.ifLists = header === undefined ? [] : parseIf(header);
     this.tokens = tokensIn(this.ifLists);
+  }
+
+  /** What the request line names, in the Unicode form that the client has used. */
+  get place(): Place {
+    return this.urls.place;
   }
 
   get method(): string {
@@ -55,10 +61,11 @@ export class Exchange {
     return Array.isArray(value) ? value.join(", ") : value;
   }
 
-  /** `Depth` as a number of levels; throws 400 for one that is not among `allowed`. */
-  depth(allowed: readonly number[], absent: number): number {
+  /** `Depth` as a number of levels; throws 400 for one that is not `allowed`. Ignored for all but directories (RFC 4918, 10.2). */
+  depth(info: Info | null, allowed: readonly number[]): number {
+    if (!info?.directory) return 0;
     const text = this.header("depth")?.trim().toLowerCase();
-    const depth = text === undefined ? absent : (DEPTHS.get(text) ?? -1);
+    const depth = text === undefined ? Infinity : (DEPTHS.get(text) ?? -1);
     if (allowed.includes(depth)) return depth;
     throw new DavError(400, `Depth: ${text} is not for ${this.method} here`);
   }
@@ -67,9 +74,13 @@ export class Exchange {
   destination(): Place {
     const text = this.header("destination");
     if (text === undefined) throw new DavError(400, `${this.method} wants a Destination`);
-    const place = placeOfUrl(text, this.header("host"));
-    if (place === null) throw new DavError(502, "the destination is on another server");
-    return place;
+    const place = this.urls.placeOf(text);
+    if (place !== null) return place;
+    throw new DavError(
+      502,
+      `the destination ${text} is not below ${this.urls.origin.host ?? ""}${this.urls.root}. Behind a proxy, pass on the ` +
+        "client's Host header, or set dav.trustedProxies and send X-Forwarded-Host",
+    );
   }
 
   /** Tells a client that waits before it sends its body to go on. */
@@ -96,6 +107,11 @@ export class Exchange {
     return Buffer.concat(pieces);
   }
 
+  /** A body as XML. */
+  xml(body: Buffer): Element {
+    return parseXml(body, /;\s*charset="?([\w.:-]+)/i.exec(this.header("content-type") ?? "")?.[1]);
+  }
+
   /** Judges, in this order, rights, the conditions of HTTP, those of `If`, and locks (throws 403, 412, 412, 423). */
   async admit(info: Info | null, changes: readonly Change[]): Promise<void> {
     const closed = changes.find(({ place }) => !this.server.mayWrite(this.user.principal, place.share));
@@ -109,9 +125,10 @@ export class Exchange {
     if (this.ifLists.length === 0) return;
     const { view } = this.server;
     const holds = await ifHolds(this.ifLists, async (url) => {
-      const place = url === undefined ? this.place : placeOfUrl(url, this.header("host"));
-      if (place === null) return { etag: null, tokens: new Set() };
-      const there = url === undefined ? info : (await this.files.find(place)).info;
+      const asked = url === undefined ? this.place : this.urls.placeOf(url);
+      if (asked === null) return { etag: null, tokens: new Set() };
+      const { place, info: found } = await this.files.find(asked);
+      const there = url === undefined ? info : found;
       return {
         etag: there === null ? null : etagOf(there),
         tokens: new Set(locksCovering(view, place).map((lock) => lock.token)),
@@ -144,9 +161,10 @@ export const XML_TYPE = "application/xml; charset=utf-8";
 export const XML_HEAD = '<?xml version="1.0" encoding="utf-8"?>\n';
 
 /** The body of an error that has a name (RFC 4918, section 16). */
-export function errorXml(error: DavError): string {
-  const hrefs = (error.reason?.hrefs ?? []).map((href) => `<D:href>${escaped(href)}</D:href>`).join("");
+export function errorXml(error: DavError, urls: Urls | null): string {
+  const hrefs = new Set(error.reason?.roots?.flatMap(({ place, directory }) => urls?.href(place, directory) ?? []));
+  const inner = [...hrefs].map((href) => `<D:href>${escaped(href)}</D:href>`).join("");
   const element = error.reason?.element ?? "";
   const message = `<message xmlns="urn:holdfast">${escaped(error.message)}</message>`;
-  return `<D:error xmlns:D="DAV:"><D:${element}>${hrefs}</D:${element}>${message}</D:error>`;
+  return `<D:error xmlns:D="DAV:"><D:${element}>${inner}</D:${element}>${message}</D:error>`;
 }

@@ -5,14 +5,14 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { CallOptions } from "../caller.js";
-import { DavError, NoAnswer, NOTHING_THERE, PASSING } from "./errors.js";
-import { parentOf, type Place } from "./places.js";
+import { DavError, givenUp, NoAnswer, NOTHING_THERE, PASSING, Unavailable } from "./errors.js";
+import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
 
 /** What stands at a place. */
 export type Info = v1.IFileInfo;
 
-/** How long a request waits for an answer; then its connection is closed. */
+/** How long a request waits for an answer. */
 const PATIENCE_MS = 10_000;
 const PAUSE_MS = 50;
 
@@ -22,6 +22,12 @@ const ACCESS = {
   write: access.readData | access.writeData,
   attributes: access.writeAttributes,
 } as const;
+
+/** A place as it is spelled on the storage, and what stands there; null: nothing. */
+export interface Found {
+  readonly place: Place;
+  readonly info: Info | null;
+}
 
 /** A file that was opened for one request. */
 export interface OpenFile {
@@ -48,6 +54,11 @@ export class Files {
     private readonly runtime: Runtime,
   ) {}
 
+  /** The same in the name of another user. */
+  as(principal: string): Files {
+    return new Files(this.sessions, { ...this.client, principal }, this.runtime);
+  }
+
   /** The names of all shares. */
   async shares(): Promise<readonly string[]> {
     return (await this.session()).shares;
@@ -70,18 +81,30 @@ export class Files {
   }
 
   /**
-   * What a client means by a name: it itself, or else what stands there in the other way to write its letters. Finder sends
-   * accents apart from their letters.
+   * What a client means by a path. Each component is the entry of that very name, or else the one in the other Unicode form:
+   * Finder decomposes accents, most others compose them. Where nothing stands, the place is in the directory that exists.
    */
-  async find(place: Place): Promise<{ readonly place: Place; readonly info: Info | null }> {
-    const info = await this.stat(place);
-    if (info !== null || ASCII.test(place.path)) return { place, info };
-    for (const form of ["NFC", "NFD"] as const) {
-      const other = { share: place.share, path: place.path.normalize(form) };
-      const there = other.path === place.path ? null : await this.stat(other);
+  async find(place: Place): Promise<Found> {
+    if (isAscii(place.path)) return { place, info: await this.stat(place) };
+    const info = await this.statIfValid(place);
+    if (info !== null) return { place, info };
+    const parent = await this.find(parentOf(place));
+    const name = nameOf(place);
+    const forms = parent.info?.directory ? [name, name.normalize("NFC"), name.normalize("NFD")] : [];
+    for (const form of new Set(forms)) {
+      const other = childOf(parent.place, form);
+      const there = other.path === place.path ? null : await this.statIfValid(other);
       if (there !== null) return { place: other, info: there };
     }
-    return { place, info };
+    return { place: childOf(parent.place, name), info: null };
+  }
+
+  /** A name may fit the length limit in one Unicode form only. */
+  private statIfValid(place: Place): Promise<Info | null> {
+    return this.stat(place).catch((error: unknown) => {
+      if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_INVALID) return null;
+      throw error;
+    });
   }
 
   /** What is in a folder, page by page, in the order of names. */
@@ -116,6 +139,11 @@ export class Files {
     );
   }
 
+  /** Runs a call that may be repeated, in the session that has its handle or its staged content. */
+  call(body: v1.IFileRequest, session: DavSession): Promise<v1.IFileResponse> {
+    return this.whenAvailable(() => session.caller.call(body));
+  }
+
   /** Runs a call that must happen once; `at`: in the session that has the handle. */
   async change(body: v1.IFileRequest, at?: DavSession, options: CallOptions = {}): Promise<v1.IFileResponse> {
     const session = at ?? (await this.session());
@@ -125,15 +153,15 @@ export class Files {
       if (thrown instanceof NoAnswer) throw thrown;
       const error = HoldfastError.from(thrown);
       // Whatever else passes leaves open what became of the call.
-      throw PASSING.has(error.code) ? new NoAnswer(error.message) : error;
+      throw PASSING.has(error.code) ? givenUp(error) : error;
     }
   }
 
-  /** Waits a little for what will pass; throws NoAnswer when the request has waited long enough. */
+  /** Waits a little for what will pass; throws Unavailable when the request has waited long enough. */
   async pause(why: Error): Promise<void> {
     const { clock, scheduler } = this.runtime;
     this.waitingMs ??= clock.monotonicMs();
-    if (clock.monotonicMs() >= this.waitingMs + PATIENCE_MS) throw new NoAnswer(why.message);
+    if (clock.monotonicMs() >= this.waitingMs + PATIENCE_MS) throw new Unavailable(why.message);
     await sleep(scheduler, PAUSE_MS);
   }
 
@@ -190,20 +218,19 @@ export class Files {
   private opened(session: DavSession, reply: v1.IOpenReply | null | undefined): OpenFile {
     const handle = reply?.handle ?? null;
     const info = reply?.info ?? {};
-    const call = (body: v1.IFileRequest) => session.caller.call(body);
+    const call = (body: v1.IFileRequest) => this.call(body, session);
     return {
       info,
       session,
       handle,
       stat: async () => (await call({ stat: { handle } })).stat?.info ?? {},
-      read: async (offset, length) =>
-        (await this.whenAvailable(() => call({ read: { handle, offset, length } }))).read?.data ??
-        new Uint8Array(0),
+      read: async (offset, length) => (await call({ read: { handle, offset, length } })).read?.data ?? new Uint8Array(0),
       write: async (offset, data) => void (await call({ write: { handle, offset, data } })),
-      setModified: async (ms) => void (await this.change({ setInfo: { handle, modifiedMs: ms } }, session)),
+      setModified: async (ms) => {
+        const time = ms < 0 ? { basic: { modified: { beforeEpochMs: -ms } } } : { modifiedMs: ms };
+        await this.change({ setInfo: { handle, ...time } }, session);
+      },
       close: async () => void (await session.caller.call({ close: { handle } }, { once: true })),
     };
   }
 }
-
-const ASCII = /^[\0-\x7f]*$/;

@@ -13,7 +13,8 @@ export interface ConditionList {
   readonly conditions: readonly Condition[];
 }
 
-const PART = /\s*(?:<([^<>\s]*)>|(\()|(\))|\[((?:W\/)?"[^"]*")\]|(Not)(?=[\s<[]))\s*/iy;
+// Not \s within a URL: that matches 0xA0, a byte of many letters in raw UTF-8.
+const PART = /\s*(?:<([^<> \t]*)>|(\()|(\))|\[((?:W\/)?"[^"]*")\]|(Not)(?=[\s<[]))\s*/iy;
 
 /** Reads an `If` header (RFC 4918, 10.4.2); throws 400. */
 export function parseIf(header: string): ConditionList[] {

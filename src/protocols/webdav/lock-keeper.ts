@@ -120,7 +120,7 @@ export class LockKeeper {
   private async takeUp(id: number): Promise<void> {
     const session = this.view.session(id);
     if (this.stopped || session?.owner !== this.view.node) return;
-    const locks = [...this.view.handlesOfSession(id)].filter((handle) => lockOf(handle) !== null);
+    const locks = [...this.view.handlesOfSession(id)].filter((handle) => lockOf(this.view, handle) !== null);
     if (locks.length === 0 || this.sessions.at(id) !== undefined) return;
     try {
       await this.sessions.takeUp(session, locks);
@@ -136,7 +136,7 @@ export class LockKeeper {
     for (const session of [...this.sessions.all()]) {
       const handles = [...this.view.handlesOfSession(session.id)].filter(isOpen);
       if (handles.length === 0 && nowMs - session.usedMs > IDLE_MS) await this.sessions.end(session);
-      for (const lock of handles.flatMap((handle) => lockOf(handle) ?? [])) {
+      for (const lock of handles.flatMap((handle) => lockOf(this.view, handle) ?? [])) {
         const key = keyOf(lock);
         const deadline = this.deadlines.get(key) ?? nowMs + lock.seconds * 1000;
         this.deadlines.set(key, deadline);

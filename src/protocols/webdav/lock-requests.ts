@@ -1,27 +1,24 @@
 import { limits } from "../../wire/limits.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
-import { activeLock, checkNewLock, type Lock, type LockNote, locksAt, locksCovering } from "./locks.js";
+import { activeLock, checkNewLock, type Lock, type LockNote, locksAt, locksCovering, SECONDS_MAX, SECONDS_MIN } from "./locks.js";
 import type { Place } from "./places.js";
-import { childNamed, DAV, elementsOf, parseXml, writeXml } from "./xml.js";
-
-const SECONDS_MIN = 60;
-const SECONDS_MAX = 3600;
+import { childNamed, DAV, type Element, elementsOf, writeXml } from "./xml.js";
 
 /** LOCK: a new lock, also on a name that nothing stands under yet; without a body an older one goes on. */
 export async function lock(exchange: Exchange): Promise<void> {
   const body = await exchange.body();
   const seconds = secondsOf(exchange.header("timeout"));
   if (body.length === 0) return refresh(exchange, seconds);
-  const { files, server, user } = exchange;
-  const wish = wishOf(body);
-  const deep = exchange.depth([0, Infinity], Infinity) === Infinity;
+  const { files, server } = exchange;
+  const wish = wishOf(exchange.xml(body));
   const { place, info } = await files.find(exchange.place);
+  const deep = exchange.depth(info, [0, Infinity]) === Infinity;
   if (place.share === "") throw new DavError(403, "the list of shares cannot be locked");
   if (info === null) await files.checkParent(place);
   await exchange.admit(info, info === null ? [{ place, name: true }] : []);
   const directory = info?.directory ?? false;
-  const note: LockNote = { ...wish, deep: deep && directory, seconds, token: newToken(exchange) };
+  const note: LockNote = { ...wish, deep, seconds, token: newToken(exchange) };
   checkNewLock(server.view, place, note);
   const made = await server.locks.take(
     files,
@@ -31,7 +28,7 @@ export async function lock(exchange: Exchange): Promise<void> {
   );
   const taken = lockWith(exchange, place, note.token);
   await undoUnlessAlone(exchange, taken);
-  exchange.answerXml(made ? 201 : 200, discovery(taken, user.principal, seconds), {
+  exchange.answerXml(made ? 201 : 200, discovery(exchange, taken, seconds), {
     "lock-token": `<${note.token}>`,
   });
 }
@@ -64,7 +61,7 @@ async function refresh(exchange: Exchange, seconds: number): Promise<void> {
   if (found === undefined) throw new DavError(412, "no lock of yours that covers it was handed in");
   await server.locks.sessionOf(found, files);
   server.locks.refresh(found, seconds);
-  exchange.answerXml(200, discovery(found, user.principal, seconds));
+  exchange.answerXml(200, discovery(exchange, found, seconds));
 }
 
 /** UNLOCK: by its token, at any URL that the lock covers. */
@@ -94,8 +91,7 @@ function newToken(exchange: Exchange): string {
   return `urn:uuid:${bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")}`;
 }
 
-function wishOf(body: Buffer): { exclusive: boolean; owner: string } {
-  const root = parseXml(body);
+function wishOf(root: Element): { exclusive: boolean; owner: string } {
   if (root.space !== DAV || root.name !== "lockinfo") throw new DavError(400, "the body is no lockinfo");
   const [scope, type] = ["lockscope", "locktype"].map((name) => {
     const found = childNamed(root, name);
@@ -119,6 +115,6 @@ function secondsOf(header: string | undefined): number {
   return SECONDS_MAX;
 }
 
-function discovery(found: Lock, principal: string, seconds: number): string {
-  return `<D:prop xmlns:D="DAV:"><D:lockdiscovery>${activeLock(found, principal, seconds)}</D:lockdiscovery></D:prop>`;
+function discovery({ user, urls }: Exchange, found: Lock, seconds: number): string {
+  return `<D:prop xmlns:D="DAV:"><D:lockdiscovery>${activeLock(found, user.principal, urls, seconds)}</D:lockdiscovery></D:prop>`;
 }

@@ -1,10 +1,14 @@
+import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { hex } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import type { ClusterView } from "./cluster-view.js";
-import { DavError } from "./errors.js";
-import { hrefOf, parentOf, type Place, samePlace } from "./places.js";
-import { escaped } from "./xml.js";
+import { DavError, type LockRoot } from "./errors.js";
+import { parentOf, type Place, samePlace } from "./places.js";
+import { CLIENT_NAME } from "./sessions.js";
+import type { Urls } from "./urls.js";
+import { DAV, escaped, parseXml, writeXml } from "./xml.js";
 
 /** What a lock's handle carries along for this adapter at its next owner. */
 export interface LockNote {
@@ -27,6 +31,10 @@ export interface Lock extends LockNote {
   readonly principal: string;
 }
 
+/** The timeouts that are granted. */
+export const SECONDS_MIN = 60;
+export const SECONDS_MAX = 3600;
+
 const MARK = "webdav-lock ";
 
 /** The note alone, without where the lock is and whose. */
@@ -39,23 +47,49 @@ export function lockBlob(note: LockNote): Uint8Array {
   return Buffer.from(MARK + JSON.stringify(note));
 }
 
-/** The lock that a handle is; null for those of other protocols and for closed ones. */
-export function lockOf(handle: v1.IHandleRecord): Lock | null {
-  const blob = Buffer.from(handle.blob ?? []);
-  if (handle.state !== v1.HandleState.HANDLE_OPEN || blob.toString("latin1", 0, MARK.length) !== MARK)
-    return null;
-  const note = JSON.parse(blob.toString("utf8", MARK.length)) as LockNote;
+/**
+ * The lock that a handle is; null for those of other protocols and for closed ones. Any client may give its handle any blob, so
+ * that counts only on a handle and in a session such as this adapter opens. Such a handle needs the permission to write.
+ */
+export function lockOf(view: ClusterView, handle: v1.IHandleRecord): Lock | null {
+  const isOwn =
+    handle.state === v1.HandleState.HANDLE_OPEN &&
+    handle.putsOnly &&
+    ((handle.grantedAccess ?? 0) & access.writeData) !== 0 &&
+    view.session(handle.sessionId ?? 0)?.clientName?.startsWith(CLIENT_NAME);
+  const note = isOwn ? parseNote(Buffer.from(handle.blob ?? [])) : null;
+  if (note === null) return null;
   const place = { share: handle.share ?? "", path: handle.path ?? "" };
   return { ...note, place, handle, principal: handle.principal ?? "" };
 }
 
-function locksOf(handles: Iterable<v1.IHandleRecord>): Lock[] {
-  return [...handles].flatMap((handle) => lockOf(handle) ?? []);
+/** Null for anything that `lockBlob` would not have written. */
+export function parseNote(blob: Buffer): LockNote | null {
+  if (blob.toString("latin1", 0, MARK.length) !== MARK) return null;
+  try {
+    const fields = JSON.parse(blob.toString("utf8", MARK.length)) as Record<keyof LockNote, unknown>;
+    const { token, owner, exclusive, deep, seconds } = fields;
+    if (typeof token !== "string" || !/^urn:uuid:[0-9a-f-]{36}$/.test(token)) return null;
+    if (typeof exclusive !== "boolean" || typeof deep !== "boolean") return null;
+    if (typeof seconds !== "number" || !Number.isInteger(seconds) || seconds < 1 || seconds > SECONDS_MAX) return null;
+    if (typeof owner !== "string" || Buffer.byteLength(owner) > limits.davOwnerBytesMax) return null;
+    if (owner === "") return { token, owner, exclusive, deep, seconds };
+    // It goes into other users' responses: written anew, it is one well-formed element.
+    const element = parseXml(Buffer.from(owner));
+    if (element.space !== DAV || element.name !== "owner") return null;
+    return { token, owner: writeXml(element), exclusive, deep, seconds };
+  } catch {
+    return null;
+  }
+}
+
+function locksOf(view: ClusterView, handles: Iterable<v1.IHandleRecord>): Lock[] {
+  return [...handles].flatMap((handle) => lockOf(view, handle) ?? []);
 }
 
 /** The locks on this very place. */
 export function locksAt(view: ClusterView, { share, path }: Place): Lock[] {
-  return share === "" ? [] : locksOf(view.handlesAt(share, path));
+  return share === "" ? [] : locksOf(view, view.handlesAt(share, path));
 }
 
 /** The locks that cover a place: its own, and those on folders above that reach down to it. */
@@ -69,7 +103,7 @@ export function locksCovering(view: ClusterView, place: Place): Lock[] {
 }
 
 export function locksBelow(view: ClusterView, { share, path }: Place): Lock[] {
-  return share === "" ? [] : locksOf(view.handlesBelow(share, path));
+  return share === "" ? [] : locksOf(view, view.handlesBelow(share, path));
 }
 
 /** What a request changes, as far as locks are concerned (RFC 4918, section 7). */
@@ -104,16 +138,13 @@ export function checkLocks(
       !mine(lock) &&
       (lock.exclusive || !touched.some((other) => mine(other) && samePlace(other.place, lock.place))),
   );
-  if (missing.length === 0) return;
-  throw new DavError(423, `it is locked by ${whose(missing[0])}`, {
-    element: "lock-token-submitted",
-    hrefs: [...new Set(missing.map(rootOf))],
-  });
+  if (missing.length > 0) throw lockedBy(missing, "lock-token-submitted");
 }
 
-/** For people: a name without its kind. */
-function whose(lock: Lock | undefined): string {
-  return lock?.principal.replace(/^user:/, "") ?? "somebody";
+/** 423 for locks that are in the way; `element` names the condition. */
+export function lockedBy(locks: readonly Lock[], element: string): DavError {
+  const who = locks[0]?.principal.replace(/^user:/, "") ?? "somebody";
+  return new DavError(423, `it is locked by ${who}`, { element, roots: locks.map(rootOf) });
 }
 
 /** The rules name a handle that is in the way by its id, which tells people nothing: this adds whose it is. */
@@ -126,8 +157,8 @@ export function withHolder(view: ClusterView, { share, path }: Place, thrown: un
   return who ? new DavError(423, `${who} has it open: ${thrown.message}`) : thrown;
 }
 
-function rootOf(lock: Lock): string {
-  return hrefOf(lock.place, lock.handle.directory ?? false);
+function rootOf(lock: Lock): LockRoot {
+  return { place: lock.place, directory: lock.handle.directory ?? false };
 }
 
 /** Throws 423 where a new lock would meet another one that does not go with it. */
@@ -139,20 +170,17 @@ export function checkNewLock(
 ): void {
   const near = [...locksCovering(view, place), ...(wanted.deep ? locksBelow(view, place) : [])];
   const others = near.filter((lock) => lock.token !== except && (lock.exclusive || wanted.exclusive));
-  if (others.length === 0) return;
-  throw new DavError(423, `it is locked by ${whose(others[0])}`, {
-    element: "no-conflicting-lock",
-    hrefs: [...new Set(others.map(rootOf))],
-  });
+  if (others.length > 0) throw lockedBy(others, "no-conflicting-lock");
 }
 
 /** A lock as `lockdiscovery` tells it. Its token is its user's alone: a client that has it may write. */
-export function activeLock(lock: Lock, principal: string, seconds = lock.seconds): string {
+export function activeLock(lock: Lock, principal: string, urls: Urls, seconds: number): string {
+  const { place, directory } = rootOf(lock);
   const token =
     lock.principal === principal ? `<D:locktoken><D:href>${escaped(lock.token)}</D:href></D:locktoken>` : "";
   return (
     `<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:${lock.exclusive ? "exclusive" : "shared"}/></D:lockscope>` +
     `<D:depth>${lock.deep ? "infinity" : "0"}</D:depth>${lock.owner}<D:timeout>Second-${seconds}</D:timeout>${token}` +
-    `<D:lockroot><D:href>${escaped(rootOf(lock))}</D:href></D:lockroot></D:activelock>`
+    `<D:lockroot><D:href>${escaped(urls.href(place, directory))}</D:href></D:lockroot></D:activelock>`
   );
 }

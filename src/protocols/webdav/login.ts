@@ -1,5 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import { utf8OrLatin1 } from "../legacy-text.js";
 import { GuessGuard } from "../users/guess-guard.js";
 import type { User, Users } from "../users/users.js";
 import { DavError } from "./errors.js";
@@ -12,38 +13,49 @@ export class Login {
     { readonly header: string; readonly users: string; readonly user: User }
   >();
 
+  /** `protocol` names the listener in the log. */
   constructor(
     private readonly users: Users,
     private readonly guard: GuessGuard,
+    private readonly protocol: string,
   ) {}
 
-  /** Throws 401 with what to send. */
-  async of(request: IncomingMessage): Promise<User> {
+  /** Throws 401 with what to send. `address` is the client's, where that is not the connection's peer. */
+  async of(request: IncomingMessage, address = request.socket.remoteAddress ?? ""): Promise<User> {
     const header = request.headers.authorization;
     if (header === undefined) throw refusal("log in with a name and a password");
     const { socket } = request;
     const known = this.known.get(socket);
     if (known?.header === header && known.users === this.users.digest) return known.user;
-    const user = await this.guard.judge(socket.remoteAddress ?? "", () => this.judge(header));
+    const user = await this.guard.judge(address, () => this.judge(header, address));
     if (user === null) throw refusal("name or password is wrong");
     this.known.set(socket, { header, users: this.users.digest, user });
     return user;
   }
 
-  private judge(header: string): Promise<User | null> | User | null {
+  private async judge(header: string, address: string): Promise<User | null> {
+    const { users, protocol } = this;
+    const refused = (reason: string, user = ""): null => {
+      users.refusals.note({ protocol, address, user, reason });
+      return null;
+    };
     const [, kind = "", text = ""] = /^(\w+) +(\S+)\s*$/.exec(header) ?? [];
-    if (kind.toLowerCase() === "bearer") return this.users.byToken(text);
-    if (kind.toLowerCase() !== "basic") return null;
-    const pair = textOf(Buffer.from(text, "base64"));
+    if (kind.toLowerCase() === "bearer") return users.byToken(text) ?? refused("unknown token");
+    if (kind.toLowerCase() !== "basic") return refused("the scheme is neither Basic nor Bearer");
+    // Older clients write Latin-1, whatever they are asked for.
+    const pair = utf8OrLatin1(Buffer.from(text, "base64"));
     const colon = pair.indexOf(":");
-    return colon < 1 ? null : this.users.login(pair.slice(0, colon), pair.slice(colon + 1));
+    if (colon < 1) return refused("no user name");
+    const name = pair.slice(0, colon);
+    return (await users.login(name, pair.slice(colon + 1))) ?? refused(reasonFor(users.find(name)), name);
   }
 }
 
-/** Older clients write names and passwords in Latin-1, whatever they are asked for. */
-function textOf(bytes: Buffer): string {
-  const text = bytes.toString("utf8");
-  return text.includes("\ufffd") ? bytes.toString("latin1") : text;
+/** For the log alone: a client is not told whether a user exists. */
+function reasonFor(user: User | null): string {
+  if (user === null) return "unknown user";
+  if (user.password !== null) return "wrong password";
+  return user.ntHash === null ? "the user has no password" : "the user has a password for SMB only";
 }
 
 function refusal(why: string): DavError {

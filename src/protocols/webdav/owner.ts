@@ -2,7 +2,7 @@ import { NoAnswer } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { lockTokenOf } from "./lock-requests.js";
 import { type Lock, locksBelow, locksCovering } from "./locks.js";
-import { type Place, placeOfUrl } from "./places.js";
+import { isAscii, parentOf, type Place } from "./places.js";
 
 /** Clients write it to hand in a token without making it a condition: no lock ever has it. */
 const NO_LOCK = "DAV:no-lock";
@@ -26,8 +26,9 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       if (lock !== undefined) await files.pause(new NoAnswer(`the lock is on its way from ${owner}`));
       else if (!known) await view.upToDate();
       else {
+        const { place } = await files.find(exchange.place);
         for (const token of tokens)
-          if (await server.locks.giveBack(files, exchange.place, token, exchange.user.principal)) return null;
+          if (await server.locks.giveBack(files, place, token, exchange.user.principal)) return null;
         break;
       }
     }
@@ -39,16 +40,20 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
 /** The lock of one of these tokens, wherever the request may mean it. */
 function lockOf(exchange: Exchange, tokens: ReadonlySet<string>): Lock | undefined {
   const { view } = exchange.server;
-  const host = exchange.header("host");
   const urls = [exchange.header("destination"), ...exchange.ifLists.map(({ url }) => url)];
   const tagged = urls.flatMap((url): Place[] => {
-    const place = url === undefined ? null : placeOfUrl(url, host);
+    const place = url === undefined ? null : exchange.urls.placeOf(url);
     return place === null ? [] : [place];
   });
-  for (const place of [exchange.place, ...tagged]) {
+  for (const place of [exchange.place, ...tagged].map(certainPart)) {
     const near = [...locksCovering(view, place), ...locksBelow(view, place)];
     const found = near.find((lock) => tokens.has(lock.token));
     if (found !== undefined) return found;
   }
   return undefined;
+}
+
+/** The longest ancestor with only one spelling. The lock may be on record in another Unicode form of the rest. */
+function certainPart(place: Place): Place {
+  return isAscii(place.path) ? place : certainPart(parentOf(place));
 }

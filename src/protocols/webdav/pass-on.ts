@@ -8,6 +8,7 @@ import { request as httpsRequest } from "node:https";
 import { pipeline } from "node:stream/promises";
 import { rootCertificates } from "node:tls";
 import { NoAnswer } from "./errors.js";
+import type { Origin } from "./origin.js";
 
 /** Marks a request that another node has passed on: it is answered, never passed on again. */
 export const PASSED_ON = "holdfast-passed-on";
@@ -49,10 +50,14 @@ export async function passOn(
   response: ServerResponse,
   { address, tls }: Target,
   from: string,
+  origin: Origin,
 ): Promise<void> {
   const headers: Record<string, string | string[]> = { [PASSED_ON]: from };
   for (const [name, value] of Object.entries(request.headers))
     if (value !== undefined && !OF_CONNECTION.includes(name)) headers[name] = value;
+  // The other node does not take this one for a trusted proxy.
+  if (origin.host !== undefined) headers["host"] = origin.host;
+  delete headers["x-forwarded-host"];
   if (request.headers["transfer-encoding"] !== undefined) headers["transfer-encoding"] = "chunked";
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   const to = { host, port, method: request.method, path: request.url, headers, agent: false };

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import * as paths from "../../wire/paths.js";
 import { DavError } from "./errors.js";
 
@@ -7,59 +8,39 @@ export interface Place {
   readonly path: string;
 }
 
-/** Names that Holdfast keeps for itself, hidden from clients. */
-const RESERVED = ".holdfast";
-
-/** Reads the path of a URL, percent signs and all. Throws 400, or 404 for what is hidden. */
-export function placeOf(urlPath: string): Place {
+/** The decoded components of a URL's path. Throws 400. */
+export function namesOf(urlPath: string): string[] {
   if (urlPath.includes("#")) throw new DavError(400, "a URL has no # in its path: write %23");
   const [path = ""] = urlPath.split("?", 1);
   if (!path.startsWith("/")) throw new DavError(400, "the URL has no path");
-  const [share = "", ...parts] = path
+  return path
     .split("/")
     .filter((part) => part !== "")
     .map(decoded);
-  if ([share, ...parts].some((part) => part.startsWith(RESERVED)))
-    throw new DavError(404, "nothing is there");
-  return { share, path: parts.join("/") };
 }
 
+/** Node gives each byte of a header as one character, so raw and percent-encoded bytes can be decoded together. */
 function decoded(part: string): string {
-  let name: string;
-  try {
-    name = decodeURIComponent(part);
-  } catch {
-    throw new DavError(400, `${part} is no UTF-8 with percent signs`);
-  }
+  if (/%(?![0-9a-f]{2})/i.test(part)) throw new DavError(400, `${part} has a stray %: write %25`);
+  const latin1 = part.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)));
+  const bytes = Buffer.from(latin1, "latin1");
+  const utf8 = isUtf8(bytes);
+  // Older clients send Latin-1, which has no letters there.
+  if (!utf8 && /[\x80-\x9f]/.test(latin1)) throw new DavError(400, `${part} is neither UTF-8 nor Latin-1`);
+  const name = utf8 ? bytes.toString("utf8") : latin1;
   if (name === "." || name === ".." || /[/\0]/.test(name))
     throw new DavError(400, `${JSON.stringify(name)} is no name`);
   return name;
 }
 
-/** The place in an answer: always the same spelling, a folder with its last slash. */
-export function hrefOf({ share, path }: Place, directory: boolean): string {
-  const parts = [share, ...path.split("/")].filter((part) => part !== "").map(encodeURIComponent);
-  return `/${parts.join("/")}${directory && parts.length > 0 ? "/" : ""}`;
+/** True for names or paths that differ at most in their Unicode form. */
+export function sameName(a: string, b: string): boolean {
+  return a === b || a.normalize("NFC") === b.normalize("NFC");
 }
 
-/**
- * A URL in a header, whole or its path alone. Null: of another server. A proxy that ends TLS changes the scheme, so only host
- * and path count.
- */
-export function placeOfUrl(text: string, host: string | undefined): Place | null {
-  if (text.startsWith("/")) return placeOf(text);
-  const match = /^(https?):\/\/([^/?#]+)(.*)$/i.exec(text);
-  if (match === null) throw new DavError(400, `${text} is no URL of http or https`);
-  const [, , authority = "", rest = ""] = match;
-  if (bare(authority) !== bare(host ?? authority)) return null;
-  return placeOf(rest === "" ? "/" : rest);
-}
-
-function bare(authority: string): string {
-  return authority
-    .toLowerCase()
-    .replace(/^[^@]*@/, "")
-    .replace(/:(80|443)$/, "");
+/** Such a name or path has only one Unicode form. */
+export function isAscii(name: string): boolean {
+  return /^[\0-\x7f]*$/.test(name);
 }
 
 export function samePlace(a: Place, b: Place): boolean {

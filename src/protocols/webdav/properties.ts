@@ -7,7 +7,7 @@ import { activeLock, type Lock } from "./locks.js";
 import { nameOf, type Place } from "./places.js";
 import type { DeadProperty } from "./property-store.js";
 import { typeOf } from "./read.js";
-import { DAV, escaped } from "./xml.js";
+import { DAV, escaped, fitsXml } from "./xml.js";
 
 /** A file or folder whose properties are asked for. */
 export interface Item {
@@ -50,10 +50,11 @@ const USUAL: Readonly<Record<string, Live>> = {
   getetag: ({ info }) => (info.fileId ? escaped(etagOf(info)) : null),
   getcontenttype: ({ info, place }) =>
     info.directory ? "httpd/unix-directory" : escaped(typeOf(nameOf(place))),
-  displayname: ({ place }) => escaped(nameOf(place)),
+  // Without it clients use the href, which can carry any name.
+  displayname: ({ place }) => (fitsXml(nameOf(place)) ? escaped(nameOf(place)) : null),
   supportedlock: ({ place }) => (place.share === "" ? "" : SUPPORTED),
-  lockdiscovery: ({ locks }, { server, user }) =>
-    locks.map((lock) => activeLock(lock, user.principal, server.locks.secondsLeft(lock))).join(""),
+  lockdiscovery: ({ locks }, { server, user, urls }) =>
+    locks.map((lock) => activeLock(lock, user.principal, urls, server.locks.secondsLeft(lock))).join(""),
 };
 
 /** Those that have to be asked for by name (RFC 4331). */

@@ -3,7 +3,7 @@ import type { Random } from "../../runtime/api.js";
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
-import { DavError, NOTHING_THERE } from "./errors.js";
+import { DavError, NOTHING_THERE, PASSING } from "./errors.js";
 import type { LockNote } from "./locks.js";
 import { isBelow, parentOf, type Place } from "./places.js";
 
@@ -55,7 +55,9 @@ export class PropertyStore {
         return JSON.parse(Buffer.concat(pieces).toString("utf8")) as Kept;
       });
     } catch (error) {
-      if (isAbsent(error) || error instanceof SyntaxError) return NOTHING;
+      // Left by a directory of this name that was replaced by a file past this adapter.
+      const stale = error instanceof HoldfastError && error.code === ErrorCode.FILE_IS_A_DIRECTORY;
+      if (stale || isAbsent(error) || error instanceof SyntaxError) return NOTHING;
       throw error;
     }
   }
@@ -107,7 +109,7 @@ export class PropertyStore {
     const vfs = this.shares.get(from.share);
     if (vfs === undefined || isBelow(to, from)) return;
     await removeTree(vfs, under(to.path));
-    if ((await vfs.stat(under(from.path)).catch(() => null)) === null) return;
+    if ((await vfs.stat(under(from.path)).catch(unlessTransient)) === null) return;
     await makeFolders(vfs, under(parentOf(to).path));
     await vfs.rename(under(from.path), under(to.path));
   }
@@ -132,8 +134,14 @@ function isAbsent(error: unknown): boolean {
   return error instanceof HoldfastError && NOTHING_THERE.has(error.code);
 }
 
+/** Storage that is away for a moment does not say that nothing is kept. */
+function unlessTransient(error: unknown): null {
+  if (error instanceof HoldfastError && PASSING.has(error.code)) throw error;
+  return null;
+}
+
 async function makeFolders(vfs: Vfs, path: string): Promise<void> {
-  if ((await vfs.stat(path).catch(() => null))?.directory) return;
+  if ((await vfs.stat(path).catch(unlessTransient))?.directory) return;
   if (path.includes("/")) await makeFolders(vfs, path.slice(0, path.lastIndexOf("/")));
   try {
     // Left by a file of this name that was replaced by a folder past this adapter.
@@ -151,11 +159,11 @@ async function remove(vfs: Vfs, path: string): Promise<void> {
 }
 
 async function removeTree(vfs: Vfs, path: string): Promise<void> {
-  const stat = await vfs.stat(path).catch(() => null);
+  const stat = await vfs.stat(path).catch(unlessTransient);
   if (stat === null) return;
   if (!stat.directory) return remove(vfs, path);
   for await (const names of vfs.names(path))
     for (const name of names) await removeTree(vfs, `${path}/${name}`);
   await remove(vfs, `${path}/${OWN}`);
-  await vfs.removeDirectory(path).catch(() => undefined);
+  await vfs.removeDirectory(path).catch(unlessTransient);
 }

@@ -1,13 +1,13 @@
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { DavError } from "./errors.js";
 import { type Exchange, XML_HEAD, XML_TYPE } from "./exchange.js";
 import type { Info } from "./files.js";
 import { locksCovering } from "./locks.js";
 import { statusLine } from "./multistatus.js";
-import { childOf, hrefOf, type Place } from "./places.js";
+import { childOf, type Place } from "./places.js";
 import { element, type Item, needsSpace, type PropertyName, propertyXml, USUAL_NAMES } from "./properties.js";
-import { childNamed, DAV, elementsOf, escaped, parseXml } from "./xml.js";
+import { stream } from "./streaming.js";
+import { childNamed, DAV, elementsOf, escaped } from "./xml.js";
 
 /** What is asked of each thing: these names; `all`: also what clients have set; `namesOnly`: no values. */
 interface Question {
@@ -18,30 +18,32 @@ interface Question {
 
 /** PROPFIND: the properties of a thing, or also of what is in a folder. */
 export async function propfind(exchange: Exchange): Promise<void> {
-  const depth = exchange.depth([0, 1, Infinity], Infinity);
-  const question = questionOf(await exchange.body());
-  if (depth === Infinity)
-    throw new DavError(403, "folders are listed one by one", { element: "propfind-finite-depth" });
+  const question = questionOf(exchange, await exchange.body());
   const root = exchange.place.share === "";
   const { place, info } = root
     ? { place: exchange.place, info: { directory: true } }
     : await exchange.files.find(exchange.place);
   if (info === null) throw new DavError(404, "nothing is there");
+  const depth = exchange.depth(info, [0, 1, Infinity]);
+  if (depth === Infinity)
+    throw new DavError(403, "folders are listed one by one", { element: "propfind-finite-depth" });
   await exchange.checkIf(root ? null : info);
-  const first = await response(exchange, question, place, info);
-  exchange.response.writeHead(207, { "content-type": XML_TYPE });
   const parts = async function* () {
-    yield `${XML_HEAD}<D:multistatus xmlns:D="DAV:">${first}`;
-    if (depth === 1 && info.directory) yield* members(exchange, question, place);
-    yield "</D:multistatus>";
+    let unsent = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">${await response(exchange, question, place, info)}`;
+    if (depth === 1)
+      for await (const page of members(exchange, question, place)) {
+        yield unsent + page;
+        unsent = "";
+      }
+    yield `${unsent}</D:multistatus>`;
   };
-  await pipeline(Readable.from(parts()), exchange.response);
+  await stream(exchange.response, 207, { "content-type": XML_TYPE }, parts());
 }
 
-function questionOf(body: Buffer): Question {
+function questionOf(exchange: Exchange, body: Buffer): Question {
   const everything = { names: USUAL_NAMES, all: true, namesOnly: false };
   if (body.length === 0) return everything;
-  const root = parseXml(body);
+  const root = exchange.xml(body);
   if (root.space !== DAV || root.name !== "propfind") throw new DavError(400, "the body is no propfind");
   const asked = (name: string): PropertyName[] => {
     const found = childNamed(root, name);
@@ -63,12 +65,8 @@ function unique(names: readonly PropertyName[]): PropertyName[] {
 async function* members(exchange: Exchange, question: Question, place: Place): AsyncGenerator<string> {
   const { files, server } = exchange;
   if (place.share === "") {
-    for (const share of await files.shares()) {
-      const inside = { share, path: "" };
-      const info = await files.stat(inside);
-      if (info !== null) yield await response(exchange, question, inside, info);
-    }
-    return;
+    const shares = (await files.shares()).map((share) => shareResponse(exchange, question, { share, path: "" }));
+    return yield (await Promise.all(shares)).join("");
   }
   // Most folders have nothing kept beside their files: then it is not looked for file by file.
   const kept = await server.properties.namesIn(place);
@@ -79,6 +77,17 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
       parts.push(await response(exchange, question, childOf(place, name), info, kept.has(name)));
     }
     yield parts.join("");
+  }
+}
+
+/** A share whose directory the node may not read is still listed, like any such directory. */
+async function shareResponse(exchange: Exchange, question: Question, place: Place): Promise<string> {
+  try {
+    const info = await exchange.files.stat(place);
+    return info === null ? "" : await response(exchange, question, place, info);
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== ErrorCode.ACCESS_DENIED) throw error;
+    return response(exchange, question, place, { directory: true }, false);
   }
 }
 
@@ -115,6 +124,6 @@ async function response(
   const propstat = (inner: string, status: number) =>
     `<D:propstat><D:prop>${inner}</D:prop>${statusLine(status)}</D:propstat>`;
   const ok = found !== "" || missing === "" ? propstat(found, 200) : "";
-  const href = `<D:href>${escaped(hrefOf(place, directory))}</D:href>`;
+  const href = `<D:href>${escaped(exchange.urls.href(place, directory))}</D:href>`;
   return `<D:response>${href}${ok}${missing === "" ? "" : propstat(missing, 404)}</D:response>`;
 }

@@ -1,8 +1,8 @@
 import { closing } from "../../runtime/closing.js";
+import { msOfSeconds } from "./conditions.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { statusLine } from "./multistatus.js";
-import { hrefOf } from "./places.js";
 import { element, liveProperty, type PropertyName, WINDOWS } from "./properties.js";
 import type { DeadProperty } from "./property-store.js";
 import {
@@ -11,7 +11,6 @@ import {
   type Element,
   elementsOf,
   escaped,
-  parseXml,
   textIn,
   writeXml,
   XML,
@@ -35,7 +34,7 @@ const TAKEN_FOR_GRANTED = new Set(["Win32CreationTime", "Win32LastAccessTime", "
 /** PROPPATCH: sets and removes properties, all of them or none. */
 export async function proppatch(exchange: Exchange): Promise<void> {
   const { files, server } = exchange;
-  const steps = stepsOf(await exchange.body());
+  const steps = stepsOf(exchange.xml(await exchange.body()));
   const { place, info } = await files.find(exchange.place);
   if (place.share === "") throw new DavError(403, "the list of shares has no properties to set");
   if (info === null) throw new DavError(404, "nothing is there");
@@ -57,17 +56,20 @@ export async function proppatch(exchange: Exchange): Promise<void> {
     else dead = set ? [...without, deadProperty(property)] : without;
   }
   if (refused.size === 0) {
-    if (!same(dead, before.properties))
-      await server.properties.write(place, directory, { ...before, properties: dead });
-    if (modifiedMs !== null) {
-      await closing(await files.open(place, "attributes"), (file) => file.setModified(modifiedMs));
+    const changed = !same(dead, before.properties);
+    if (changed) await server.properties.write(place, directory, { ...before, properties: dead });
+    try {
+      if (modifiedMs !== null)
+        await closing(await files.open(place, "attributes"), (file) => file.setModified(modifiedMs));
+    } catch (error) {
+      if (changed) await server.properties.write(place, directory, before);
+      throw error;
     }
   }
-  exchange.answerXml(207, answerXml(hrefOf(place, directory), steps, refused));
+  exchange.answerXml(207, answerXml(exchange.urls.href(place, directory), steps, refused));
 }
 
-function stepsOf(body: Buffer): Step[] {
-  const root = parseXml(body);
+function stepsOf(root: Element): Step[] {
   if (root.space !== DAV || root.name !== "propertyupdate")
     throw new DavError(400, "the body is no propertyupdate");
   const steps = elementsOf(root).flatMap((each) => {
@@ -83,7 +85,7 @@ function stepsOf(body: Buffer): Step[] {
 
 /** Seconds since 1970, as some clients write it, or a date. */
 function timeOf(text: string): number {
-  return /^\s*\d+(\.\d+)?\s*$/.test(text) ? Math.round(Number(text) * 1000) : Date.parse(text);
+  return Number.isNaN(Number(text)) ? Date.parse(text) : msOfSeconds(text);
 }
 
 function isProtected(name: PropertyName): boolean {

@@ -1,7 +1,7 @@
 import { closing } from "../../runtime/closing.js";
 import { limits } from "../../wire/limits.js";
 import { etagOf } from "./conditions.js";
-import { DavError, NoAnswer } from "./errors.js";
+import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { locksAt } from "./locks.js";
@@ -15,7 +15,7 @@ export async function put(exchange: Exchange): Promise<void> {
   const { place, info } = await files.find(exchange.place);
   if (place.path === "" || info?.directory)
     throw new DavError(405, "a folder stands there", null, { allow: "OPTIONS, PROPFIND, DELETE" });
-  if (exchange.header("content-encoding") !== undefined)
+  if (!/^(identity)?$/i.test(exchange.header("content-encoding") ?? ""))
     throw new DavError(415, "files are taken as they are, without an encoding");
   if (info === null) await files.checkParent(place);
   const range = exchange.header("content-range");
@@ -41,7 +41,7 @@ export async function put(exchange: Exchange): Promise<void> {
     exchange,
     place,
     info === null ? 201 : 204,
-    upload.modifiedMs === 0 ? {} : { "x-oc-mtime": "accepted" },
+    upload.modifiedMs === null ? {} : { "x-oc-mtime": "accepted" },
   );
 }
 
@@ -126,10 +126,11 @@ async function writePart(
       if (from + offset + piece.length > to) throw new DavError(400, TOO_LONG);
       await file.write(from + offset, piece);
     });
-    if (from + written !== to) throw new NoAnswer("the body ended early");
+    if (from + written !== to) throw new DavError(400, TOO_SHORT);
   });
 }
 
+const TOO_SHORT = "the body is shorter than its Content-Range";
 const TOO_LONG = "the body is longer than its Content-Range";
 
 /** Under a lock files are replaced, never written to: the part comes with the rest of the old content around it. */
@@ -141,8 +142,8 @@ async function putWithin(
   to: number,
   body: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const old = await exchange.files.open(place, "read");
   const upload = new Upload(exchange, place);
+  const old = await exchange.files.open(place, "read");
   const whole = async function* () {
     yield* pieces(old, 0, from);
     let at = from;
@@ -151,7 +152,7 @@ async function putWithin(
       if (at > to) throw new DavError(400, TOO_LONG);
       yield piece;
     }
-    if (at !== to) throw new NoAnswer("the body ended early");
+    if (at !== to) throw new DavError(400, TOO_SHORT);
     yield* pieces(old, to, old.info.size ?? 0);
   };
   try {

@@ -1,19 +1,25 @@
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
 import mime from "mime-types";
 import { currentOf, etagOf, modifiedOf, notModified, rangeOf, rangeStillFits } from "./conditions.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
-import { childOf, hrefOf, nameOf, type Place } from "./places.js";
+import { childOf, nameOf, type Place } from "./places.js";
+import { stream } from "./streaming.js";
 import { bytesOf, reading, versionOf } from "./version.js";
 import { escaped } from "./xml.js";
 
-/** An uploaded page must not run with the login of its reader. */
-const HARMLESS = {
-  "x-content-type-options": "nosniff",
-  "content-security-policy": "sandbox; default-src 'none'",
-};
+/**
+ * An uploaded page must not run with the login of its reader. Audio and video hold no scripts, and the page that a browser makes
+ * to play them cannot load them from within a sandbox.
+ */
+function harmless(type: string): Record<string, string> {
+  const plays = /^(audio|video)\/(?!.*xml)/.test(type);
+  return {
+    "content-type": type,
+    "x-content-type-options": "nosniff",
+    "content-security-policy": plays ? "default-src 'none'; media-src 'self'" : "sandbox; default-src 'none'",
+  };
+}
 
 /** GET and HEAD: a file or a part of it; a folder as a list for people. */
 export async function get(exchange: Exchange): Promise<void> {
@@ -29,12 +35,7 @@ export async function get(exchange: Exchange): Promise<void> {
     // It may be another content by now.
     const answer = await answerFor(exchange, place, version.info);
     if (answer === null) return;
-    const content = bytesOf(file, version, answer.from, answer.to);
-    // Locked bytes are refused in so many words, as long as nothing is on its way.
-    const first = await content.next();
-    response.writeHead(answer.status, answer.head);
-    response.write(first.value);
-    await pipeline(Readable.from(content, { objectMode: false }), response);
+    await stream(response, answer.status, answer.head, bytesOf(file, version, answer.from, answer.to));
   });
 }
 
@@ -47,8 +48,7 @@ async function answerFor(exchange: Exchange, place: Place, info: Info) {
     etag: etagOf(info),
     "last-modified": new Date(modifiedOf(info)).toUTCString(),
     "accept-ranges": "bytes",
-    "content-type": typeOf(nameOf(place)),
-    ...HARMLESS,
+    ...harmless(typeOf(nameOf(place))),
   };
   if (notModified(request.headers, current)) {
     exchange.answer(304, headers);
@@ -78,15 +78,14 @@ export function typeOf(name: string): string {
 const PAGE_TYPE = "text/html; charset=utf-8";
 
 async function folderPage(exchange: Exchange, place: Place): Promise<void> {
-  const { files, response } = exchange;
-  const policy = "default-src 'none'; style-src 'unsafe-inline'";
-  response.writeHead(200, {
+  const { files, response, urls } = exchange;
+  const headers = {
     "content-type": PAGE_TYPE,
     "x-content-type-options": "nosniff",
-    "content-security-policy": policy,
-  });
-  if (exchange.method === "HEAD") return void response.end();
-  const title = escaped(hrefOf(place, true));
+    "content-security-policy": "default-src 'none'; style-src 'unsafe-inline'",
+  };
+  if (exchange.method === "HEAD") return void response.writeHead(200, headers).end();
+  const title = escaped(decodeURIComponent(urls.href(place, true)));
   const row = (info: Info, at: Place) => {
     const directory = info.directory ?? false;
     const size = directory ? "" : (info.size ?? 0).toLocaleString("en");
@@ -94,20 +93,22 @@ async function folderPage(exchange: Exchange, place: Place): Promise<void> {
       ? new Date(info.modifiedMs).toISOString().slice(0, 16).replace("T", " ")
       : "";
     const name = `${escaped(nameOf(at))}${directory ? "/" : ""}`;
-    return `<tr><td><a href="${escaped(hrefOf(at, directory))}">${name}</a><td>${size}<td>${time}\n`;
+    return `<tr><td><a href="${escaped(urls.href(at, directory))}">${name}</a><td>${size}<td>${time}\n`;
   };
   const lines = async function* () {
-    yield `<!doctype html><meta charset="utf-8"><title>${title}</title>
+    let unsent = `<!doctype html><meta charset="utf-8"><title>${title}</title>
 <style>body{font:14px system-ui;margin:2em}td{padding:.2em 2em .2em 0}td:nth-child(2){text-align:right}</style>
 <h1>${title}</h1><table>\n`;
     if (place.share === "")
-      for (const share of await files.shares()) yield row({ directory: true }, { share, path: "" });
+      for (const share of await files.shares()) unsent += row({ directory: true }, { share, path: "" });
     else {
-      yield `<tr><td><a href="../">../</a>\n`;
-      for await (const page of files.list(place))
-        yield page.map((info) => row(info, childOf(place, info.name ?? ""))).join("");
+      unsent += `<tr><td><a href="../">../</a>\n`;
+      for await (const page of files.list(place)) {
+        yield unsent + page.map((info) => row(info, childOf(place, info.name ?? ""))).join("");
+        unsent = "";
+      }
     }
-    yield "</table>\n";
+    yield `${unsent}</table>\n`;
   };
-  await pipeline(Readable.from(lines()), response);
+  await stream(response, 200, headers, lines());
 }

@@ -10,21 +10,24 @@ import type { FileNode, Vfs } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
+import { shareKey } from "../../wire/share-key.js";
 import type { Door, Protocol } from "../api.js";
+import { enforceHeaderTimeout } from "../header-timeout.js";
 import type { GuessGuard } from "../users/guess-guard.js";
 import type { Users } from "../users/users.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
-import { DavError, NoAnswer, PASSING, statusOf } from "./errors.js";
+import { allowOrigins } from "./cors.js";
+import { DavError, givenUp, NoAnswer, PASSING, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
 import { Files } from "./files.js";
 import { LockKeeper } from "./lock-keeper.js";
 import { lock, unlock } from "./lock-requests.js";
 import { withHolder } from "./locks.js";
 import { Login } from "./login.js";
+import { Origins, type ProxySettings } from "./origin.js";
 import { ownerElsewhere } from "./owner.js";
 import { NotReached, PASSED_ON, passOn } from "./pass-on.js";
-import { placeOf, placeOfUrl } from "./places.js";
 import { propfind } from "./propfind.js";
 import { PropertyStore } from "./property-store.js";
 import { proppatch } from "./proppatch.js";
@@ -32,8 +35,11 @@ import { put } from "./put.js";
 import { get } from "./read.js";
 import { Sessions } from "./sessions.js";
 import { copyOrMove, makeFolder, remove } from "./tree.js";
+import { Urls } from "./urls.js";
 
-const METHODS: Readonly<Record<string, (exchange: Exchange) => Promise<void>>> = {
+type Handler = (exchange: Exchange) => Promise<void>;
+
+const METHODS: Readonly<Record<string, Handler>> = {
   GET: get,
   HEAD: get,
   PUT: put,
@@ -60,9 +66,12 @@ const KEPT_MS = 75_000;
 const DRAIN_MS = 5_000;
 /** What a refused client still sends is read for so long, or it would see a broken connection in place of the answer. */
 const READ_ON_MS = 2_000;
+const RETRY_AFTER_SECONDS = 5;
+/** Finder takes 503 for "the file is gone", but sends a request again whose connection was closed. */
+const FINDER = /^WebDAVFS\//;
 
 /** What WebDAV stands on. */
-export interface DavParts {
+export interface DavParts extends ProxySettings {
   readonly node: FileNode;
   readonly runtime: Runtime;
   readonly users: Users;
@@ -72,6 +81,9 @@ export interface DavParts {
   readonly shares: ReadonlyMap<string, Vfs>;
   /** Null: without TLS. */
   readonly certificate: Certificate | null;
+  readonly corsOrigins?: readonly string[] | undefined;
+  /** In place of `SILENCE_MS`. */
+  readonly silenceMs?: number;
 }
 
 /** WebDAV (RFC 4918) of class 2 above the file node: for file managers, office programs and phones. */
@@ -96,29 +108,32 @@ class WebDav {
   private readonly http: HttpServer;
   private readonly server: Server;
   private readonly login: Login;
+  private readonly origins: Origins;
+  /** The configured name of each share, by `shareKey`. */
+  private readonly shareNames: ReadonlyMap<string, string>;
   /** The HTTP server knows only those of a port of its own. */
   private readonly sockets = new Set<Socket>();
-  /** Connections that may be silent for longer. */
-  private readonly silent = new Set<Socket>();
+  /** By connection: the response that is being worked on. */
+  private readonly pending = new Map<Socket, ServerResponse>();
   private running = 0;
   private quiet = (): void => {};
   private draining = false;
 
   constructor(private readonly parts: DavParts) {
-    const { node, runtime, view, certificate } = parts;
+    const { node, runtime, view, certificate, silenceMs = SILENCE_MS } = parts;
     const sessions = new Sessions(node, runtime);
     const properties = new PropertyStore(parts.shares, runtime.random);
     const locks = new LockKeeper(runtime, view, sessions, properties);
     const mayWrite = (principal: string, share: string) => node.rightOf(principal, share) === "write";
     this.server = { runtime, view, sessions, locks, properties, mayWrite };
-    this.login = new Login(parts.users, parts.guard);
+    this.login = new Login(parts.users, parts.guard, "webdav");
+    this.origins = new Origins(parts);
+    this.shareNames = new Map([...parts.shares.keys()].map((name) => [shareKey(name), name]));
     // Uploads take as long as they take; silence ends them.
-    const options = { requestTimeout: 0, keepAliveTimeout: KEPT_MS, headersTimeout: SILENCE_MS };
+    const options = { requestTimeout: 0, keepAliveTimeout: KEPT_MS };
     this.http = certificate === null ? createServer(options) : certificate.serve(createTlsServer(options));
-    this.http.timeout = SILENCE_MS;
-    this.http.on("timeout", (socket) => {
-      if (!this.silent.has(socket)) socket.destroy();
-    });
+    this.http.timeout = silenceMs;
+    this.http.on("timeout", (socket) => this.fellSilent(socket));
     const serve = (request: IncomingMessage, response: ServerResponse) => void this.serve(request, response);
     this.http.on("request", serve);
     // Whether a body is wanted is decided before it is sent.
@@ -126,6 +141,7 @@ class WebDav {
   }
 
   begin(): void {
+    enforceHeaderTimeout(this.http, this.parts.silenceMs ?? SILENCE_MS);
     this.server.locks.begin();
   }
 
@@ -150,23 +166,41 @@ class WebDav {
   close(): void {
     this.server.locks.stop();
     for (const socket of this.sockets) socket.destroy();
+    this.http.close();
     this.server.sessions.close();
     this.parts.certificate?.stop();
   }
 
+  /** A call into storage that hangs never returns, so its client is answered from here. */
+  private fellSilent(socket: Socket): void {
+    const response = this.pending.get(socket);
+    if (response === undefined || response.headersSent) return void socket.destroy();
+    if (SILENT.test(response.req.method ?? "") && response.req.complete) return;
+    response.setHeader("connection", "close");
+    this.refuse(response.req, response, new Unavailable("the request has made no progress"), null);
+  }
+
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { method = "" } = request;
+    const { method = "", socket } = request;
+    let urls: Urls | null = null;
     this.running += 1;
-    if (SILENT.test(method)) this.silent.add(request.socket);
+    this.pending.set(socket, response);
     try {
       if (this.draining) response.setHeader("connection", "close");
-      if (method === "OPTIONS") options(response);
-      else await this.run(request, response);
+      allowOrigins(this.parts.corsOrigins ?? [], ALLOW, request, response);
+      if (method === "OPTIONS") return options(response);
+      const origin = this.origins.of(request);
+      const user = await this.login.of(request, origin.address);
+      const handler = handlerOf(method);
+      urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
+      const client = { principal: user.principal, address: origin.address };
+      const files = new Files(this.server.sessions, client, this.parts.runtime);
+      await this.run(new Exchange(this.server, request, response, user, urls, files), handler);
     } catch (thrown) {
-      this.refuse(request, response, thrown);
+      this.refuse(request, response, thrown, urls);
     } finally {
       this.running -= 1;
-      this.silent.delete(request.socket);
+      if (this.pending.get(socket) === response) this.pending.delete(socket);
       if (this.running === 0) this.quiet();
       const status = response.headersSent ? String(response.statusCode) : "none";
       this.parts.runtime.meter.count("webdav_requests", 1, {
@@ -176,29 +210,18 @@ class WebDav {
     }
   }
 
-  private async run(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { method = "", url = "", headers } = request;
-    const handler = Object.hasOwn(METHODS, method) ? METHODS[method] : undefined;
-    const user = await this.login.of(request);
-    if (handler === undefined)
-      throw new DavError(NOT_HERE.test(method) ? 405 : 501, `${method} is not offered`, null, {
-        allow: ALLOW,
-      });
-    const place = url.startsWith("/") ? placeOf(url) : placeOfUrl(url, headers.host);
-    if (place === null) throw new DavError(400, "the URL is of another server");
-    const { runtime, view, sessions } = this.server;
-    const client = { principal: user.principal, address: request.socket.remoteAddress ?? "" };
-    const files = new Files(sessions, client, runtime);
-    const exchange = new Exchange(this.server, request, response, user, place, files);
+  private async run(exchange: Exchange, handler: Handler): Promise<void> {
+    const { request, response, place, files, urls } = exchange;
+    const { view } = this.server;
     const tls = this.parts.certificate?.identity() ?? null;
     for (;;) {
-      const elsewhere = headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
+      const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
       if (elsewhere === null)
         return handler(exchange).catch((error: unknown) => {
           throw withHolder(view, place, error);
         });
       try {
-        return await passOn(request, response, { address: elsewhere, tls }, view.node);
+        return await passOn(request, response, { address: elsewhere, tls }, view.node, urls.origin);
       } catch (error) {
         // Its node has died, and another one takes the lock over.
         if (!(error instanceof NotReached)) throw error;
@@ -207,9 +230,9 @@ class WebDav {
     }
   }
 
-  private refuse(request: IncomingMessage, response: ServerResponse, thrown: unknown): void {
+  private refuse(request: IncomingMessage, response: ServerResponse, thrown: unknown, urls: Urls | null): void {
     const { log } = this.parts.runtime;
-    const error = refusalOf(thrown);
+    const error = refusalOf(thrown, request, this.server.view);
     if (response.headersSent || request.socket.destroyed || error === null) {
       log.info(
         { method: request.method, url: request.url, why: String(thrown) },
@@ -219,7 +242,7 @@ class WebDav {
     }
     if (error.status === 500) log.error({ error: (thrown as Error).stack }, "a request of WebDAV failed");
     const named = error.reason !== null;
-    const body = Buffer.from(named ? XML_HEAD + errorXml(error) : `${error.message}\n`);
+    const body = Buffer.from(named ? XML_HEAD + errorXml(error, urls) : `${error.message}\n`);
     // The rest of its body, or a body that it was never asked for, cannot be told from its next request.
     const unread = !request.complete;
     response.writeHead(error.status, {
@@ -235,14 +258,20 @@ class WebDav {
   }
 }
 
-/** Null: nothing can be said now, and the client shall come again. */
-function refusalOf(thrown: unknown): DavError | null {
-  if (thrown instanceof DavError) return thrown;
-  if (thrown instanceof NoAnswer) return null;
-  if (!(thrown instanceof HoldfastError))
-    return new DavError(500, "this request failed by a fault of the server");
-  if (PASSING.has(thrown.code)) return null;
-  return new DavError(statusOf(thrown), thrown.message);
+function handlerOf(method: string): Handler {
+  const handler = Object.hasOwn(METHODS, method) ? METHODS[method] : undefined;
+  if (handler !== undefined) return handler;
+  throw new DavError(NOT_HERE.test(method) ? 405 : 501, `${method} is not offered`, null, { allow: ALLOW });
+}
+
+/** Null: the connection is closed without a response, and the client comes again. */
+function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
+  const error = thrown instanceof HoldfastError && PASSING.has(thrown.code) ? givenUp(thrown) : thrown;
+  if (error instanceof DavError) return error;
+  if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
+  if (!(error instanceof NoAnswer)) return new DavError(500, "this request failed by a fault of the server");
+  if (!(error instanceof Unavailable || view.isDown()) || FINDER.test(headers["user-agent"] ?? "")) return null;
+  return new DavError(503, error.message, null, { "retry-after": String(RETRY_AFTER_SECONDS) });
 }
 
 function options(response: ServerResponse): void {

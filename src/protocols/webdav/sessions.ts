@@ -23,6 +23,9 @@ export interface Client {
   readonly address: string;
 }
 
+/** How the client name of each session of this adapter begins. Locks on record are recognised by it. */
+export const CLIENT_NAME = "webdav ";
+
 /** Of one slot under one connection. Its next owner begins above all that were. */
 const CALLS_MAX = 2 ** 32;
 /** Handles that come with their session; more are taken up one by one. */
@@ -107,7 +110,7 @@ export class Sessions {
     const session = await this.attach(client, {
       open: {
         clientGuid: this.runtime.random.bytes(limits.guidBytes),
-        clientName: `webdav ${client.address}`,
+        clientName: CLIENT_NAME + client.address,
         // Its locks shall outlast whatever keeps nodes from taking them up.
         timeoutMs: limits.sessionTimeoutMsMax,
         protocolVersion: FILE_PROTOCOL_VERSION,

@@ -1,11 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { modifiedOf } from "./conditions.js";
-import { DavError, statusOf } from "./errors.js";
+import { DavError, PASSING, statusOf } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
-import { locksAt, locksBelow, noteOf } from "./locks.js";
+import { type Lock, lockedBy, locksAt, locksBelow, noteOf } from "./locks.js";
 import { type Failure, failuresXml } from "./multistatus.js";
-import { childOf, hrefOf, isBelow, type Place, samePlace } from "./places.js";
+import { childOf, isBelow, nameOf, parentOf, type Place, samePlace } from "./places.js";
 import { Upload } from "./upload.js";
 import { bytesOf, Changed, reading, versionOf } from "./version.js";
 
@@ -29,7 +29,7 @@ export async function remove(exchange: Exchange): Promise<void> {
   const { place, info } = await exchange.files.find(exchange.place);
   if (place.path === "") throw new DavError(403, "a share is not removed here");
   if (info === null) throw new DavError(404, "nothing is there");
-  exchange.depth(info.directory ? [Infinity] : [0, 1, Infinity], Infinity);
+  exchange.depth(info, [Infinity]);
   await exchange.admit(info, [{ place, name: true, below: true }]);
   const failures = await withoutLocks(exchange, [place], () => removeTree(exchange, place, info));
   if (failures.length > 0) return exchange.answerXml(207, failuresXml(failures));
@@ -63,8 +63,13 @@ export async function copyOrMove(exchange: Exchange): Promise<void> {
 async function transferOf(exchange: Exchange, move: boolean): Promise<Transfer> {
   const { files } = exchange;
   const { place: from, info } = await files.find(exchange.place);
-  const { place: to, info: there } = await files.find(exchange.destination());
-  const depth = exchange.depth(move ? [Infinity] : [0, Infinity], Infinity);
+  const destination = exchange.destination();
+  const found = await files.find(destination);
+  // A move to the other Unicode form of its own name is a rename like any other.
+  const respells = move && samePlace(from, found.place) && from.path !== "" && nameOf(destination) !== nameOf(exchange.place);
+  const to = respells ? childOf(parentOf(from), nameOf(destination)) : found.place;
+  const there = respells ? null : found.info;
+  const depth = exchange.depth(info, move ? [Infinity] : [0, Infinity]);
   const overwrite = exchange.header("overwrite")?.trim().toUpperCase() ?? "T";
   if (!/^[TF]$/.test(overwrite)) throw new DavError(400, `Overwrite: ${overwrite} is neither T nor F`);
   if (info === null) throw new DavError(404, "nothing is there");
@@ -169,6 +174,8 @@ const SOMETHING_STAYS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
   ErrorCode.CANNOT_DELETE,
   ErrorCode.DIRECTORY_NOT_EMPTY,
+  // Under an exhausted quota, files can still be removed one by one.
+  ErrorCode.DISK_FULL,
   ErrorCode.SHARING_VIOLATION,
 ]);
 
@@ -184,11 +191,11 @@ async function eachIn(
     try {
       failures.push(...(await run(name, info)));
     } catch (thrown) {
-      if (!(thrown instanceof HoldfastError)) throw thrown;
+      if (!(thrown instanceof HoldfastError) || PASSING.has(thrown.code)) throw thrown;
       // It was removed meanwhile.
       if (thrown.code === ErrorCode.OBJECT_NAME_NOT_FOUND) return;
       failures.push({
-        href: hrefOf(childOf(folder, name), info.directory ?? false),
+        href: exchange.urls.href(childOf(folder, name), info.directory ?? false),
         status: statusOf(thrown),
       });
     }
@@ -202,27 +209,36 @@ async function eachIn(
 }
 
 /**
- * Ends the user's own locks on what goes away: they go with it, and would stand in the way. Where nothing comes of it they are
- * taken again.
+ * Ends the locks on what goes away, which would stand in the way: the user's own, and others' shared locks beside them. Where
+ * something stays, its locks are taken again, each in its owner's name.
  */
-async function withoutLocks<T>(
+async function withoutLocks(
   exchange: Exchange,
   places: readonly Place[],
-  run: () => Promise<T>,
-): Promise<T> {
-  const { files, server } = exchange;
-  const locks = places.flatMap((place) => [
-    ...locksAt(server.view, place),
-    ...locksBelow(server.view, place),
-  ]);
-  for (const lock of locks) await server.locks.release(lock, files);
+  run: () => Promise<readonly Failure[]>,
+): Promise<readonly Failure[]> {
+  const { files, server, user } = exchange;
+  const { view } = server;
+  const locks = places.flatMap((place) => [...locksAt(view, place), ...locksBelow(view, place)]);
+  const elsewhere = (lock: Lock) => view.session(lock.handle.sessionId ?? 0)?.owner !== view.node;
+  // Only the node that holds a lock can end it.
+  const foreign = locks.find((lock) => lock.principal !== user.principal && elsewhere(lock));
+  if (foreign !== undefined) throw lockedBy([foreign], "no-conflicting-lock");
+  const released: Lock[] = [];
+  let done = false;
   try {
-    return await run();
-  } catch (error) {
     for (const lock of locks) {
-      const what = lock.handle.directory ? "folder" : "file";
-      await server.locks.take(files, lock.place, noteOf(lock), what).catch(() => undefined);
+      const seconds = Math.max(lock.seconds, server.locks.secondsLeft(lock));
+      await server.locks.release(lock, files);
+      released.push({ ...lock, seconds });
     }
-    throw error;
+    const failures = await run();
+    done = failures.length === 0;
+    return failures;
+  } finally {
+    for (const lock of done ? [] : released) {
+      const what = lock.handle.directory ? "folder" : "file";
+      await server.locks.take(files.as(lock.principal), lock.place, noteOf(lock), what).catch(() => undefined);
+    }
   }
 }

@@ -1,4 +1,6 @@
 import { limits } from "../../wire/limits.js";
+import { msOfSeconds } from "./conditions.js";
+import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info, OpenFile } from "./files.js";
 import { locksAt } from "./locks.js";
@@ -47,10 +49,16 @@ export async function inPieces(
   return offset;
 }
 
+/** The time of a put is the difference of two fields. Two zeros mean "now", so the epoch itself is one minus one. */
+function timeOf(ms: number): Pick<v1.IPutRequest, "modifiedMs" | "beforeEpochMs"> {
+  if (ms === 0) return { modifiedMs: 1, beforeEpochMs: 1 };
+  return { modifiedMs: Math.max(0, ms), beforeEpochMs: Math.max(0, -ms) };
+}
+
 /** New content for a place. None of it is visible before it is complete. */
 export class Upload {
-  /** As the client wants it; zero: now. */
-  readonly modifiedMs: number;
+  /** As the client wants it; null: now. */
+  readonly modifiedMs: number | null;
   private readonly staged: Uint8Array;
   private session: DavSession | null = null;
   private handle: v1.IHandleId | null = null;
@@ -61,7 +69,10 @@ export class Upload {
     private readonly place: Place,
   ) {
     this.staged = exchange.server.runtime.random.bytes(limits.guidBytes);
-    this.modifiedMs = Math.round(Number(exchange.header("x-oc-mtime") ?? 0) * 1000) || 0;
+    const time = exchange.header("x-oc-mtime");
+    this.modifiedMs = time ? msOfSeconds(time) : null;
+    if (Number.isNaN(this.modifiedMs))
+      throw new DavError(400, `X-OC-Mtime: ${time} is no time in seconds since 1970, up to the year 9999`);
   }
 
   async take(body: AsyncIterable<Uint8Array>): Promise<void> {
@@ -75,7 +86,7 @@ export class Upload {
     this.size = source.info.size ?? 0;
     const apart = from.share !== this.place.share || session !== source.session;
     if (apart || this.size <= limits.pieceBytesMax) return this.take(bytesOf(source, { info: source.info }));
-    await session.caller.call({ stage: { ...this.place, staged: this.staged, copy: source.handle } });
+    await this.exchange.files.call({ stage: { ...this.place, staged: this.staged, copy: source.handle } }, session);
     await checkUnchanged(source);
   }
 
@@ -87,8 +98,7 @@ export class Upload {
       ...this.place,
       staged: this.staged,
       size: this.size,
-      modifiedMs: Math.max(0, modifiedMs),
-      beforeEpochMs: Math.max(0, -modifiedMs),
+      ...(modifiedMs === null ? {} : timeOf(modifiedMs)),
       onlyNew: before === null,
       // What the client expects there was judged before its content came.
       insteadOf: isConditional ? (before?.fileId ?? "") : "",
@@ -104,7 +114,7 @@ export class Upload {
 
   private async stage(offset: number, data: Uint8Array): Promise<void> {
     const session = (this.session ??= await this.begin());
-    await session.caller.call({ stage: { ...this.place, staged: this.staged, offset, data } });
+    await this.exchange.files.call({ stage: { ...this.place, staged: this.staged, offset, data } }, session);
   }
 
   /** Under the user's own lock it goes through that: the lock keeps everybody else from writing, this request included. */

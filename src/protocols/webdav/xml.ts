@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { SaxesParser, type SaxesTagNS } from "saxes";
 import { limits } from "../../wire/limits.js";
 import { DavError } from "./errors.js";
@@ -21,8 +22,8 @@ interface Attribute {
   readonly value: string;
 }
 
-/** Reads a request's body. Throws 400 for what is not well formed, 403 for entities of its own, 413 for too much of it. */
-export function parseXml(body: Uint8Array): Element {
+/** Reads a request's body; `charset` is that of its Content-Type. Throws 400 for what is not well formed, 403 for entities of its own, 413 for too much of it. */
+export function parseXml(body: Buffer, charset?: string): Element {
   const parser = new SaxesParser({ xmlns: true });
   const open: Element[] = [];
   let root: Element | undefined;
@@ -46,23 +47,28 @@ export function parseXml(body: Uint8Array): Element {
   const text = (value: string) => void open.at(-1)?.children.push(value);
   parser.on("text", text);
   parser.on("cdata", text);
-  parser.write(textOf(body)).close();
+  parser.write(textOf(body, charset)).close();
   if (root === undefined) throw new DavError(400, "the body has no element");
   return root;
 }
 
-function textOf(body: Uint8Array): string {
-  const encoding =
-    body[0] === 0xfe && body[1] === 0xff
-      ? "utf-16be"
-      : body[0] === 0xff && body[1] === 0xfe
-        ? "utf-16le"
-        : "utf-8";
+function textOf(body: Buffer, charset: string | undefined): string {
+  const encoding = encodingOf(body, charset);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(body);
   } catch {
-    throw new DavError(400, `the body is no ${encoding.toUpperCase()}`);
+    throw new DavError(400, `the body cannot be read as ${encoding.toUpperCase()}`);
   }
+}
+
+/** XML 1.0, appendix F. Libraries put their default on what is really UTF-8, so valid UTF-8 is taken as that. */
+function encodingOf(body: Buffer, charset: string | undefined): string {
+  const [first, second] = body;
+  if (first === 0 || (first === 0xfe && second === 0xff)) return "utf-16be";
+  if (second === 0 || (first === 0xff && second === 0xfe)) return "utf-16le";
+  if (isUtf8(body)) return "utf-8";
+  const declared = /^<\?xml[^>]*\sencoding\s*=\s*["']([\w.:-]+)/.exec(body.toString("latin1", 0, 200))?.[1];
+  return declared ?? charset ?? "utf-8";
 }
 
 function elementOf(tag: SaxesTagNS, around: string): Element {
@@ -99,6 +105,11 @@ export function escaped(text: string): string {
   // As most names are.
   if (PLAIN.test(text)) return text;
   return text.replace(/[&<>"\r]/g, (each) => ESCAPES[each] ?? "").replace(NOT_XML, "?");
+}
+
+/** False for text with a character that `escaped` has to replace. */
+export function fitsXml(text: string): boolean {
+  return text.search(NOT_XML) < 0;
 }
 
 const PLAIN = /^[ !#-%'-;=?-~]*$/;

@@ -49,6 +49,11 @@ export function ask(
 export const LOCK_BODY =
   '<?xml version="1.0"?><D:lockinfo xmlns:D="DAV:"><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype><D:owner><D:href>anna</D:href></D:owner></D:lockinfo>';
 
+/** The hrefs of the entries of a multistatus. */
+export function hrefsIn({ body }: Answer): string[] {
+  return [...body.matchAll(/<D:response><D:href>([^<]*)</g)].map(([, href]) => href ?? "");
+}
+
 /** Locks and answers the token. */
 export async function lock(url: string, more: Ask = {}): Promise<string> {
   const answer = await ask("LOCK", url, { body: LOCK_BODY, ...more });

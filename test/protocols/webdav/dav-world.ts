@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Vfs } from "../../../src/filenode/api.js";
 import { createFileNode, type FileNodeImpl } from "../../../src/filenode/file-node.js";
 import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
 import { clusterView } from "../../../src/node/dav.js";
@@ -11,7 +12,7 @@ import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
 import { hashPassword } from "../../../src/protocols/users/passwords.js";
 import { withAccount } from "../../../src/protocols/users/users-file.js";
 import { Users } from "../../../src/protocols/users/users.js";
-import { webdavProtocol } from "../../../src/protocols/webdav/server.js";
+import { type DavParts, webdavProtocol } from "../../../src/protocols/webdav/server.js";
 import { realClock, realRandom, realScheduler, type Runtime } from "../../../src/runtime/index.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../../src/state/index.js";
 import { LocalCoordinator } from "../../../src/memory/local-coordinator.js";
@@ -28,6 +29,14 @@ export interface DavNode {
   readonly node: FileNodeImpl;
   readonly protocol: Protocol;
   readonly listener: Server;
+}
+
+/** What a test may want otherwise. */
+export interface DavOptions extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs"> {
+  /** In place of demo. */
+  readonly shareName?: string;
+  /** Stands between each node and the directory. */
+  readonly storage?: (vfs: Vfs) => Vfs;
 }
 
 /** Nodes with WebDAV over one state and one real folder, in this process. Users are anna and ben. */
@@ -65,6 +74,12 @@ export class DavWorld {
   private skippedMs = 0;
   private readonly timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
 
+  private constructor(private readonly options: DavOptions) {}
+
+  private get shareName(): string {
+    return this.options.shareName ?? "demo";
+  }
+
   /** Leaves out some time: whatever waits for its end goes on at once. */
   skip(ms: number): void {
     this.skippedMs += ms;
@@ -76,8 +91,12 @@ export class DavWorld {
     if (this.timers.delete(timer as never)) timer.run();
   }
 
-  static async start(...names: string[]): Promise<DavWorld> {
-    const world = new DavWorld();
+  static start(...names: string[]): Promise<DavWorld> {
+    return DavWorld.startWith({}, ...names);
+  }
+
+  static async startWith(options: DavOptions, ...names: string[]): Promise<DavWorld> {
+    const world = new DavWorld(options);
     mkdirSync(world.share);
     const password = await hashPassword(PASSWORD, new Uint8Array(16));
     const people = ["anna", "ben"].reduce(
@@ -91,7 +110,7 @@ export class DavWorld {
         clusterId: "test",
         formatVersion: 1,
         members: [{ raftId: 1, name: "n1", incarnation: 1 }],
-        shares: [{ name: "demo", continuouslyAvailable: true, handleTimeoutMs: 60_000, leaseMask: 7 }],
+        shares: [{ name: world.shareName, continuouslyAvailable: true, handleTimeoutMs: 60_000, leaseMask: 7 }],
       },
     });
     world.must({ raiseLevel: { level: NEWEST_LEVEL, clusterUid: "0".repeat(32) } });
@@ -106,11 +125,12 @@ export class DavWorld {
     const incarnation = ++this.incarnation;
     this.must({
       registerNode: {
-        node: { name, incarnation, grpcAddress: `${name}:1`, shares: ["demo"], labels: { webdav: address } },
+        node: { name, incarnation, grpcAddress: `${name}:1`, shares: [this.shareName], labels: { webdav: address } },
       },
     });
     const lease = new TestLease(incarnation);
-    const shares = new Map([["demo", await PosixVfs.open(this.share, (error) => assert.fail(error))]]);
+    const vfs = await PosixVfs.open(this.share, (error) => assert.fail(error));
+    const shares = new Map([[this.shareName, this.options.storage?.(vfs) ?? vfs]]);
     const coordinator = this.coordinator.client();
     const node = createFileNode({ node: name, runtime: this.runtime, coordinator, lease, shares });
     await node.start();
@@ -127,6 +147,7 @@ export class DavWorld {
     };
     const protocol = webdavProtocol(
       {
+        ...this.options,
         node,
         runtime: this.runtime,
         users: this.users as Users,

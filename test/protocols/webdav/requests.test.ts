@@ -67,7 +67,7 @@ describe("requests of WebDAV", () => {
     }
     assert.equal(await status("GET", `${url}/${encodeURIComponent("Grüße".normalize("NFD"))}`), 200);
     assert.equal(await status("PUT", `${url}/${"x".repeat(256)}`, { body: "" }), 400);
-    for (const path of ["/demo/%ff", "/demo/a%2fb", "/demo/..%2f..", "/demo/%2e%2e/x"])
+    for (const path of ["/demo/%80", "/demo/100%", "/demo/a%2fb", "/demo/..%2f..", "/demo/%2e%2e/x"])
       assert.equal(await status("GET", node.url + path), 400, path);
     assert.equal(await status("GET", `${url}/.holdfast/x`), 404);
   });

@@ -1,0 +1,168 @@
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
+import { connect } from "node:net";
+import { join } from "node:path";
+import type { Vfs } from "../../../src/filenode/api.js";
+import { fileError } from "../../../src/filenode/vfs/posix-errors.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { until } from "../../until.js";
+import { type Answer, type Ask, ask, hrefsIn, LOCK_BODY } from "./ask.js";
+import { type DavNode, type DavOptions, DavWorld, PASSWORD } from "./dav-world.js";
+
+const LIST = { headers: { depth: "1" } };
+
+describe("WebDAV when the storage refuses, fails or hangs", () => {
+  let world: DavWorld;
+  let node: DavNode;
+  /** Runs before each call of the storage. */
+  let fault: (call: string, path: string) => void | Promise<void>;
+
+  const storage = (vfs: Vfs): Vfs =>
+    new Proxy(vfs, {
+      get(target, call: string) {
+        const method: unknown = Reflect.get(target, call);
+        if (typeof method !== "function") return method;
+        if (call === "names")
+          return async function* (path: string) {
+            await fault(call, path);
+            yield* target.names(path);
+          };
+        return async (...args: unknown[]) => {
+          await fault(call, String(args[0]));
+          return method.apply(target, args) as unknown;
+        };
+      },
+    });
+
+  async function start(options: DavOptions = {}): Promise<void> {
+    fault = () => {};
+    world = await DavWorld.startWith({ storage, ...options }, "n1");
+    node = world.nodes[0] as DavNode;
+    mkdirSync(join(world.share, "box"));
+    writeFileSync(join(world.share, "box", "a"), "old");
+    assert.equal((await to("GET", "box/a")).body, "old");
+  }
+  afterEach(() => {
+    fault = () => {};
+    return world.destroy();
+  });
+
+  const to = (method: string, path: string, more: Ask = {}) => ask(method, `${node.url}/demo/${path}`, more);
+
+  /** Lets time pass quickly until the request has ended. */
+  async function hurried<T>(asked: Promise<T>): Promise<T> {
+    let ended = false;
+    const end = () => (ended = true);
+    asked.then(end, end);
+    await until("the request has ended", 60_000, () => {
+      world.skip(4_000);
+      return ended;
+    });
+    return asked;
+  }
+
+  function assertUnavailable({ status, headers, body }: Answer): void {
+    assert.deepEqual([status, headers["retry-after"]], [503, "5"], body);
+  }
+
+  const everyMethod = () =>
+    Promise.all([
+      to("GET", "box/a"),
+      to("GET", "box/"),
+      to("PROPFIND", "box", LIST),
+      to("PUT", "box/a", { body: "new" }),
+      to("MKCOL", "new"),
+      to("DELETE", "box/a"),
+      to("LOCK", "box/a", { body: LOCK_BODY }),
+      to("COPY", "box", { headers: { destination: "/demo/copy" } }),
+      to("MOVE", "box", { headers: { destination: "/demo/moved" } }),
+    ]);
+
+  it("answers 403 for what the node may not read, before any success", async () => {
+    await start();
+    fault = (call, path) => {
+      if (/^(names|list|open)$/.test(call) && path.startsWith("box"))
+        throw fileError(Object.assign(new Error("denied"), { code: "EACCES" }), `open ${path}`);
+    };
+    assert.equal((await to("PROPFIND", "box", LIST)).status, 403);
+    assert.equal((await to("GET", "box/")).status, 403);
+    assert.equal((await to("GET", "box/a")).status, 403);
+    assert.deepEqual(hrefsIn(await to("PROPFIND", "", LIST)), ["/demo/", "/demo/box/"]);
+  });
+
+  for (const code of [ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.SHARE_UNAVAILABLE, ErrorCode.LEASE_LOST]) {
+    const fail = () => {
+      throw new HoldfastError(code, "the mount is gone");
+    };
+
+    it(`answers 503 to every method while ${ErrorCode[code]} lasts, and serves afterwards`, async () => {
+      await start();
+      fault = fail;
+      (await hurried(everyMethod())).forEach(assertUnavailable);
+      fault = () => {};
+      assert.equal((await to("GET", "box/a")).body, "old");
+    });
+
+    it(`reports no file of a tree as failed for ${ErrorCode[code]}`, async () => {
+      await start();
+      fault = (call, path) => (call === "open" && path.endsWith("box/a") ? fail() : undefined);
+      assertUnavailable(await hurried(to("COPY", "box", { headers: { destination: "/demo/copy" } })));
+    });
+
+    it(`completes an upload that meets ${ErrorCode[code]} for a moment`, async () => {
+      await start();
+      let left = 2;
+      fault = (call) => (call === "create" && left-- > 0 ? fail() : undefined);
+      assert.equal((await to("PUT", "box/a", { body: "new" })).status, 204);
+      assert.equal(readFileSync(join(world.share, "box", "a"), "utf8"), "new");
+    });
+  }
+
+  it("answers 503 while the node's lease has lapsed, but closes the connection of Finder", async () => {
+    await start();
+    node.lease.held = false;
+    (await hurried(everyMethod())).forEach(assertUnavailable);
+    await assert.rejects(hurried(to("GET", "box/a", { headers: { "user-agent": "WebDAVFS/3.0.0" } })), /hang up/);
+  });
+
+  it("answers 503 to an upload whose node is declared down meanwhile", async () => {
+    await start();
+    const headers = { "content-length": 3, expect: "100-continue" };
+    const sent = request(`${node.url}/demo/box/a`, { method: "PUT", auth: `anna:${PASSWORD}`, headers, agent: false });
+    const status = new Promise((resolve, reject) => sent.on("response", (answer) => resolve(answer.resume().statusCode)).on("error", reject));
+    await new Promise((resolve) => sent.once("continue", resolve));
+    await until("the upload has begun", 10_000, () => [...node.node.core.sessions.values()].some(({ staged }) => staged));
+    node.lease.held = false;
+    world.notice(node);
+    sent.end("new");
+    assert.equal(await hurried(status), 503);
+  });
+
+  it("answers 503 where a call of the storage never returns", async () => {
+    await start({ silenceMs: 2_000 });
+    let release = (): void => {};
+    const hung = new Promise<void>((resolve) => (release = resolve));
+    fault = () => hung;
+    try {
+      (await Promise.all([to("GET", "box/a"), to("PROPFIND", "box", LIST)])).forEach(assertUnavailable);
+    } finally {
+      release();
+    }
+  });
+
+  it("cuts off request headers that trickle", async () => {
+    await start({ silenceMs: 2_000 });
+    const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
+    socket.on("error", () => undefined).resume();
+    socket.write("GET /demo/ HTTP/1.1\r\nx-slow: ");
+    try {
+      await until("the connection is closed", 20_000, () => {
+        if (socket.writable) socket.write("x");
+        return socket.destroyed;
+      });
+    } finally {
+      socket.destroy();
+    }
+  });
+});
