@@ -1,12 +1,21 @@
 import { statSync } from "node:fs";
+import { type ReadUsers, readUsersFileSync } from "../protocols/users/read-file.js";
+import { plainName, plainPrincipal } from "../protocols/users/users-file.js";
+import { Certificate } from "../protocols/webdav/certificate.js";
+import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
+import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
-import { type ConfigSources, loadConfig } from "./config.js";
+import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { dataFolderProblem } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 
+/** The principal of every gRPC client where there is no `tls`. */
+const ANONYMOUS = "anonymous";
+
 /**
- * What `holdfast node --check` says of a configuration, in lines: read as a start would read it, with its certificates and the
- * directories of its shares, but nothing is started or written. Throws NodeExitError with the first thing that is wrong.
+ * What `holdfast node --check` says of a configuration, in lines: read as a start would read it, with its certificates, its users
+ * and the directories of its shares, but nothing is started or written. Warnings come last. Throws NodeExitError with the first thing that is wrong.
  */
 export function checkedConfig(sources: ConfigSources): readonly string[] {
   const config = loadConfig(sources);
@@ -19,6 +28,7 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       "mount the storage there, or correct the path",
     );
   }
+  const users = readFiles(config);
   const members = config.cluster.members.map((member) => member.name).join(", ");
   const lines = [`the configuration is right: ${config.name} of cluster ${config.cluster.id} (${members})`];
   if (config.shares.length > 0)
@@ -27,5 +37,69 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     lines.push(
       certificates.problem() || `its certificates are good for ${Math.floor(certificates.daysLeft())} days`,
     );
-  return lines;
+  // Only a warning: the node may run as another user than this check.
+  const data = dataFolderProblem(config.data);
+  const warnings = [
+    ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
+    ...(users?.latin1
+      ? [
+          `users file ${config.users} is not UTF-8 and is read as Latin-1: check the names with holdfast users list`,
+        ]
+      : []),
+    ...unknownUsers(config, users),
+    ...openToAnybody(config),
+  ];
+  return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+/** Reads the certificate of WebDAV and the users file. */
+function readFiles({ dav, users }: NodeConfig): ReadUsers | null {
+  try {
+    const { certificate, key } = dav ?? {};
+    if (certificate && key)
+      new Certificate(
+        { certificate, key },
+        { clock: realClock, scheduler: realScheduler, log: nullLog },
+      ).stop();
+    return users === undefined ? null : readUsersFileSync(users);
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "correct the file", error);
+  }
+}
+
+/** Entries of permissions that nobody can log in as. The names of certificates cannot be known here. */
+function unknownUsers({ shares, console, tls }: NodeConfig, read: ReadUsers | null): string[] {
+  const users = read?.users ?? new Map<string, never>();
+  const principals = new Set([...users.values()].map(({ principal }) => principal));
+  const warnings: string[] = [];
+  for (const share of shares) {
+    const entries = [...(share.users ?? []), ...(share.writers ?? [])];
+    const seen = new Set(entries.filter((entry) => principals.has(entry)).map(plainPrincipal));
+    for (const entry of entries) {
+      if (seen.has(plainPrincipal(entry))) continue;
+      seen.add(plainPrincipal(entry));
+      const meant = users.get(plainName(entry.replace(/^user:/, "")));
+      const begins = `share ${share.name}: ${entry}`;
+      if (meant !== undefined)
+        warnings.push(`${begins} does not mean the user ${meant.name}: write ${meant.principal}`);
+      else if (entry.startsWith("user:")) warnings.push(`${begins} is not in the users file`);
+      else if (tls === undefined && entry !== ANONYMOUS)
+        warnings.push(`${begins} can only be the name of a certificate, and tls is not set`);
+    }
+  }
+  for (const name of console?.operators ?? [])
+    if (!users.has(plainName(name))) warnings.push(`console.operators: ${name} is not in the users file`);
+  return warnings;
+}
+
+/** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. */
+function openToAnybody({ users, tls, shares, listen }: NodeConfig): string[] {
+  if (users === undefined || tls !== undefined) return [];
+  const open = shares.filter((share) => share.users?.includes(ANONYMOUS) ?? true).map(({ name }) => name);
+  const files =
+    open.length === 0 ? "" : ` and use ${open.length === 1 ? "share" : "shares"} ${open.join(", ")}`;
+  return [
+    `gRPC asks for no password: anybody who reaches ${listen.grpc} can administer the cluster${files}. Set tls`,
+  ];
 }

@@ -2,10 +2,12 @@ import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parseDocument } from "yaml";
 import type { z } from "zod";
+import { plainPrincipal } from "../protocols/users/users-file.js";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
+import { shareKey } from "../wire/share-key.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
-import { crossCheckOptions, optionsSchema } from "./options.js";
+import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
 import { findPath } from "./paths.js";
 
 type ParsedConfig = z.infer<typeof configSchema>;
@@ -123,6 +125,9 @@ function settablePaths(): string[] {
     "dav.listen",
     "dav.certificate",
     "dav.key",
+    "dav.pathPrefix",
+    "dav.trustedProxies",
+    "dav.corsOrigins",
     "cluster.id",
     "listen.grpc",
     "listen.http",
@@ -148,6 +153,8 @@ function setPath(raw: Record<string, unknown>, path: string, text: string): void
 }
 
 function scalar(text: string, field: string): unknown {
+  if (field === "trustedProxies" || field === "corsOrigins")
+    return text.split(/[\s,]+/).filter((each) => each !== "");
   if (field !== "insecure") return text;
   return text === "true" ? true : text === "false" ? false : text;
 }
@@ -157,11 +164,13 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   const parsed = configSchema.safeParse(raw);
   if (!parsed.success) return refuse(describe(parsed.error.issues, raw));
   const config = parsed.data;
+  if ((raw as { options?: { leaseMarginMs?: number } }).options?.leaseMarginMs === undefined)
+    config.options.leaseMarginMs = defaultLeaseMarginMs(config.options.leaseMs);
   const crossed = crossCheckOptions(config.options);
   if (crossed !== null)
     refuse(
       `configuration: ${crossed.path}: ${crossed.message}`,
-      "widen the margin or drop the setting for its default",
+      "change one of the two options, or remove those that you have set",
     );
   if (config.smb !== undefined && config.users === undefined)
     refuse(
@@ -171,6 +180,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   checkDav(config);
   checkConsole(config);
   checkMembers(config);
+  checkShares(config);
   const member = config.cluster.members.find((each) => each.name === config.name);
   if (!config.roles.includes("coordinator")) {
     refuse(
@@ -270,12 +280,28 @@ function checkMembers(config: ParsedConfig): void {
       seen.add(value);
     }
   }
-  const names = config.shares.map((share) => share.name);
-  const twice = names.find((each, i) => names.indexOf(each) !== i);
-  if (twice !== undefined)
-    refuse(`configuration: shares: ${twice} stands there twice`, "give each share its own name");
-  for (const { name, users, writers } of config.shares) {
-    const stranger = users && writers?.find((writer) => !users.includes(writer));
+}
+
+function checkShares(config: ParsedConfig): void {
+  const names = new Map<string, string>();
+  for (const share of config.shares) {
+    const { name } = share;
+    const twin = names.get(shareKey(name));
+    if (twin === name)
+      refuse(`configuration: shares: ${name} stands there twice`, "give each share its own name");
+    if (twin !== undefined)
+      refuse(
+        `configuration: shares: ${twin} and ${name} differ only in case or Unicode form, which clients ignore`,
+        "give each share its own name",
+      );
+    names.set(shareKey(name), name);
+    // The entry stays as written too: the users file may give somebody just that principal.
+    for (const field of ["users", "writers"] as const) {
+      const entries = share[field];
+      if (entries) share[field] = [...new Set(entries.flatMap((entry) => [entry, plainPrincipal(entry)]))];
+    }
+    const { users, writers } = share;
+    const stranger = users && writers?.find((writer) => !users.includes(plainPrincipal(writer)));
     if (stranger !== undefined)
       refuse(
         `configuration: shares: ${name}: ${stranger} is among its writers, but not among its users`,

@@ -7,9 +7,10 @@ import {
   openSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 
 /** Makes the folder of a node and checks that it can be written. */
@@ -25,6 +26,19 @@ export function prepareDataFolder(folder: string): void {
       `data folder ${folder} cannot be used: ${(error as Error).message}`,
       "give this user the folder, or choose another with data in the configuration",
     );
+  }
+}
+
+/** Why this user could not use the folder or make it, as far as that shows without writing; null if nothing is wrong. */
+export function dataFolderProblem(folder: string): string | null {
+  let nearest = folder;
+  while (!existsSync(nearest)) nearest = dirname(nearest);
+  if (!statSync(nearest).isDirectory()) return `${nearest} is no directory`;
+  try {
+    accessSync(nearest, constants.W_OK | constants.X_OK);
+    return null;
+  } catch {
+    return `this user may not write to ${nearest}`;
   }
 }
 

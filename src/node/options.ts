@@ -57,7 +57,7 @@ export const optionsSchema = z.strictObject({
     limits.leaseMarginMsDefault,
     10,
     10_000,
-    "How much earlier than the others believe a node stops serving when it cannot renew its lease.",
+    "How much earlier than the others believe a node stops serving when it cannot renew its lease. Unless set, at least a twentieth of `leaseMs`.",
   ),
   proposalTimeoutMs: int(
     10_000,
@@ -112,6 +112,11 @@ export const optionsSchema = z.strictObject({
 
 /** Timeouts and bounds of one node. */
 export type NodeOptions = z.infer<typeof optionsSchema>;
+
+/** The margin for a lease where none is configured. */
+export function defaultLeaseMarginMs(leaseMs: number): number {
+  return Math.max(limits.leaseMarginMsDefault, Math.ceil(leaseMs / 20));
+}
 
 /** A rule between options that each alone are fine. Answers what is wrong, or null. */
 type CrossCheck = (options: NodeOptions) => { readonly path: string; readonly message: string } | null;

@@ -2,11 +2,13 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { checkedConfig } from "../../src/node/check-config.js";
 import { checkConfig, loadConfig } from "../../src/node/config.js";
 import { NODE_EXIT, NodeExitError } from "../../src/node/exit-codes.js";
 import { optionsSchema } from "../../src/node/options.js";
+import { rightsOf } from "../../src/node/share-settings.js";
 
 const members = [
   { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" },
@@ -95,7 +97,11 @@ describe("node configuration", () => {
     const edges: [Record<string, number>, Record<string, number>, RegExp][] = [
       [{ electionTicks: 9 }, { electionTicks: 8 }, /electionTicks.*three times heartbeatTicks/],
       [{ leaseMs: 700 }, { leaseMs: 699 }, /leaseMs.*three times leaseHeartbeatMs/],
-      [{ leaseMs: 2000 }, { leaseMs: 2001 }, /leaseMarginMs.*twentieth/],
+      [
+        { leaseMs: 2000, leaseMarginMs: 100 },
+        { leaseMs: 2001, leaseMarginMs: 100 },
+        /leaseMarginMs.*twentieth/,
+      ],
       [{ inflightBytesMax: 1048576 }, { inflightBytesMax: 1048575 }, /inflightBytesMax.*appendBytesMax/],
       [{ proposalTimeoutMs: 1200 }, { proposalTimeoutMs: 1199 }, /proposalTimeoutMs.*two full election/],
     ];
@@ -103,6 +109,65 @@ describe("node configuration", () => {
       checkConfig({ ...minimal, options: good }, "/");
       assert.match(refusal({ ...minimal, options: bad }).message, message);
     }
+  });
+
+  it("lets the margin follow the lease unless it is set", () => {
+    const margin = (options: object) => checkConfig({ ...minimal, options }, "/").options.leaseMarginMs;
+    assert.deepEqual(
+      [700, 2000, 2001, 3000, 60_000].map((leaseMs) => margin({ leaseMs })),
+      [100, 100, 101, 150, 3000],
+    );
+    assert.equal(margin({ leaseMs: 3000, leaseMarginMs: 400 }), 400);
+  });
+
+  it("refuses two shares that clients cannot tell apart", () => {
+    const shares = (...names: string[]) => ({
+      ...minimal,
+      shares: names.map((name) => ({ name, path: name })),
+    });
+    assert.match(refusal(shares("plans", "plans")).message, /plans stands there twice/);
+    assert.match(refusal(shares("plans", "Plans")).message, /plans and Plans differ only in case/);
+  });
+
+  it("compares names in permissions as a login does", () => {
+    const demo = {
+      name: "demo",
+      path: "share",
+      users: ["user:Carla", "user:Ju\u0308rgen", "Backup"],
+      writers: ["user:CARLA"],
+    };
+    const right = rightsOf(checkConfig({ ...minimal, shares: [demo] }, "/").shares);
+    const rights = ["user:carla", "user:jürgen", "Backup", "backup"].map((principal) =>
+      right?.(principal, "demo"),
+    );
+    assert.deepEqual(rights, ["write", "read", "read", "none"]);
+  });
+
+  it("takes the settings for proxies and browsers, and names what is none", () => {
+    const withDav = (dav: object) => ({
+      ...minimal,
+      users: "users",
+      dav: { listen: "127.0.0.1:7701", ...dav },
+    });
+    const good = {
+      pathPrefix: "/a/files/",
+      trustedProxies: ["10.0.0.0/32", "::1", "fd00::/128"],
+      corsOrigins: ["https://a.example:8443"],
+    };
+    assert.deepEqual(checkConfig(withDav(good), "/").dav, withDav(good).dav);
+    for (const pathPrefix of ["files", "//files", "/a/../b", "/a?b"])
+      assert.match(refusal(withDav({ pathPrefix })).message, /dav\.pathPrefix .* a path such as/);
+    for (const proxy of ["proxy.example", "10.0.0.0/33", "::/129", "10.0.0.1:80", "10.0.0.0/"])
+      assert.match(
+        refusal(withDav({ trustedProxies: [proxy] })).message,
+        /dav\.trustedProxies\.0 .* an IP address/,
+      );
+    for (const origin of ["*", "null", "a.example", "https://a.example/"])
+      assert.match(refusal(withDav({ corsOrigins: [origin] })).message, /dav\.corsOrigins\.0 .* an origin/);
+    const file = fileURLToPath(new URL("../../../deploy/n1.yaml", import.meta.url));
+    const env = { HOLDFAST_NODE_DAV_TRUSTEDPROXIES: "10.0.0.1, ::1" };
+    const { dav } = loadConfig({ file, env, settings: ["users=users", "dav.listen=127.0.0.1:7701"] });
+    assert.deepEqual(dav?.trustedProxies, ["10.0.0.1", "::1"]);
   });
 
   it("holds each option's bounds at their edges", () => {

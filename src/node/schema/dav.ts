@@ -26,11 +26,23 @@ export const davSchema = z.strictObject({
       "The shares are below this path, such as `/files`, for a reverse proxy that passes the path on unchanged. The same on all nodes.",
     ),
   trustedProxies: z
-    .array(z.string().refine((text) => parseNetwork(text) !== null, "an IP address, or a network such as 10.0.0.0/24"))
+    .array(
+      z
+        .string()
+        .refine((text) => parseNetwork(text) !== null, "an IP address, or a network such as 10.0.0.0/24"),
+    )
     .optional()
-    .describe("Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` count."),
+    .describe(
+      "Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` count.",
+    ),
   corsOrigins: z
-    .array(z.string().refine(isOrigin, "an origin as browsers send it, such as https://app.example.org, without a path"))
+    .array(
+      z
+        .string()
+        .refine(isOrigin, "an origin as browsers send it, such as https://app.example.org, without a path"),
+    )
     .optional()
-    .describe("Origins of web apps that may use the shares from a browser (CORS), such as `https://app.example.org`."),
+    .describe(
+      "Origins of web apps that may use the shares from a browser (CORS), such as `https://app.example.org`.",
+    ),
 });

@@ -37,8 +37,16 @@ export class RefusalLog {
     if (own >= LINES_PER_ADDRESS || this.lines >= LINES_MAX) return void (this.omitted += 1);
     this.byAddress.set(address, own + 1);
     this.lines += 1;
-    const fields = { protocol, address: address.replace(/^::ffff:(?=.*\.)/i, ""), user: shorten(user, NAME_MAX), reason };
-    this.runtime.log.warn(this.omitted === 0 ? fields : { ...fields, omitted: this.omitted }, "login refused");
+    const fields = {
+      protocol,
+      address: address.replace(/^::ffff:(?=.*\.)/i, ""),
+      user: shorten(user, NAME_MAX),
+      reason,
+    };
+    this.runtime.log.warn(
+      this.omitted === 0 ? fields : { ...fields, omitted: this.omitted },
+      "login refused",
+    );
     this.omitted = 0;
   }
 }

@@ -162,7 +162,9 @@ export const XML_HEAD = '<?xml version="1.0" encoding="utf-8"?>\n';
 
 /** The body of an error that has a name (RFC 4918, section 16). */
 export function errorXml(error: DavError, urls: Urls | null): string {
-  const hrefs = new Set(error.reason?.roots?.flatMap(({ place, directory }) => urls?.href(place, directory) ?? []));
+  const hrefs = new Set(
+    error.reason?.roots?.flatMap(({ place, directory }) => urls?.href(place, directory) ?? []),
+  );
   const inner = [...hrefs].map((href) => `<D:href>${escaped(href)}</D:href>`).join("");
   const element = error.reason?.element ?? "";
   const message = `<message xmlns="urn:holdfast">${escaped(error.message)}</message>`;

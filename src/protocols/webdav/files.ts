@@ -224,7 +224,8 @@ export class Files {
       session,
       handle,
       stat: async () => (await call({ stat: { handle } })).stat?.info ?? {},
-      read: async (offset, length) => (await call({ read: { handle, offset, length } })).read?.data ?? new Uint8Array(0),
+      read: async (offset, length) =>
+        (await call({ read: { handle, offset, length } })).read?.data ?? new Uint8Array(0),
       write: async (offset, data) => void (await call({ write: { handle, offset, data } })),
       setModified: async (ms) => {
         const time = ms < 0 ? { basic: { modified: { beforeEpochMs: -ms } } } : { modifiedMs: ms };

@@ -1,7 +1,16 @@
 import { limits } from "../../wire/limits.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
-import { activeLock, checkNewLock, type Lock, type LockNote, locksAt, locksCovering, SECONDS_MAX, SECONDS_MIN } from "./locks.js";
+import {
+  activeLock,
+  checkNewLock,
+  type Lock,
+  type LockNote,
+  locksAt,
+  locksCovering,
+  SECONDS_MAX,
+  SECONDS_MIN,
+} from "./locks.js";
 import type { Place } from "./places.js";
 import { childNamed, DAV, type Element, elementsOf, writeXml } from "./xml.js";
 

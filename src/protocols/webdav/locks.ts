@@ -71,7 +71,8 @@ export function parseNote(blob: Buffer): LockNote | null {
     const { token, owner, exclusive, deep, seconds } = fields;
     if (typeof token !== "string" || !/^urn:uuid:[0-9a-f-]{36}$/.test(token)) return null;
     if (typeof exclusive !== "boolean" || typeof deep !== "boolean") return null;
-    if (typeof seconds !== "number" || !Number.isInteger(seconds) || seconds < 1 || seconds > SECONDS_MAX) return null;
+    if (typeof seconds !== "number" || !Number.isInteger(seconds) || seconds < 1 || seconds > SECONDS_MAX)
+      return null;
     if (typeof owner !== "string" || Buffer.byteLength(owner) > limits.davOwnerBytesMax) return null;
     if (owner === "") return { token, owner, exclusive, deep, seconds };
     // It goes into other users' responses: written anew, it is one well-formed element.

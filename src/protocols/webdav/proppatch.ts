@@ -5,16 +5,7 @@ import type { Exchange } from "./exchange.js";
 import { statusLine } from "./multistatus.js";
 import { element, liveProperty, type PropertyName, WINDOWS } from "./properties.js";
 import type { DeadProperty } from "./property-store.js";
-import {
-  childNamed,
-  DAV,
-  type Element,
-  elementsOf,
-  escaped,
-  textIn,
-  writeXml,
-  XML,
-} from "./xml.js";
+import { childNamed, DAV, type Element, elementsOf, escaped, textIn, writeXml, XML } from "./xml.js";
 
 /** One step of the request, in its order. */
 interface Step {

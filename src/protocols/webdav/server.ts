@@ -230,7 +230,12 @@ class WebDav {
     }
   }
 
-  private refuse(request: IncomingMessage, response: ServerResponse, thrown: unknown, urls: Urls | null): void {
+  private refuse(
+    request: IncomingMessage,
+    response: ServerResponse,
+    thrown: unknown,
+    urls: Urls | null,
+  ): void {
     const { log } = this.parts.runtime;
     const error = refusalOf(thrown, request, this.server.view);
     if (response.headersSent || request.socket.destroyed || error === null) {
@@ -270,7 +275,8 @@ function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterV
   if (error instanceof DavError) return error;
   if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
   if (!(error instanceof NoAnswer)) return new DavError(500, "this request failed by a fault of the server");
-  if (!(error instanceof Unavailable || view.isDown()) || FINDER.test(headers["user-agent"] ?? "")) return null;
+  if (!(error instanceof Unavailable || view.isDown()) || FINDER.test(headers["user-agent"] ?? ""))
+    return null;
   return new DavError(503, error.message, null, { "retry-after": String(RETRY_AFTER_SECONDS) });
 }
 

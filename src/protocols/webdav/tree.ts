@@ -66,7 +66,11 @@ async function transferOf(exchange: Exchange, move: boolean): Promise<Transfer> 
   const destination = exchange.destination();
   const found = await files.find(destination);
   // A move to the other Unicode form of its own name is a rename like any other.
-  const respells = move && samePlace(from, found.place) && from.path !== "" && nameOf(destination) !== nameOf(exchange.place);
+  const respells =
+    move &&
+    samePlace(from, found.place) &&
+    from.path !== "" &&
+    nameOf(destination) !== nameOf(exchange.place);
   const to = respells ? childOf(parentOf(from), nameOf(destination)) : found.place;
   const there = respells ? null : found.info;
   const depth = exchange.depth(info, move ? [Infinity] : [0, Infinity]);
@@ -238,7 +242,9 @@ async function withoutLocks(
   } finally {
     for (const lock of done ? [] : released) {
       const what = lock.handle.directory ? "folder" : "file";
-      await server.locks.take(files.as(lock.principal), lock.place, noteOf(lock), what).catch(() => undefined);
+      await server.locks
+        .take(files.as(lock.principal), lock.place, noteOf(lock), what)
+        .catch(() => undefined);
     }
   }
 }

@@ -86,7 +86,10 @@ export class Upload {
     this.size = source.info.size ?? 0;
     const apart = from.share !== this.place.share || session !== source.session;
     if (apart || this.size <= limits.pieceBytesMax) return this.take(bytesOf(source, { info: source.info }));
-    await this.exchange.files.call({ stage: { ...this.place, staged: this.staged, copy: source.handle } }, session);
+    await this.exchange.files.call(
+      { stage: { ...this.place, staged: this.staged, copy: source.handle } },
+      session,
+    );
     await checkUnchanged(source);
   }
 

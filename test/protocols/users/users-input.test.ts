@@ -16,7 +16,8 @@ import { HoldfastError } from "../../../src/wire/errors.js";
 const bin = fileURLToPath(new URL("../../../../bin/holdfast.js", import.meta.url));
 const NT = ntHash("right").toString("hex").toUpperCase();
 const NONE = "X".repeat(32);
-const smbpasswd = (name: string, flags: string, nt = NT) => `${name}:1001:${NONE}:${nt}:[${flags.padEnd(11)}]:LCT-5F5E1000:\n`;
+const smbpasswd = (name: string, flags: string, nt = NT) =>
+  `${name}:1001:${NONE}:${nt}:[${flags.padEnd(11)}]:LCT-5F5E1000:\n`;
 
 describe("users files as operators bring them", () => {
   let folder: string;
@@ -29,10 +30,24 @@ describe("users files as operators bring them", () => {
   afterEach(() => rmSync(folder, { recursive: true }));
 
   it("may have lines of smbpasswd, whose disabled accounts stay disabled", () => {
-    const closed = [smbpasswd("b", "DU"), smbpasswd("c", "UL"), smbpasswd("pc$", "W"), smbpasswd("d", "NU", "NO PASSWORD".padEnd(32, "X"))];
+    const closed = [
+      smbpasswd("b", "DU"),
+      smbpasswd("c", "UL"),
+      smbpasswd("pc$", "W"),
+      smbpasswd("d", "NU", "NO PASSWORD".padEnd(32, "X")),
+    ];
     const users = parseUsers(smbpasswd("Anna", "UX") + closed.join(""));
-    assert.deepEqual(users.get("anna"), { name: "Anna", principal: "user:anna", ntHash: ntHash("right"), password: null, tokens: [] });
-    assert.deepEqual([...users.values()].slice(1).map((user) => user.ntHash), [null, null, null, null]);
+    assert.deepEqual(users.get("anna"), {
+      name: "Anna",
+      principal: "user:anna",
+      ntHash: ntHash("right"),
+      password: null,
+      tokens: [],
+    });
+    assert.deepEqual(
+      [...users.values()].slice(1).map((user) => user.ntHash),
+      [null, null, null, null],
+    );
     const random = new Prng([2, 7, 1, 8]);
     for (let i = 0; i < 2_000; i++) {
       const line = Buffer.from(smbpasswd("anna", "U"));
@@ -55,7 +70,11 @@ describe("users files as operators bring them", () => {
 
   it("keep their mode in an edit, but for what a node would refuse", () => {
     writeFileSync(file, "anna:*:*\n");
-    for (const [before, after] of [[0o640, 0o640], [0o400, 0o400], [0o666, 0o640]] as const) {
+    for (const [before, after] of [
+      [0o640, 0o640],
+      [0o400, 0o400],
+      [0o666, 0o640],
+    ] as const) {
       chmodSync(file, before);
       editUsersFile(file, (text) => text);
       assert.equal(statSync(file).mode & 0o777, after);
@@ -66,7 +85,9 @@ describe("users files as operators bring them", () => {
     const text = Array.from({ length: 200 }, (_, i) => `user${i}:${NT}:*\n`).join("");
     writeFileSync(file, text, { mode: 0o600 });
     const command = [process.execPath, bin, "users", "remove", "user7", "--users", file];
-    const { status, stderr } = spawnSync("sh", ["-c", 'ulimit -f 4 && exec "$@"', "sh", ...command], { encoding: "utf8" });
+    const { status, stderr } = spawnSync("sh", ["-c", 'ulimit -f 4 && exec "$@"', "sh", ...command], {
+      encoding: "utf8",
+    });
     assert.notEqual(status, 0);
     assert.match(stderr, /users file .* is unchanged: EFBIG/);
     assert.equal(readFileSync(file, "utf8"), text);
@@ -86,6 +107,10 @@ describe("the log of refused logins", () => {
     assert.equal(log.lines.length, LINES_MAX);
     nowMs = 60_000;
     refusals.note({ ...refusal, address: "::ffff:192.0.2.1" });
-    assert.deepEqual(log.lines.at(-1)?.fields, { ...refusal, address: "192.0.2.1", omitted: LINES_PER_ADDRESS });
+    assert.deepEqual(log.lines.at(-1)?.fields, {
+      ...refusal,
+      address: "192.0.2.1",
+      omitted: LINES_PER_ADDRESS,
+    });
   });
 });

@@ -12,7 +12,10 @@ describe("a users file that root edits", () => {
     const file = join(folder, "users");
     try {
       writeFileSync(file, "anna:*:*\n");
-      for (const [uid, mode] of [[0, 0o640], [SERVICE_ID, 0o600]] as const) {
+      for (const [uid, mode] of [
+        [0, 0o640],
+        [SERVICE_ID, 0o600],
+      ] as const) {
         chownSync(file, uid, SERVICE_ID);
         chmodSync(file, mode);
         editUsersFile(file, (text) => text);

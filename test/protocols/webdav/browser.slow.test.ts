@@ -55,7 +55,11 @@ describe("WebDAV in Chromium", () => {
 
   it("plays a sound file", async () => {
     const page = await visit("sound.wav", wave());
-    await until("it is loaded", 30_000, async () => (await page.evaluate("document.querySelector('video')?.duration")) === 1);
+    await until(
+      "it is loaded",
+      30_000,
+      async () => (await page.evaluate("document.querySelector('video')?.duration")) === 1,
+    );
   });
 
   it("runs no script of an uploaded page", async () => {
@@ -67,8 +71,14 @@ describe("WebDAV in Chromium", () => {
     const save = async (host: string) => {
       const page = await browser.newPage();
       await page.goto(`http://${host}:${port}/`);
-      const init = { method: "PUT", body: host, headers: { authorization: `Basic ${btoa(`anna:${PASSWORD}`)}` } };
-      return page.evaluate(`fetch("${url}/saved", ${JSON.stringify(init)}).then((r) => r.headers.has("etag"), () => "refused")`);
+      const init = {
+        method: "PUT",
+        body: host,
+        headers: { authorization: `Basic ${btoa(`anna:${PASSWORD}`)}` },
+      };
+      return page.evaluate(
+        `fetch("${url}/saved", ${JSON.stringify(init)}).then((r) => r.headers.has("etag"), () => "refused")`,
+      );
     };
     assert.deepEqual([await save("127.0.0.1"), await save("localhost")], [true, "refused"]);
     assert.equal(readFileSync(join(world.share, "saved"), "utf8"), "127.0.0.1");

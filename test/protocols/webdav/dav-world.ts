@@ -32,7 +32,8 @@ export interface DavNode {
 }
 
 /** What a test may want otherwise. */
-export interface DavOptions extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs"> {
+export interface DavOptions
+  extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs"> {
   /** In place of demo. */
   readonly shareName?: string;
   /** Stands between each node and the directory. */
@@ -110,7 +111,9 @@ export class DavWorld {
         clusterId: "test",
         formatVersion: 1,
         members: [{ raftId: 1, name: "n1", incarnation: 1 }],
-        shares: [{ name: world.shareName, continuouslyAvailable: true, handleTimeoutMs: 60_000, leaseMask: 7 }],
+        shares: [
+          { name: world.shareName, continuouslyAvailable: true, handleTimeoutMs: 60_000, leaseMask: 7 },
+        ],
       },
     });
     world.must({ raiseLevel: { level: NEWEST_LEVEL, clusterUid: "0".repeat(32) } });
@@ -125,7 +128,13 @@ export class DavWorld {
     const incarnation = ++this.incarnation;
     this.must({
       registerNode: {
-        node: { name, incarnation, grpcAddress: `${name}:1`, shares: [this.shareName], labels: { webdav: address } },
+        node: {
+          name,
+          incarnation,
+          grpcAddress: `${name}:1`,
+          shares: [this.shareName],
+          labels: { webdav: address },
+        },
       },
     });
     const lease = new TestLease(incarnation);

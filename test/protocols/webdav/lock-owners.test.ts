@@ -38,7 +38,12 @@ describe("whose a WebDAV lock is", () => {
     const channel = node(0).node.connect({ principal: "carl", address: "" }, () => {});
     const clientGuid = new Uint8Array(16).fill(++clients);
     await channel.call({ id: 0, attach: { open: { clientGuid, clientName, protocolVersion: 1 } } });
-    const usual = { share: "demo", disposition: v1.Disposition.OPEN, desiredAccess: 1, shareMode: { read: true, write: true } };
+    const usual = {
+      share: "demo",
+      disposition: v1.Disposition.OPEN,
+      desiredAccess: 1,
+      shareMode: { read: true, write: true },
+    };
     const { error } = await channel.call({ id: 1, open: { ...usual, ...request } });
     assert.equal(error ?? null, null);
   }
@@ -58,8 +63,16 @@ describe("whose a WebDAV lock is", () => {
 
   it("a note on record is read as it was written; any other bytes are none, or harmless", () => {
     assert.deepEqual(parseNote(blobOf(NOTE)), NOTE);
-    const wrong = [{ owner: "</D:activelock>" }, { owner: "<a/>" }, { seconds: "<" }, { seconds: 3601 }, { token: 1 }, { deep: 1 }];
-    for (const note of [null, [], ...wrong.map((field) => ({ ...NOTE, ...field }))]) assert.equal(parseNote(blobOf(note)), null);
+    const wrong = [
+      { owner: "</D:activelock>" },
+      { owner: "<a/>" },
+      { seconds: "<" },
+      { seconds: 3601 },
+      { token: 1 },
+      { deep: 1 },
+    ];
+    for (const note of [null, [], ...wrong.map((field) => ({ ...NOTE, ...field }))])
+      assert.equal(parseNote(blobOf(note)), null);
     const random = new Prng([3, 1, 4, 1]);
     for (let i = 0; i < 2_000; i++) {
       const blob = blobOf(NOTE);
@@ -75,12 +88,18 @@ describe("whose a WebDAV lock is", () => {
     assert.equal(await status("UNLOCK", at("box/a", i), { headers, user: "ben" }), 204);
   }
 
-  for (const [path, refused] of [["box/a", 423], ["box", 207]] as const)
+  for (const [path, refused] of [
+    ["box/a", 423],
+    ["box", 207],
+  ] as const)
     it(`a DELETE of ${path} that fails leaves each lock with its owner`, async () => {
       const bens = await lock(at("box/a"), { body: SHARED, user: "ben" });
       const annas = await lock(at("box/a"), { body: SHARED });
       await open({ path: "box/a" });
-      assert.equal(await status("DELETE", at(path), { headers: { if: `<${at("box/a")}> (<${annas}>)` } }), refused);
+      assert.equal(
+        await status("DELETE", at(path), { headers: { if: `<${at("box/a")}> (<${annas}>)` } }),
+        refused,
+      );
       await assertBens(bens);
       assert.equal(await status("UNLOCK", at("box/a"), { headers: { "lock-token": `<${annas}>` } }), 204);
     });

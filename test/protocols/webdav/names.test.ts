@@ -33,7 +33,10 @@ describe("names and headers as WebDAV clients send them", () => {
 
   it("reads raw UTF-8 in Destination and If, and Latin-1 in URLs", async () => {
     make("raw", "a", "Mädchen");
-    assert.equal(await status("MOVE", at("raw/a"), { headers: { destination: raw(`${url}/raw/Käse à`) } }), 201);
+    assert.equal(
+      await status("MOVE", at("raw/a"), { headers: { destination: raw(`${url}/raw/Käse à`) } }),
+      201,
+    );
     assert.deepEqual(namesIn("raw"), ["Käse à", "Mädchen"]);
     const token = await lock(at("raw/Käse à"));
     const headers = { if: raw(`<${url}/raw/Käse%20à> (<${token}>)`) };
@@ -48,7 +51,10 @@ describe("names and headers as WebDAV clients send them", () => {
     assert.equal((await ask("GET", at(`${asked}/${nfd("Öl")}`))).body, "Öl");
     assert.equal(await status("PUT", at(`${asked}/put`), { body: "" }), 201);
     assert.equal(await status("MKCOL", at(`${asked}/made`)), 201);
-    assert.equal(await status("MOVE", at(`${asked}/put`), { headers: { destination: at(`${asked}/moved`) } }), 201);
+    assert.equal(
+      await status("MOVE", at(`${asked}/put`), { headers: { destination: at(`${asked}/moved`) } }),
+      201,
+    );
     const token = await lock(at(`${asked}/locked`));
     for (const node of world.nodes) {
       const there = at(`${asked}/locked`).replace(root, node.url);
@@ -62,7 +68,10 @@ describe("names and headers as WebDAV clients send them", () => {
   it("renames to the other form, keeps twins apart, and knows names that fit in one form only", async () => {
     const long = "ä".repeat(127);
     make("forms", nfd("é"), "ü", nfd("ü"));
-    assert.equal(await status("MOVE", at(`forms/${nfd("é")}`), { headers: { destination: at("forms/é") } }), 201);
+    assert.equal(
+      await status("MOVE", at(`forms/${nfd("é")}`), { headers: { destination: at("forms/é") } }),
+      201,
+    );
     assert.equal(await status("PUT", at(`forms/${long}`), { body: "long" }), 201);
     assert.equal((await ask("GET", at(`forms/${nfd(long)}`))).body, "long");
     assert.equal(await status("PUT", at(`forms/${long}ä`), { body: "" }), 400);
@@ -84,7 +93,19 @@ describe("names and headers as WebDAV clients send them", () => {
 
   it("lists, fetches, moves and deletes every name that a local program can make", async () => {
     const controls = Array.from({ length: 31 }, (_, i) => String.fromCharCode(i + 1)).join("");
-    const names = [controls, "Icon\r", "a\nb.txt", '\\:*?"<>|', "...", "Inc. ", "\x7f\x85", "\uffff", "\ufeffbom", "%41", "]]>"];
+    const names = [
+      controls,
+      "Icon\r",
+      "a\nb.txt",
+      '\\:*?"<>|',
+      "...",
+      "Inc. ",
+      "\x7f\x85",
+      "\uffff",
+      "\ufeffbom",
+      "%41",
+      "]]>",
+    ];
     make("odd", ...names);
     make("odd-moved");
     writeFileSync(Buffer.concat([Buffer.from(join(world.share, "odd/")), Buffer.from([0xe4])]), "");
@@ -105,7 +126,8 @@ describe("names and headers as WebDAV clients send them", () => {
 
   it("lists a file that has taken the place of a directory with properties", async () => {
     make("swap/x");
-    const body = '<propertyupdate xmlns="DAV:"><set><prop><a xmlns="urn:a">1</a></prop></set></propertyupdate>';
+    const body =
+      '<propertyupdate xmlns="DAV:"><set><prop><a xmlns="urn:a">1</a></prop></set></propertyupdate>';
     assert.equal(await status("PROPPATCH", at("swap/x"), { body }), 207);
     rmSync(join(world.share, "swap/x"), { recursive: true });
     make("swap", "x");
@@ -126,7 +148,8 @@ describe("names and headers as WebDAV clients send them", () => {
   });
 
   it("reads XML in the encoding that it declares", async () => {
-    const xml = (encoding: string) => LOCK_BODY.replace('"1.0"', `"1.0"${encoding && ` encoding="${encoding}"`}`).replace("anna", "Jürgen");
+    const xml = (encoding: string) =>
+      LOCK_BODY.replace('"1.0"', `"1.0"${encoding && ` encoding="${encoding}"`}`).replace("anna", "Jürgen");
     const bodies = [
       Buffer.from(xml("ISO-8859-1"), "latin1"),
       Buffer.from(xml(""), "latin1"),
@@ -143,7 +166,8 @@ describe("names and headers as WebDAV clients send them", () => {
   });
 
   it("takes Content-Encoding: identity, and no other", async () => {
-    const put = (encoding: string) => status("PUT", at("plain"), { body: encoding, headers: { "content-encoding": encoding } });
+    const put = (encoding: string) =>
+      status("PUT", at("plain"), { body: encoding, headers: { "content-encoding": encoding } });
     assert.deepEqual([await put("identity"), await put("gzip")], [201, 415]);
     assert.equal(readFileSync(join(world.share, "plain"), "utf8"), "identity");
   });
@@ -152,7 +176,9 @@ describe("names and headers as WebDAV clients send them", () => {
     const modifiedMs = () => statSync(join(world.share, "dated")).mtimeMs;
     const put = (time: string) => status("PUT", at("dated"), { body: "", headers: { "x-oc-mtime": time } });
     const patch = (time: string) =>
-      ask("PROPPATCH", at("dated"), { body: `<propertyupdate xmlns="DAV:"><set><prop><lastmodified>${time}</lastmodified></prop></set></propertyupdate>` });
+      ask("PROPPATCH", at("dated"), {
+        body: `<propertyupdate xmlns="DAV:"><set><prop><lastmodified>${time}</lastmodified></prop></set></propertyupdate>`,
+      });
     for (const set of [put, patch])
       for (const seconds of [-86_400, 1_700_000_000.5]) {
         await set(String(seconds));

@@ -15,7 +15,9 @@ const FILES = ["100% #1?.txt", "Grüße & more.txt", "plain"];
 /** The `location` block that the manual recommends. */
 function manualsLocation(): string {
   const page = readFileSync(new URL("../../../../docs/webdav.md", import.meta.url), "utf8");
-  return /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ?? assert.fail("docs/webdav.md has no location block");
+  return (
+    /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ?? assert.fail("docs/webdav.md has no location block")
+  );
 }
 
 const STRIPPING = `location /files/ {
@@ -40,7 +42,9 @@ describe("rclone through nginx, below a path prefix", () => {
 
   async function startNginx({ folder, nodes }: DavWorld, location: string): Promise<string> {
     const [port] = await freePorts(1);
-    const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((kind) => `${kind}_temp_path ${kind};`);
+    const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+      (kind) => `${kind}_temp_path ${kind};`,
+    );
     writeFileSync(
       join(folder, "nginx.conf"),
       `daemon off; master_process off; pid nginx.pid; user ${process.getuid?.() === 0 ? "root" : "nobody"}; events {}
@@ -52,7 +56,12 @@ describe("rclone through nginx, below a path prefix", () => {
     );
     nginx = spawn(NGINX, ["-p", folder, "-e", "error.log", "-c", "nginx.conf"], { stdio: "ignore" });
     const url = `http://127.0.0.1:${port}/files`;
-    await until("nginx listens", 30_000, () => ask("OPTIONS", `${url}/`).then(() => true, () => false));
+    await until("nginx listens", 30_000, () =>
+      ask("OPTIONS", `${url}/`).then(
+        () => true,
+        () => false,
+      ),
+    );
     return url;
   }
 
@@ -65,10 +74,14 @@ describe("rclone through nginx, below a path prefix", () => {
       const { folder, share } = world;
       const url = await startNginx(world, location());
       const env = { ...process.env, HOME: folder, RCLONE_CONFIG: join(folder, "rclone.conf") };
-      const rclone = async (...args: string[]) => (await promisify(execFile)("rclone", args, { cwd: folder, env })).stdout;
+      const rclone = async (...args: string[]) =>
+        (await promisify(execFile)("rclone", args, { cwd: folder, env })).stdout;
       const secret = (await rclone("obscure", PASSWORD)).trim();
       // The share and a directory are spelled otherwise than on the server.
-      writeFileSync(env.RCLONE_CONFIG, `[dav]\ntype = webdav\nurl = ${url}/Demo\nvendor = owncloud\nuser = anna\npass = ${secret}\n`);
+      writeFileSync(
+        env.RCLONE_CONFIG,
+        `[dav]\ntype = webdav\nurl = ${url}/Demo\nvendor = owncloud\nuser = anna\npass = ${secret}\n`,
+      );
       mkdirSync(join(share, "Büro"));
       const remote = `dav:${"Büro".normalize("NFD")}`;
       const local = join(folder, "mine", "sub");

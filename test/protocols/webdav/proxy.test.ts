@@ -33,10 +33,16 @@ describe("WebDAV behind a reverse proxy", () => {
       const through = (method: string, path: string, headers = {}, node = first) =>
         ask(method, node + sent + path, { headers: { host: "example.org", ...told, ...headers } });
       assert.deepEqual(hrefsIn(await through("PROPFIND", "/", LIST)), ["/x/files/", "/x/files/demo/"]);
-      assert.deepEqual(hrefsIn(await through("PROPFIND", "/demo/box", LIST)), ["/x/files/demo/box/", "/x/files/demo/box/a"]);
+      assert.deepEqual(hrefsIn(await through("PROPFIND", "/demo/box", LIST)), [
+        "/x/files/demo/box/",
+        "/x/files/demo/box/a",
+      ]);
       assert.match((await through("GET", "/demo/box/")).body, /href="\/x\/files\/demo\/box\/a"/);
       const token = await lock(`${first}${sent}/demo/box/a`, { headers: told });
-      assert.match((await through("PROPFIND", "/demo/box/a")).body, /<D:lockroot><D:href>\/x\/files\/demo\/box\/a</);
+      assert.match(
+        (await through("PROPFIND", "/demo/box/a")).body,
+        /<D:lockroot><D:href>\/x\/files\/demo\/box\/a</,
+      );
       assert.match((await through("DELETE", "/demo/box")).body, /<D:href>\/x\/files\/demo\/box\/a</);
       assert.equal((await through("COPY", "/demo/box/a", { destination: "/demo/box/b" })).status, 502);
       const url = "https://example.org/x/files/demo/box";
@@ -52,12 +58,18 @@ describe("WebDAV behind a reverse proxy", () => {
     assert.match(body, /below \/files\/: a proxy must pass the path on unchanged/);
   });
 
-  const forwarded = { host: "upstream", "x-forwarded-host": "example.org:8443", destination: "https://example.org:8443/demo/b" };
+  const forwarded = {
+    host: "upstream",
+    "x-forwarded-host": "example.org:8443",
+    destination: "https://example.org:8443/demo/b",
+  };
 
   it("takes the host from a trusted proxy, also for the node that holds the lock", async () => {
     const [first, second] = await start({ trustedProxies: ["127.0.0.0/8"] });
     const token = await lock(`${first}/demo/box/a`);
-    const { status } = await ask("MOVE", `${second}/demo/box/a`, { headers: { ...forwarded, if: `(<${token}>)` } });
+    const { status } = await ask("MOVE", `${second}/demo/box/a`, {
+      headers: { ...forwarded, if: `(<${token}>)` },
+    });
     assert.equal(status, 201);
     assert.equal(readFileSync(join(world.share, "b"), "utf8"), "a");
   });
@@ -86,7 +98,9 @@ describe("WebDAV behind a reverse proxy", () => {
     assert.equal(pauses, 0);
     assert.equal(await from("192.0.2.7", { user: "nobody" }), 401);
     assert.equal(pauses, 1);
-    const lines = world.log.lines.filter(({ message }) => message === "login refused").map(({ fields }) => fields);
+    const lines = world.log.lines
+      .filter(({ message }) => message === "login refused")
+      .map(({ fields }) => fields);
     const line = { protocol: "webdav", address: "192.0.2.7" };
     assert.deepEqual(lines.slice(4), [
       { ...line, user: "anna", reason: "wrong password" },
@@ -98,12 +112,17 @@ describe("WebDAV behind a reverse proxy", () => {
     const origin = "https://app.example.org";
     const cors = async (method: string, url: string, headers: Record<string, string>) => {
       const answer = await ask(method, `${url}/demo/box/a`, { user: "", headers });
-      return Object.fromEntries(Object.entries(answer.headers).filter(([name]) => name.startsWith("access-control")));
+      return Object.fromEntries(
+        Object.entries(answer.headers).filter(([name]) => name.startsWith("access-control")),
+      );
     };
     assert.deepEqual(await cors("OPTIONS", (await start({}))[0], { origin }), {});
     await world.destroy();
     const [url] = await start({ corsOrigins: [origin] });
-    const preflight = await cors("OPTIONS", url, { origin, "access-control-request-headers": "authorization, depth" });
+    const preflight = await cors("OPTIONS", url, {
+      origin,
+      "access-control-request-headers": "authorization, depth",
+    });
     assert.equal(preflight["access-control-allow-headers"], "authorization, depth");
     assert.match(preflight["access-control-allow-methods"] ?? "", /PROPFIND/);
     assert.equal((await cors("GET", url, { origin }))["access-control-allow-origin"], origin);
@@ -113,7 +132,8 @@ describe("WebDAV behind a reverse proxy", () => {
 
 describe("the origin of a WebDAV request", () => {
   const origins = new Origins({ trustedProxies: ["10.0.0.0/24", "fd00::/8"] });
-  const of = (remoteAddress: string, headers: object) => origins.of({ socket: { remoteAddress }, headers } as IncomingMessage);
+  const of = (remoteAddress: string, headers: object) =>
+    origins.of({ socket: { remoteAddress }, headers } as IncomingMessage);
 
   it("is the last address that no trusted proxy has", () => {
     for (const [peer, hops, client] of [
@@ -129,8 +149,28 @@ describe("the origin of a WebDAV request", () => {
 
   it("and its URLs are read from any bytes, or refused; an href leads back to its place", () => {
     const random = new Prng([9, 8, 7, 6]);
-    const parts = ["/", "/", "%", "%2f", "%C3", "\xa4", "\xe4", "%0d", ".", ",", ":", "[", "]", "::1", "a", "?", "#", " "];
-    const text = () => Array.from({ length: random.below(7) }, () => parts[random.below(parts.length)]).join("");
+    const parts = [
+      "/",
+      "/",
+      "%",
+      "%2f",
+      "%C3",
+      "\xa4",
+      "\xe4",
+      "%0d",
+      ".",
+      ",",
+      ":",
+      "[",
+      "]",
+      "::1",
+      "a",
+      "?",
+      "#",
+      " ",
+    ];
+    const text = () =>
+      Array.from({ length: random.below(7) }, () => parts[random.below(parts.length)]).join("");
     let read = 0;
     for (let i = 0; i < 3_000; i++)
       try {

@@ -123,16 +123,28 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     await start();
     node.lease.held = false;
     (await hurried(everyMethod())).forEach(assertUnavailable);
-    await assert.rejects(hurried(to("GET", "box/a", { headers: { "user-agent": "WebDAVFS/3.0.0" } })), /hang up/);
+    await assert.rejects(
+      hurried(to("GET", "box/a", { headers: { "user-agent": "WebDAVFS/3.0.0" } })),
+      /hang up/,
+    );
   });
 
   it("answers 503 to an upload whose node is declared down meanwhile", async () => {
     await start();
     const headers = { "content-length": 3, expect: "100-continue" };
-    const sent = request(`${node.url}/demo/box/a`, { method: "PUT", auth: `anna:${PASSWORD}`, headers, agent: false });
-    const status = new Promise((resolve, reject) => sent.on("response", (answer) => resolve(answer.resume().statusCode)).on("error", reject));
+    const sent = request(`${node.url}/demo/box/a`, {
+      method: "PUT",
+      auth: `anna:${PASSWORD}`,
+      headers,
+      agent: false,
+    });
+    const status = new Promise((resolve, reject) =>
+      sent.on("response", (answer) => resolve(answer.resume().statusCode)).on("error", reject),
+    );
     await new Promise((resolve) => sent.once("continue", resolve));
-    await until("the upload has begun", 10_000, () => [...node.node.core.sessions.values()].some(({ staged }) => staged));
+    await until("the upload has begun", 10_000, () =>
+      [...node.node.core.sessions.values()].some(({ staged }) => staged),
+    );
     node.lease.held = false;
     world.notice(node);
     sent.end("new");

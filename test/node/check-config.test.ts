@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { checkedConfig } from "../../src/node/check-config.js";
+import { NODE_EXIT } from "../../src/node/exit-codes.js";
+
+const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
+const OPEN = "gRPC asks for no password: anybody who reaches 127.0.0.1:7401 can administer the cluster";
+
+describe("holdfast node --check", () => {
+  let folder: string;
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "holdfast-check-"));
+    writeUsers("Carla:*:*\nanna:*:*\nscanner:*:*:user:Devices\n");
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  const writeUsers = (text: string) =>
+    writeFileSync(join(folder, "users"), text, { mode: 0o600, encoding: "latin1" });
+
+  function warnings(fields: object): string[] {
+    const file = join(folder, "node.json");
+    writeFileSync(
+      file,
+      JSON.stringify({ name: "n1", cluster: { id: "test", members }, data: "data", ...fields }),
+    );
+    return checkedConfig({ file, env: {}, settings: [] }).flatMap(
+      (line) => /^warning: (.*)/.exec(line)?.[1] ?? [],
+    );
+  }
+
+  it("refuses the files that a start refuses", () => {
+    const refuses = (fields: object, message: RegExp) =>
+      assert.throws(() => warnings(fields), { message, exitCode: NODE_EXIT.usage });
+    refuses({ users: "none" }, /users file .*none cannot be read: it is not there/);
+    refuses(
+      { users: "users", dav: { listen: "127.0.0.1:7701", certificate: "c.pem", key: "k.pem" } },
+      /certificate of dav .*c\.pem/,
+    );
+    writeUsers("anna\n");
+    refuses({ users: "users" }, /line 1/);
+  });
+
+  it("warns of permissions that name nobody", () => {
+    const users = ["user:CARLA", "user:Devices", "user:Karla", "anna", "user:scanner", "backup"];
+    const console = { listen: "127.0.0.1:7801", operators: ["ANNA", "ben"] };
+    assert.deepEqual(warnings({ users: "users", console, shares: [{ name: "plans", path: ".", users }] }), [
+      "share plans: user:Karla is not in the users file",
+      "share plans: anna does not mean the user anna: write user:anna",
+      "share plans: user:scanner does not mean the user scanner: write user:Devices",
+      "share plans: backup can only be the name of a certificate, and tls is not set",
+      "console.operators: ben is not in the users file",
+      `${OPEN}. Set tls`,
+    ]);
+  });
+
+  it("warns where users have passwords and gRPC has none", () => {
+    const shares = [{ name: "plans", path: "." }];
+    assert.deepEqual(warnings({ shares }), []);
+    assert.deepEqual(warnings({ shares, users: "users" }), [`${OPEN} and use share plans. Set tls`]);
+  });
+
+  it("warns of a users file in Latin-1, and of a data directory that cannot be made", () => {
+    writeUsers("Jürgen:*:*\n");
+    const [data, users] = warnings({ users: "users", data: "users/data" });
+    assert.match(data ?? "", /^data directory .*users is no directory/);
+    assert.match(users ?? "", /is read as Latin-1/);
+  });
+});
