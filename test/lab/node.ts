@@ -11,7 +11,6 @@ import type { Storage } from "./storage.js";
 
 /** As in deploy/holdfast.service and deploy/holdfast-companion.service. */
 const NODE_FLAGS = ["--max-semi-space-size=64", "--initial-old-space-size=192"];
-const NODE_ENVIRONMENT = { UV_THREADPOOL_SIZE: "16" };
 const COMPANION_FLAGS = ["--max-semi-space-size=1"];
 
 /** A host with its mount, its Holdfast node and the node's companion, and what can happen to them. */
@@ -70,7 +69,7 @@ export class LabNode {
       "--config",
       this.configFile,
     ];
-    const env = { ...NODE_ENVIRONMENT, ...this.environment };
+    const env = this.environment;
     return (this.process = this.host.daemon("node", command, { unprivileged: true, env }));
   }
 
