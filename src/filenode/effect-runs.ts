@@ -173,9 +173,10 @@ async function performNow(
   const { incarnation } = core.options.lease;
   const admit = () => admitStill(core, session, incarnation);
   try {
-    const change: Gate = (run) => core.writeGate.run(admit, run);
+    const gate = core.writeGateOf(record.share ?? "");
+    const change: Gate = (run) => gate.run(admit, run);
     // What was written may be synced however late it is.
-    const sync: Gate = (run) => core.writeGate.run(() => {}, run);
+    const sync: Gate = (run) => gate.run(() => {}, run);
     const outcome = await act(guardedVfs(vfs, change, sync), core.effects.workspacesIn(record.share ?? ""));
     return { incarnation, finish: finishOf(record, outcome), failure: null };
   } catch (thrown) {

@@ -36,7 +36,7 @@ export class Staging {
     const key = `${piece.share}:${name}`;
     let staged = this.open.get(key);
     if (staged === undefined) {
-      const { writeGate } = this.core;
+      const writeGate = this.core.writeGateOf(piece.share);
       const opened = this.inWorkspace(session, vfs, piece, (there) => openStaged(there, piece.path, name));
       staged = opened.then((file) => new StagedFile(file, writeGate));
       this.open.set(key, staged);
@@ -91,7 +91,7 @@ export class Staging {
     const admit = () => this.core.admit(session);
     const few = new KernelGate(OPEN_AT_ONCE);
     const write = (file: v1.StagedFile) =>
-      few.run(admit, () => this.writeWhole(there, `${name}/${file.name}`, file, admit));
+      few.run(admit, () => this.writeWhole(share, there, `${name}/${file.name}`, file, admit));
     const filling = Promise.all(files.map(write));
     folder.filling.add(filling);
     try {
@@ -122,9 +122,14 @@ export class Staging {
     });
   }
 
-  private async writeWhole(vfs: Vfs, name: string, wish: v1.StagedFile, admit: () => void): Promise<void> {
-    const { readGate, writeGate } = this.core;
-    const file = await writeGate.run(admit, async () => {
+  private async writeWhole(
+    share: string,
+    vfs: Vfs,
+    name: string,
+    wish: v1.StagedFile,
+    admit: () => void,
+  ): Promise<void> {
+    const file = await this.core.writeGateOf(share).run(admit, async () => {
       // It is there when the message comes again.
       const made = await vfs.create(name).catch((error: unknown) => {
         if (HoldfastError.from(error).code !== ErrorCode.OBJECT_NAME_COLLISION) throw error;
@@ -140,11 +145,8 @@ export class Staging {
       }
     });
     try {
-      // It changes nothing, and may take the wider gate.
-      await readGate.run(
-        () => {},
-        () => file.sync(),
-      );
+      // It changes nothing, and needs no place among the writes.
+      await file.sync();
     } finally {
       await file.close();
     }

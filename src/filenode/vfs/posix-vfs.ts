@@ -1,20 +1,9 @@
 import { type BigIntStats, constants, type Dirent } from "node:fs";
-import {
-  chmod,
-  chown,
-  copyFile,
-  link,
-  lstat,
-  mkdir,
-  opendir,
-  rename,
-  rmdir,
-  statfs,
-  unlink,
-} from "node:fs/promises";
+import { chmod, chown, link, lstat, mkdir, opendir, rename, rmdir, statfs, unlink } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "../paths.js";
+import { copyContent } from "./direct-io.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
 import { changeMarks, createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
 import { page } from "./page.js";
@@ -25,7 +14,6 @@ import { PosixFile } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRefused, O_PATH, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
-import { SharedSyncs } from "./shared-syncs.js";
 import { StatThread } from "./stat-thread.js";
 import { SyncGuard } from "./sync-guard.js";
 
@@ -37,7 +25,6 @@ const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOC
  */
 export class PosixVfs implements Vfs {
   private readonly stats = new StatThread();
-  private readonly folderSyncs = new SharedSyncs();
 
   private constructor(
     private readonly walk: PosixWalk,
@@ -83,7 +70,15 @@ export class PosixVfs implements Vfs {
       try {
         const stats = await statFd(fd);
         checkKind(stats, this.walk.device, what);
-        return new PosixFile(fd, path, this.guard, this.setTimes, this.walk.isLocal, options.onStale);
+        return new PosixFile(
+          fd,
+          path,
+          this.guard,
+          this.setTimes,
+          this.walk.isLocal,
+          options.onStale,
+          this.walk.direct,
+        );
       } catch (error) {
         await closeFd(fd);
         throw error;
@@ -101,6 +96,8 @@ export class PosixVfs implements Vfs {
         this.guard,
         this.setTimes,
         this.walk.isLocal,
+        undefined,
+        this.walk.direct,
       );
     });
   }
@@ -179,9 +176,7 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const what = `copy ${from} to ${to}`;
     return this.pinned(from, what, (source) =>
-      this.at(to, what, (target) =>
-        copyFile(source, target, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE),
-      ),
+      this.at(to, what, (target) => copyContent(source, target, this.walk.direct)),
     );
   }
 
@@ -232,21 +227,20 @@ export class PosixVfs implements Vfs {
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
     return this.walk.inDirectory(path, placeOf(path), async (directory) => {
       if (names.length > FEW) return this.stats.ask(directory, names, this.walk.device);
-      return Promise.all(
-        names.map(async (name) => {
-          const stat = await servedStat(`${directory}/${name}`, this.walk.device);
-          return stat && this.withMarks(`${directory}/${name}`, stat);
-        }),
-      );
+      // One after the other: a call into a share counts as one thread of the pool.
+      const stats: (VfsStat | null)[] = [];
+      for (const name of names) {
+        const stat = await servedStat(`${directory}/${name}`, this.walk.device);
+        stats.push(stat && (await this.withMarks(`${directory}/${name}`, stat)));
+      }
+      return stats;
     });
   }
 
   syncDirectory(path: string): Promise<void> {
     this.guard.check();
     const what = `sync folder ${path}`;
-    return this.folderSyncs.run(path, () =>
-      this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what)),
-    );
+    return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what));
   }
 
   space(): Promise<VfsSpace> {

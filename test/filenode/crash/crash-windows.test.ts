@@ -151,7 +151,7 @@ async function checkState(world: World, node: TestNode, scenario: Scenario): Pro
   assert.deepEqual([...state.pending()], [], "a call is still parked");
   const open = [...state.handles()].filter((handle) => handle.state === 2);
   assert.ok(open.length <= 1, `${open.length} handles are open after ${scenario.name}`);
-  assert.equal(node.node.core.writeGate.busy, 0);
+  assert.equal(node.node.core.writesInKernel, 0);
 }
 
 describe("an owner that dies at any step of any operation", function () {
