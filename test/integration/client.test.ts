@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { AdminEndpoint } from "../../src/admin/endpoint.js";
@@ -73,9 +74,11 @@ describe("client library on a real cluster", function () {
     const addresses = cluster.nodes.map((node) => JSON.stringify(node.grpc)).join(", ");
     const adapted = program.replace(/nodes: \[[^\]]*\]/, `nodes: [${addresses}]`);
     assert.notEqual(adapted, program, "the program names its nodes");
-    // Inside the checkout, so that it finds the package by its name.
-    const folder = mkdtempSync(join(root, "dist", "readme-"));
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-readme-"));
     try {
+      // As `npm link` does, so that it finds the package by its name.
+      mkdirSync(join(folder, "node_modules"));
+      symlinkSync(root, join(folder, "node_modules", "holdfast"));
       const file = join(folder, "program.mjs");
       writeFileSync(file, adapted);
       const result = await ended(

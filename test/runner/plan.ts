@@ -59,7 +59,7 @@ const NAMED = [
 
 /** The longest first, so that both lanes end together; those that compute alternate with those that start clusters. */
 const FIRST = [
-  ...["filenode", "state", "lint", "storage", "protocols", "node"],
+  ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
   ...["filenode/crash", "integration/lifecycle", "integration/failover", "package", "torture/torture"],
   ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted"],
 ];
