@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { rmSync, writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { serviceDirectory, servicePath, serviceUser } from "../service-user.js";
+import { root } from "./job.js";
+
+/** Runs .ci/run with a `make` that does what is given for each tier. Not as root, so it installs nothing. */
+function ci(fast: string, slow: string): { status: number | null; lines: string[] } {
+  const directory = serviceDirectory("holdfast-ci-");
+  try {
+    const make = `#!/bin/sh\ncase "$*" in *test-slow) ${slow};; *) ${fast};; esac\n`;
+    writeFileSync(join(directory, "make"), make, { mode: 0o755 });
+    const env = { PATH: `${directory}${delimiter}${process.env["PATH"]}`, TMPDIR: directory };
+    const options = { ...serviceUser, cwd: directory, env, encoding: "utf8" } as const;
+    const { status, stdout } = spawnSync("bash", [servicePath(join(root, ".ci", "run"))], options);
+    return { status, lines: stdout.trimEnd().split("\n") };
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+describe(".ci/run", function () {
+  this.timeout(120_000);
+
+  it("ends with the total of both tiers", () => {
+    const { status, lines } = ci("echo 3 passed, 0 failed, 1 skipped", "echo 4 passed, 0 failed");
+    assert.deepEqual([status, lines.at(-1)], [0, "7 passed, 0 failed, 1 skipped"]);
+  });
+
+  it("runs the slow tier when the fast one has failed, and repeats the failures", () => {
+    const { status, lines } = ci(
+      "echo FAILED a: b; echo 3 passed, 1 failed; exit 2",
+      "echo 4 passed, 0 failed",
+    );
+    assert.deepEqual([status, ...lines.slice(-2)], [1, "FAILED a: b", "7 passed, 1 failed"]);
+  });
+
+  it("counts a tier that ends without a result as a failure", () => {
+    const { status, lines } = ci("echo 3 passed, 0 failed", "exit 2");
+    assert.deepEqual(
+      [status, ...lines.slice(-2)],
+      [1, "FAILED make test-slow: exit code 2", "3 passed, 1 failed"],
+    );
+  });
+});
