@@ -2,7 +2,8 @@ import { z } from "zod";
 import { address } from "./fields.js";
 
 /** YAML reads 2.1 and 3.0 as numbers. */
-const dialectText = (value: unknown) => (typeof value === "number" ? value.toFixed(1) : value);
+const dialectText = (value: unknown) =>
+  value === 3 ? "3.0" : typeof value === "number" ? String(value) : value;
 
 /** The section `smb`. */
 export const smbSchema = z.strictObject({

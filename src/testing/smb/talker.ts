@@ -11,7 +11,7 @@ import {
 } from "../../protocols/smb/header.js";
 import { hashOn, NO_HASH, sessionKeys } from "../../protocols/smb/keys.js";
 import { gap, utf16 } from "../../protocols/smb/layout.js";
-import { GMAC, isSigned, type Sign, signed, signings } from "../../protocols/smb/signing.js";
+import { GMAC, HMAC, isSigned, type Sign, signed, signings } from "../../protocols/smb/signing.js";
 import { Status } from "../../protocols/smb/errors.js";
 import { answerChallenge, firstMessage } from "./ntlm-client.js";
 
@@ -97,6 +97,7 @@ export class SmbTalker {
   garble: (body: Buffer) => Buffer = (body) => body;
   private sign: Sign | null = null;
   private signing = GMAC;
+  private isSmb2 = false;
   /** Over the negotiation. */
   private hash: Buffer = NO_HASH;
   /** The latest request. */
@@ -207,6 +208,14 @@ export class SmbTalker {
     return answer;
   }
 
+  /** Offers SMB 2.0.2 or 2.1 alone. */
+  negotiateSmb2(dialect: number): Promise<Answer> {
+    this.signing = HMAC;
+    this.isSmb2 = true;
+    const head = fixed(36, { u16_2: 1, u16_4: 1, u32_8: 0x7f, b_12: this.guid });
+    return this.one(Command.NEGOTIATE, Buffer.concat([head, Buffer.from([dialect & 0xff, dialect >> 8])]));
+  }
+
   /** Logs on, or makes this one more connection of another one's session; answers the status of the last step. */
   async logon(
     user = "anna",
@@ -234,7 +243,8 @@ export class SmbTalker {
     this.sessionId = challenged.header.sessionId;
     const { message, key } = answerChallenge(challenged.body.subarray(8), user, password);
     const { status } = await step(message);
-    if (status === 0) this.sign = signings.get(this.signing)?.(sessionKeys(key, hash, 16).signing) ?? null;
+    const signingKey = this.isSmb2 ? key : sessionKeys(key, hash, 16).signing;
+    if (status === 0) this.sign = signings.get(this.signing)?.(signingKey) ?? null;
     return status;
   }
 

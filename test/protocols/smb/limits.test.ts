@@ -17,8 +17,13 @@ import { client, SmbWorld } from "./world.js";
 describe("SMB: limits hold at their edge", () => {
   it("sessions of a connection", async () => {
     const anna = await client(await new SmbWorld().server());
-    for (let sessions = 1; sessions < SESSIONS_PER_CONNECTION_MAX; sessions++)
+    for (let sessions = 1; sessions <= limits.smbSessionsMax; sessions++)
       assert.equal(await anna.logon(), 0, `session ${sessions + 1}`);
+    // Logging all of them in would take seconds.
+    const { sessions } = anna.connection;
+    const session = sessions.get(anna.sessionId) ?? assert.fail();
+    for (let id = 1n; sessions.size < SESSIONS_PER_CONNECTION_MAX - 1; id++) sessions.set(id, session);
+    assert.equal(await anna.logon(), 0);
     assert.equal(await anna.logon(), Status.INSUFFICIENT_RESOURCES);
   });
 

@@ -15,13 +15,14 @@ import { LocalCoordinator } from "../../../src/memory/local-coordinator.js";
 import { MemoryShare } from "../../../src/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
 import { PASSWORD } from "./client.js";
+import { withSlowCommits } from "./slow-commits.js";
 
 const TICK_MS = 20;
 
 /** Somebody who may log on with `PASSWORD`. */
 export function userNamed(spelling: string): User | null {
   const name = spelling.toLowerCase();
-  if (!["anna", "ben"].includes(name)) return null;
+  if (!["anna", "ben", "weiß", "ștefan", "ışık"].includes(name)) return null;
   return { name, principal: `user:${name}`, ntHash: ntHash(PASSWORD), password: null, tokens: [] };
 }
 
@@ -53,6 +54,8 @@ export class LoopbackNodes {
   private readonly served = new Map<string, Served>();
   private readonly clock: NodeJS.Timeout;
   private incarnation = 0;
+  /** How long each commit takes. */
+  commitMs = 0;
 
   constructor(
     private readonly share: { readonly continuouslyAvailable: boolean; readonly scaleOut?: boolean },
@@ -95,7 +98,7 @@ export class LoopbackNodes {
     const node = createFileNode({
       node: name,
       runtime,
-      coordinator: this.coordinator.client(),
+      coordinator: withSlowCommits(this.coordinator.client(), realScheduler, () => this.commitMs),
       lease,
       shares: new Map([["demo", new MemoryVfs(this.files, name)]]),
     });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { PASSWORD } from "./client.js";
 import { LoopbackNodes } from "./loopback.js";
 import { sambaConfig } from "./samba.js";
@@ -96,7 +96,7 @@ async function torture(config: string, names: readonly string[]): Promise<Map<st
     ...["//127.0.0.1/demo", "-p", `${port}`, "-U", `anna%${PASSWORD}`, "-s", config],
     ...["--fullname", "--option=torture:progress=no", ...names.map((name) => `smb2.${name}`)],
   ];
-  const child = spawn("smbtorture", args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn("smbtorture", args, { cwd: dirname(config), stdio: ["ignore", "pipe", "pipe"] });
   let said = "";
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => (said += text));

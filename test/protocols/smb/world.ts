@@ -1,4 +1,5 @@
 import type { ShareRight } from "../../../src/filenode/api.js";
+import type { MemoryFaults } from "../../../src/memory/memory-vfs.js";
 import { Clients } from "../../../src/protocols/smb/clients.js";
 import { LeftOpens } from "../../../src/protocols/smb/opens.js";
 import { RejectionLog } from "../../../src/protocols/smb/rejections.js";
@@ -33,18 +34,20 @@ export class SmbWorld extends World {
   /** How long the next commit takes. */
   commitMsOf: () => number = () => 0;
 
+  faults: MemoryFaults = () => {};
+
   set commitMs(ms: number) {
     this.commitMsOf = () => ms;
   }
 
   /** Lets time pass until the promise has settled. */
-  async until<T>(promise: Promise<T>): Promise<T> {
+  async until<T>(promise: Promise<T>, stepMs = 5): Promise<T> {
     let settled = false;
     void Promise.allSettled([promise]).then(() => (settled = true));
-    for (let ms = 0; ms < 60_000; ms += 5) {
+    for (let ms = 0; ms < 60_000; ms += stepMs) {
       await quiet();
       if (settled) return promise;
-      this.time.advance(5);
+      this.time.advance(stepMs);
     }
     throw new Error("still pending after a minute");
   }
@@ -53,7 +56,11 @@ export class SmbWorld extends World {
     if (this.servers.size === 0) this.init();
     const { scheduler } = this.time.runtime(0);
     const coordinator = withSlowCommits(this.coordinator.client(), scheduler, () => this.commitMsOf());
-    const { node } = await this.start(name, { coordinator, ...(rights ? { rights } : {}) });
+    const { node } = await this.start(name, {
+      coordinator,
+      faults: (...operation) => this.faults(...operation),
+      ...(rights ? { rights } : {}),
+    });
     const runtime = { ...this.time.runtime(77 + this.servers.size), log: this.log };
     const server = smbServer({ name, runtime, node }, this.servers.size);
     this.servers.set(name, server);

@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { Command } from "../../../src/protocols/smb/header.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { type Asked, createBody, fixed } from "./client.js";
+import { listRequest, OPEN_DIRECTORY, send, writeRequest } from "./requests.js";
+import { client, SmbWorld } from "./world.js";
+
+const REQUESTS: Readonly<Record<string, (file: Buffer, root: Buffer) => Asked>> = {
+  open: () => ({ command: Command.CREATE, body: createBody("file", { disposition: 1 }) }),
+  "open by substitute characters": () => ({ command: Command.CREATE, body: createBody("a\uf022b") }),
+  read: (file) => ({ command: Command.READ, body: fixed(49, { u32_4: 4, b_16: file }) }),
+  write: (file) => writeRequest(file, "more"),
+  stat: (file) => ({
+    command: Command.QUERY_INFO,
+    body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: file }),
+  }),
+  list: (_, root) => listRequest(root, "*"),
+  find: (_, root) => listRequest(root, "file"),
+};
+
+async function failing(code: ErrorCode, forMs: number) {
+  const world = new SmbWorld();
+  const anna = await client(await world.server());
+  const { file } = await anna.create("file");
+  await send(anna, writeRequest(file, "text"));
+  const { file: root } = await anna.create("", OPEN_DIRECTORY);
+  const untilMs = world.time.nowMs + forMs;
+  world.faults = (_operation, _path, phase) => {
+    if (phase === "before" && world.time.nowMs < untilMs)
+      throw new HoldfastError(code, "the mount has failed");
+  };
+  return { world, anna, file, root, untilMs };
+}
+
+describe("SMB: an error of a failed mount never reaches the client", () => {
+  for (const code of [ErrorCode.LEASE_LOST, ErrorCode.SHARE_UNAVAILABLE]) {
+    it(`${ErrorCode[code]}: the request is held until the storage is back`, async () => {
+      for (const [name, requestOf] of Object.entries(REQUESTS)) {
+        const { world, anna, file, root, untilMs } = await failing(code, 100);
+        assert.equal((await world.until(send(anna, requestOf(file, root)))).status, 0, name);
+        assert.ok(world.time.nowMs >= untilMs, name);
+      }
+    });
+
+    it(`${ErrorCode[code]}: if it stays away, the connection is closed without a response`, async () => {
+      for (const [name, requestOf] of Object.entries(REQUESTS)) {
+        const { world, anna, file, root } = await failing(code, Infinity);
+        const { status } = await world.until(send(anna, requestOf(file, root)), 5_000);
+        assert.deepEqual([anna.closed, status], [true, -1], name);
+      }
+    });
+  }
+});
