@@ -5,18 +5,30 @@ import { join, resolve } from "node:path";
 /** The absolute path that a setting means, or why it cannot be meant. */
 export type FoundPath = { readonly path: string } | { readonly why: string; readonly next: string };
 
+/** Null for a uid with neither an account nor HOME, as containers may run. */
+function ownHome(): string | null {
+  try {
+    return homedir();
+  } catch {
+    return null;
+  }
+}
+
 /**
  * Reads a path of the configuration; a relative one counts from `folder`. No shell has looked at it: a leading `~` is this
  * user's home all the same, while quotes and variables in it would silently name a new folder. What is there under the very
  * name is taken as it is.
  */
-export function findPath(text: string, folder: string, home = homedir()): FoundPath {
+export function findPath(text: string, folder: string, home = ownHome()): FoundPath {
   const literal = resolve(folder, text);
   if (existsSync(literal)) return { path: literal };
   const unquoted = /^(["'])(.*)\1$/s.exec(text)?.[2];
   if (unquoted !== undefined)
     return { why: "the quotes are part of the value", next: `write ${unquoted} without them` };
-  if (text === "~" || text.startsWith("~/")) return { path: join(home, text.slice(1)) };
+  if (text === "~" || text.startsWith("~/"))
+    return home === null
+      ? { why: "this user has no home directory", next: "write the whole path, or set HOME" }
+      : { path: join(home, text.slice(1)) };
   if (text.startsWith("~"))
     return { why: "a home folder is known for this user alone, as ~/", next: "write the whole path" };
   const variable = /\$(\w+|\{[^}]*\}?|\()/.exec(text)?.[0];

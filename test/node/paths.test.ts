@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { loadConfig } from "../../src/node/config.js";
 import { findPath } from "../../src/node/paths.js";
+import { serviceNode, servicePath, serviceUser } from "../service-user.js";
 
 const HOME = "/home/op";
 
@@ -17,6 +20,17 @@ describe("paths of the configuration", () => {
     assert.deepEqual(found("/srv/it's 5$"), { path: "/srv/it's 5$" });
     assert.deepEqual(found("~/data"), { path: "/home/op/data" });
     assert.deepEqual(found("~"), { path: "/home/op" });
+  });
+
+  it("are read by a uid that has neither an account nor HOME", () => {
+    const module = servicePath(fileURLToPath(new URL("../../src/node/paths.js", import.meta.url)));
+    const script = `import(${JSON.stringify(module)}).then(({ findPath }) => console.log(findPath("data", "/srv").path))`;
+    const said = execFileSync(...serviceNode(["-e", script]), { ...serviceUser, env: {}, encoding: "utf8" });
+    assert.equal(said, "/srv/data\n");
+    assert.deepEqual(findPath("~/data", folder, null), {
+      why: "this user has no home directory",
+      next: "write the whole path, or set HOME",
+    });
   });
 
   for (const [text, why] of [
