@@ -24,7 +24,8 @@ export async function createDisk(folder: string, name: string, megabytes: number
   const file = await open(image, "w");
   await file.close();
   await truncate(image, megabytes * MIB);
-  await command("mkfs.ext4", ["-q", "-E", "lazy_itable_init=1", image], 30_000);
+  // No blocks are reserved for root: what `fill` leaves free is free for an unprivileged node too.
+  await command("mkfs.ext4", ["-q", "-m", "0", "-E", "lazy_itable_init=1", image], 30_000);
   await command("mount", ["-o", "loop", image, mountPoint]);
   let frozen = false;
   const filler = join(mountPoint, "filler");

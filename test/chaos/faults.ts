@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { Prng } from "../../src/testing/sim/prng.js";
+import { delayPackets, losePackets, restoreLink } from "../lab/links.js";
 import { nowUs } from "./records.js";
 import { CLOCK_LAG_MS, clockLibrary, OwnClock } from "./clock.js";
 import type { ChaosCluster, ChaosNode } from "./cluster.js";
@@ -157,19 +158,19 @@ export const FAULTS: readonly Fault[] = [
   {
     name: "lossy-network",
     aims: "any",
-    async run(cluster, victim, pause, random) {
-      await cluster.network.lose(victim.name, between(random, 2, 20));
+    async run(_cluster, victim, pause, random) {
+      await losePackets(victim.host, between(random, 2, 20));
       await pause(between(random, 2_000, 5_000));
-      await cluster.network.restore(victim.name);
+      await restoreLink(victim.host);
     },
   },
   {
     name: "slow-network",
     aims: "any",
-    async run(cluster, victim, pause, random) {
-      await cluster.network.slowDown(victim.name, between(random, 50, 250), between(random, 100, 600));
+    async run(_cluster, victim, pause, random) {
+      await delayPackets(victim.host, between(random, 50, 250), between(random, 100, 600));
       await pause(between(random, 2_000, 5_000));
-      await cluster.network.restore(victim.name);
+      await restoreLink(victim.host);
     },
   },
   {

@@ -5,7 +5,6 @@ import { Prng } from "../../src/testing/sim/prng.js";
 export type FenceKind = "copies" | "command" | "none";
 
 const DRAWN: readonly FenceKind[] = ["copies", "command"];
-const SCRIPT = join(process.cwd(), "test", "chaos", "kill-node.sh");
 
 /** The fence that was asked for, else one of the two drawn by the seed: without one acknowledged writes may be lost. */
 export function fenceOf(wanted: string | undefined, seed: number): FenceKind {
@@ -15,8 +14,13 @@ export function fenceOf(wanted: string | undefined, seed: number): FenceKind {
 }
 
 /** The part of a node's configuration for it. `folder` is where the harness keeps what the command needs. */
-export function fenceConfig(kind: FenceKind, folder: string): Readonly<Record<string, unknown>> {
-  if (kind === "command") return { command: ["sh", SCRIPT, folder, "{node}"] };
+export function fenceConfig(
+  kind: FenceKind,
+  folder: string,
+  checkout = process.cwd(),
+): Readonly<Record<string, unknown>> {
+  if (kind === "command")
+    return { command: ["sh", join(checkout, "test", "chaos", "kill-node.sh"), folder, "{node}"] };
   return { copyOnTakeover: kind === "copies" };
 }
 

@@ -24,6 +24,6 @@ if [ -e "/proc/$pid/cmdline" ] && ! tr '\0' '\n' <"/proc/$pid/cmdline" | grep -q
 fi
 # By this the harness knows that it was the fence, and starts the node again.
 echo "$pid" >"$folder/$node.fenced"
-kill -9 "$pid" 2>/dev/null
-while [ -e "/proc/$pid" ]; do sleep 0.02; done
+# Repeated: a node that is just being started is root's for a moment.
+while [ -e "/proc/$pid" ]; do kill -9 "$pid" 2>/dev/null; sleep 0.02; done
 echo "killed process $pid of $node"

@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/testing/sim/prng.js";
+import { hasNetem } from "../lab/links.js";
 import { checkRun, type Verdict } from "./checks.js";
 import { ChaosCluster, type ChaosNode } from "./cluster.js";
 import { FAULTS, type Fault } from "./faults.js";
@@ -47,9 +48,7 @@ class Workload {
       seed,
       deadlineMs: 60_000,
     };
-    this.#child = cluster.spawnClient(join(process.cwd(), "dist/test/chaos/workload.js"), [
-      JSON.stringify(options),
-    ]);
+    this.#child = cluster.spawnClient("workload.js", [JSON.stringify(options)]);
     let isReady = (): void => {};
     this.ready = new Promise((resolve, reject) => {
       isReady = resolve;
@@ -195,9 +194,9 @@ async function main(): Promise<number> {
   say(
     `chaos: seed ${seed}, ${seconds} s, fence ${fence}; replay the same faults with SEED=${seed} FENCE=${fence}`,
   );
-  const cluster = await ChaosCluster.create(String(process.pid % 10_000), fence);
+  const cluster = await ChaosCluster.create(fence);
   const stop = onSignals(cluster);
-  if (!cluster.network.hasNetem)
+  if (!(await hasNetem(cluster.lab.client)))
     say("this kernel has no netem: packets are lost by a filter and delayed by a token bucket");
   const counts = new Map<string, number>();
   let verdict: Verdict = { violations: [], figures: {}, lateWrites: [] };
@@ -229,7 +228,10 @@ async function main(): Promise<number> {
         workload.history.map((each) => JSON.stringify(each)).join("\n"),
       );
     await cluster.close(keep);
-    if (keep) say(`logs, history and files are in ${cluster.folder}`);
+    if (keep)
+      say(
+        `history, files and the nodes' logs are in ${cluster.folder}, their output in ${cluster.lab.directory}`,
+      );
   }
   if (process.env["JSON"])
     writeFileSync(process.env["JSON"], JSON.stringify({ seed, seconds, fence, ...verdict }, null, 2));

@@ -59,15 +59,18 @@ export class Host {
     return this.#keeper.pid as number;
   }
 
+  /** The same after a reboot, as with a real network card. */
+  get mac(): string {
+    return `02:00:00:00:00:${Number(this.address.split(".").at(-1)).toString(16).padStart(2, "0")}`;
+  }
+
   async boot(): Promise<void> {
     const { site, name, address } = this;
     const args = ["--net", "--mount", "--uts", "sh", "-c", BOOT, "boot", name, ...site.binds.flat()];
     this.#keeper = inPidNamespace(site.initPid, () => spawn("unshare", args, { detached: true }));
     await firstLine(this.#keeper);
-    // The same after a reboot, as with a real network card.
-    const mac = `02:00:00:00:00:${Number(address.split(".").at(-1)).toString(16).padStart(2, "0")}`;
     await site.onSwitch(
-      `link add to-${name} type veth peer name eth0 address ${mac} netns ${this.pid}`,
+      `link add to-${name} type veth peer name eth0 address ${this.mac} netns ${this.pid}`,
       `link set to-${name} master br0 up`,
     );
     const input = `link set lo up\naddress add ${address}/24 dev eth0\nlink set eth0 up\n`;

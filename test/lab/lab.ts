@@ -13,15 +13,28 @@ import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
 import { hasVirtualIp, isSeenReady } from "./keepalived.js";
 import { joinNetwork } from "./namespaces.js";
+import { missingPrograms, STORAGE_PROGRAMS, type StorageKind, VIRTUAL_IP_PROGRAMS } from "./needs.js";
 import { Network } from "./network.js";
+import { nfsStorage } from "./nfs.js";
 import { LabNode } from "./node.js";
-import { isInstalled, type Result, WITHIN_MS } from "./processes.js";
+import { IN_GUEST, type Result, WITHIN_MS } from "./processes.js";
 import { localStorage, type Storage } from "./storage.js";
 
 export { PASSWORD };
 export const USERS = ["anna", "ben"] as const;
 
-export type StorageKind = "local" | "ceph" | "gluster";
+/** Three nodes, the storage and the clients share one slow CPU in a guest, where the default lease of a second would lapse. */
+const GUEST_TIMING = {
+  leaseMs: 10_000,
+  leaseMarginMs: 1_000,
+  leaseHeartbeatMs: 1_000,
+  tickMs: 100,
+  proposalTimeoutMs: 20_000,
+  connectionSilenceMsMax: 60_000,
+  readyTimeoutMs: 20_000,
+};
+
+export type { StorageKind };
 
 export interface LabOptions {
   readonly storage: StorageKind;
@@ -31,36 +44,33 @@ export interface LabOptions {
   readonly shares?: readonly ({ readonly name: string } & Record<string, unknown>)[];
   /** Top-level keys of a node's configuration. They replace the lab's own. */
   readonly config?: (node: LabNode, lab: Lab) => object;
-  /** Replace the defaults. Ceph: arguments of ceph-fuse. Gluster: options of the mount, `name=value`. */
+  /** Replace the defaults. Ceph: arguments of ceph-fuse. Gluster and NFS: options of the mount. */
   readonly mountOptions?: readonly string[];
-  /** Replace the default options of the Gluster volume. */
+  /** Gluster: replace the default options of the volume. NFS: values of files in /proc/fs/nfsd. */
   readonly volumeOptions?: Readonly<Record<string, string>>;
+  /** Where a node keeps its data, if not in the lab's directory. */
+  readonly dataDirectory?: (name: string) => string;
   /** Runs when the storage is mounted and before the nodes are configured. */
   readonly prepare?: (lab: Lab) => Promise<void> | void;
 }
-
-/** Programs and the Debian packages that have them. */
-const NEEDS: Record<StorageKind, Record<string, string>> = {
-  local: {},
-  ceph: { "ceph-mon": "ceph-mon", "ceph-osd": "ceph-osd", "ceph-mds": "ceph-mds", "ceph-fuse": "ceph-fuse" },
-  gluster: { glusterd: "glusterfs-server" },
-};
 
 /** Why such a lab cannot run on this machine; null if it can. `more`: further programs with their packages. */
 export function missing(
   { storage, virtualIp }: LabOptions,
   more: Record<string, string> = {},
 ): string | null {
-  if (process.platform !== "linux" || process.getuid?.() !== 0) return "the lab needs root on Linux";
-  const keepalived = virtualIp === true ? { keepalived: "keepalived", curl: "curl" } : {};
-  const needs = Object.entries({ ip: "iproute2", ...NEEDS[storage], ...keepalived, ...more });
-  const packages = needs.filter(([program]) => !isInstalled(program)).map(([, name]) => name);
-  return packages.length === 0 ? null : `the lab needs: apt-get install ${packages.join(" ")}`;
+  if (storage === "nfs" && !IN_GUEST) return "a lab on NFS runs in a guest; see describeInGuest";
+  return missingPrograms({
+    ...STORAGE_PROGRAMS[storage],
+    ...(virtualIp === true ? VIRTUAL_IP_PROGRAMS : {}),
+    ...more,
+  });
 }
 
 function storageOf(network: Network, { storage, mountOptions, volumeOptions }: LabOptions): Storage {
   if (storage === "ceph") return cephStorage(network, mountOptions);
   if (storage === "gluster") return glusterStorage(network, mountOptions, volumeOptions);
+  if (storage === "nfs") return nfsStorage(network.directory, mountOptions, volumeOptions);
   return localStorage(network.directory);
 }
 
@@ -86,7 +96,12 @@ export class Lab {
     this.client = network.host("client");
     this.storageHost = network.host("storage");
     const node = (name: string) =>
-      new LabNode(network, network.host(name), storage, this.mountPoint, options.virtualIp === true);
+      new LabNode(network, network.host(name), {
+        storage,
+        mountPoint: this.mountPoint,
+        data: options.dataDirectory?.(name) ?? join(network.directory, name, "data"),
+        hasKeepalived: options.virtualIp === true,
+      });
     this.nodes = [node("n1"), node("n2"), node("n3")];
   }
 
@@ -167,6 +182,7 @@ export class Lab {
       users: this.usersFile,
       smb: { listen: `0.0.0.0:${PORTS.smb}` },
       dav: { listen: `0.0.0.0:${PORTS.dav}` },
+      ...(IN_GUEST ? { options: GUEST_TIMING } : {}),
       ...this.options.config?.(node, this),
       ...more,
     };
@@ -191,7 +207,9 @@ export class Lab {
 
   /** Stops the storage servers until `resumeStorage`. Their connections stay open. */
   hangStorage(): void {
-    if (this.options.storage === "local") throw new Error("local storage has no server that could hang");
+    const { storage } = this.options;
+    if (storage === "local" || storage === "nfs")
+      throw new Error(`${storage} storage has no server process to stop`);
     this.storageHost.freeze();
   }
 

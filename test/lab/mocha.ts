@@ -1,6 +1,7 @@
 import { Lab, type LabOptions, missing } from "./lab.js";
+import { WITHIN_MS } from "./processes.js";
 
-const START_WITHIN_MS = 300_000;
+const START_WITHIN_MS = 3 * WITHIN_MS;
 
 /**
  * One lab for the enclosing `describe`, which is skipped with a reason where the lab cannot run. A failed test prints the

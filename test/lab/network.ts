@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { ADDRESSES, CLUSTER_NAME, VIRTUAL_IP } from "./addresses.js";
 import { Host, type Site } from "./host.js";
-import { collect, firstLine, outputOf } from "./processes.js";
+import { collect, firstLine, IN_GUEST, outputOf } from "./processes.js";
 
 export const CHECKOUT = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -16,6 +16,13 @@ const INIT = "read pid _ </proc/self/stat; echo $pid; read _";
 const SUPERVISOR = `trap '' INT TERM HUP
 unshare --pid --net --fork --kill-child bash -c '${INIT}'
 [ -e "$1/keep" ] || rm -rf --one-file-system "$1"`;
+
+const open = new Set<Network>();
+
+/** Closes every network of this process, also that of a lab which is still starting. */
+export async function closeAllNetworks(): Promise<void> {
+  await Promise.all([...open].map((network) => network.close()));
+}
 
 /** Hosts on one switch, with no route out and nothing visible on the machine but one directory. Needs root. */
 export class Network implements Site {
@@ -46,6 +53,7 @@ export class Network implements Site {
     const supervisor = spawn("bash", ["-c", SUPERVISOR, "holdfast-lab", directory], { detached: true });
     const ended = new Promise((resolve) => supervisor.once("exit", resolve));
     const network = new Network(directory, Number(await firstLine(supervisor)), supervisor, ended);
+    open.add(network);
     chmodSync(directory, 0o755);
     mkdirSync(network.checkout);
     writeFileSync(network.node, "");
@@ -55,6 +63,17 @@ export class Network implements Site {
     writeFileSync(join(directory, "hosts"), names.map(([name, ip]) => `${ip} ${name}\n`).join(""));
     await network.onSwitch("link add br0 type bridge", "link set br0 up");
     return network;
+  }
+
+  /** In a guest: connects the switch to the guest's bridge, and so to the hosts outside the guest. */
+  async plugIntoGuest(): Promise<void> {
+    const port = `lab${this.initPid}`;
+    await this.onSwitch(
+      `link add uplink type veth peer name ${port} netns 1`,
+      "link set uplink master br0 up",
+    );
+    const command = ["--target=1", "--net", "ip", "link", "set", port, "master", "uplink", "up"];
+    outputOf(command, await collect(spawn("nsenter", command)));
   }
 
   /** Boots a further host. */
@@ -81,6 +100,8 @@ export class Network implements Site {
   async close(keepFiles = false): Promise<void> {
     if (keepFiles) writeFileSync(join(this.directory, "keep"), "");
     this.supervisor.stdin?.destroy();
-    await this.ended;
+    // An NFS mount outlasts its server by minutes. A guest is discarded anyway.
+    if (!IN_GUEST) await this.ended;
+    open.delete(this);
   }
 }

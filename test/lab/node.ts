@@ -13,6 +13,13 @@ import type { Storage } from "./storage.js";
 const NODE_FLAGS = ["--max-semi-space-size=64", "--initial-old-space-size=192"];
 const COMPANION_FLAGS = ["--max-semi-space-size=1"];
 
+interface NodeSetup {
+  readonly storage: Storage;
+  readonly mountPoint: string;
+  readonly data: string;
+  readonly hasKeepalived: boolean;
+}
+
 /** A host with its mount, its Holdfast node and the node's companion, and what can happen to them. */
 export class LabNode {
   readonly name: string;
@@ -36,16 +43,14 @@ export class LabNode {
   constructor(
     private readonly network: Network,
     readonly host: Host,
-    private readonly storage: Storage,
-    private readonly mountPoint: string,
-    private readonly hasKeepalived: boolean,
+    private readonly setup: NodeSetup,
   ) {
     this.name = host.name;
     this.address = host.address;
     this.grpc = `${host.address}:${PORTS.grpc}`;
     this.http = `${host.address}:${PORTS.http}`;
     this.dav = `http://${host.address}:${PORTS.dav}`;
-    this.data = join(network.directory, host.name, "data");
+    this.data = setup.data;
     this.configFile = join(network.directory, `${host.name}.yaml`);
   }
 
@@ -123,13 +128,14 @@ export class LabNode {
   /** Starts what a host starts at boot, once it has mounted. */
   startServices(): void {
     this.start();
-    if (this.hasKeepalived) startKeepalived(this.host, this.data);
+    if (this.setup.hasKeepalived) startKeepalived(this.host, this.data);
   }
 
   /** Mounts the storage and waits until the mount answers. */
   async mount(): Promise<void> {
-    const { host, mountPoint } = this;
-    const server = (this.mountProcess = await this.storage.mount(host, mountPoint));
+    const { host } = this;
+    const { storage, mountPoint } = this.setup;
+    const server = (this.mountProcess = await storage.mount(host, mountPoint));
     const hasFailed = () => server !== undefined && !isAlive(server);
     await until(`${this.name} has mounted`, WITHIN_MS, async () => {
       if (hasFailed()) return true;
@@ -142,7 +148,7 @@ export class LabNode {
   /** Detaches the mount under the node. Its process is asked to end, or crashes without a word to the storage. */
   async unmount(how: "clean" | "crash" = "clean"): Promise<void> {
     if (how === "crash") await end(this.mountProcess, "SIGKILL");
-    await this.host.must(["umount", "--lazy", "--no-canonicalize", this.mountPoint]);
+    await this.host.must(["umount", "--lazy", "--no-canonicalize", this.setup.mountPoint]);
     await end(this.mountProcess, "SIGTERM");
   }
 

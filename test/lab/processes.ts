@@ -10,8 +10,11 @@ export interface Result {
   readonly stderr: string;
 }
 
+/** True for a program that `runInside` has started in a guest. */
+export const IN_GUEST = process.env["LAB_GUEST"] === "1";
+
 /** Bounds every wait of the lab. Generous, because a loaded machine is no fault. */
-export const WITHIN_MS = 120_000;
+export const WITHIN_MS = IN_GUEST ? 480_000 : 120_000;
 
 /** Feeds `input` to a process and collects its output. Kills it and rejects after `timeoutMs`. */
 export function collect(child: ChildProcess, input = "", timeoutMs = WITHIN_MS): Promise<Result> {

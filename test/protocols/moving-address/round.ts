@@ -25,7 +25,7 @@ export async function round(hosts: MovingAddress, how: Loss, name: string): Prom
   const node = await hosts.untilWell();
   const backs = holders.map((holder) => holder.all("back").length);
   await hosts.lose(node, how);
-  const others = hosts.cluster.nodes.filter((each) => each !== node);
+  const others = hosts.lab.nodes.filter((each) => each !== node);
   const rivals = holders.map(({ file }, i) => hosts.client(file, "rival", others[i]?.address));
   for (const [i, holder] of holders.entries()) {
     await holder.until("back", (backs[i] ?? 0) + 1);
