@@ -26,8 +26,8 @@ function invalid(path: string, why: string): HoldfastError {
 
 /**
  * Splits a client's path into its components; the empty path is the share's root. Throws OBJECT_NAME_INVALID for
- * everything that could leave the share or could not be a name: absolute, empty, "." and ".." parts, NUL, text that was
- * not UTF-8 on the wire, parts or paths beyond the limits, names that Holdfast keeps for itself.
+ * everything that could leave the share or could not be a name: absolute, empty, "." and ".." parts, NUL, text that has
+ * no UTF-8 form, parts or paths beyond the limits, names that Holdfast keeps for itself.
  */
 export function clientPath(path: string): readonly string[] {
   if (path.length > limits.pathBytesMax) throw invalid(path, `is longer than ${limits.pathBytesMax} bytes`);
@@ -48,8 +48,7 @@ export function clientName(path: string): readonly string[] {
 
 function checkText(path: string): void {
   if (path.includes("\0")) throw invalid(path, "contains a NUL character");
-  // A decoder turns bytes that are not UTF-8 into U+FFFD; two different wrong names would then be one.
-  if (LONE_SURROGATE.test(path) || path.includes("\uFFFD")) throw invalid(path, "is not valid UTF-8");
+  if (LONE_SURROGATE.test(path)) throw invalid(path, "is not valid UTF-8");
   if (utf8Bytes(path) > limits.pathBytesMax)
     throw invalid(path, `is longer than ${limits.pathBytesMax} bytes`);
 }

@@ -36,7 +36,24 @@ describe("paths of clients", () => {
   it("hold text only", () => {
     refused("a\0b", /NUL/);
     refused("a\uD800b", /UTF-8/);
-    refused("a\uFFFDb", /UTF-8/);
+  });
+
+  it("may have every name that a local program can give a file in UTF-8", () => {
+    const controls = Array.from({ length: 31 }, (_, i) => String.fromCharCode(i + 1));
+    for (const name of [
+      ...controls,
+      "M\uFFFDrz",
+      "a\\b",
+      "Inc.",
+      "...",
+      " ",
+      "a ",
+      '<>:"|?*',
+      "\uFEFFa",
+      "\x7f",
+      "CON",
+    ])
+      assert.deepEqual(clientPath(`${name}/${name}`), [name, name]);
   });
 
   it("keep out of Holdfast's own names", () => {
