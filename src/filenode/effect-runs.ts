@@ -10,6 +10,7 @@ import { type EffectRun, fateOf, outcomeOpen, TakenBack } from "./effects/outcom
 import { effectReply } from "./effects/reply.js";
 import type { KnownWorkspaces } from "./effects/workspace.js";
 import type { OwnedSession } from "./sessions.js";
+import { StuckEffects } from "./stuck-effects.js";
 import { type Gate, guardedVfs } from "./vfs/guarded-vfs.js";
 
 /** The effects that a node works on, by id. */
@@ -22,6 +23,7 @@ export class EffectRuns {
   readonly unfinished = new Map<number, v1.IEffectRecord>();
   /** Outcomes that the log may not have taken. */
   readonly performed = new Map<number, Performed>();
+  readonly stuck = new StuckEffects();
   private readonly workspaces = new Map<string, KnownWorkspaces>();
 
   workspacesIn(share: string): KnownWorkspaces {
@@ -90,11 +92,13 @@ export async function resolve(
   try {
     await once(core, record, session, undefined, (vfs, known) => resolveEffect(vfs, record, known));
   } catch (error) {
-    core.options.runtime.log.info(
-      { effect: record.id, path: record.path, error: HoldfastError.from(error).message },
-      "an effect that was left pending ended with an error",
-    );
-    if (fateOf(error) !== "recorded") throw error;
+    const { log, clock } = core.options.runtime;
+    const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
+    if (fateOf(error) === "recorded")
+      return log.info(fields, "an effect that was left pending ended with an error");
+    if (core.effects.stuck.failed(record, fields.error, clock.monotonicMs()))
+      log.warn(fields, "an operation stays pending, and is tried again");
+    throw error;
   }
 }
 
@@ -113,9 +117,16 @@ export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promi
 
 /** Tries again what could not be ended before. */
 export function endUnfinished(core: NodeCore): void {
-  const records = [...core.effects.unfinished.values()];
-  core.effects.unfinished.clear();
+  const { unfinished, running, stuck } = core.effects;
+  stuck.keep((id) => unfinished.has(id) || running.has(id));
+  const records = [...unfinished.values()];
+  unfinished.clear();
   for (const record of records) void endEffect(core, record);
+}
+
+/** For `holdfast status`: the operations that this node has failed to end for some time. */
+export function stuckEffects(core: NodeCore): string[] {
+  return core.effects.stuck.problems(core.options.runtime.clock.monotonicMs());
 }
 
 function once(

@@ -4,6 +4,7 @@ import { access } from "../../wire/access.js";
 import type { Vfs } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { fileInfo, observed } from "../handles.js";
+import { checkDeletable } from "../permissions.js";
 import type { OpenHandle } from "../sessions.js";
 import {
   type Call,
@@ -85,6 +86,7 @@ async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, ma
   needAccess(handle, access.delete, "delete");
   const revision = core.revision;
   const stat = await handle.vfs.stat(handle.path);
+  if (mark && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
   const empty = !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
   // It may have to wait until others have given up their leases: until then nothing is marked.
   await executeToEnd(core, call, {

@@ -5,6 +5,7 @@ import type { NodeCore } from "../core.js";
 import { goneName } from "../effects/gone.js";
 import { ensureEffectsFolder } from "../effects/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
+import { checkChangeable, checkDeletable, guardsFiles } from "../permissions.js";
 import type { Call, Reply } from "./call.js";
 import { byPath, checkRemovable, existing } from "./names.js";
 
@@ -48,12 +49,17 @@ async function checkBelow(vfs: Vfs, share: string, path: string): Promise<void> 
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove ${path}: the folder holds ${hidden}`, {
       next: "a share does not serve that: remove it on the storage itself",
     });
+  // Unlike `statAll`, this tells who owns it.
+  const directory = await vfs.stat(path);
+  if (directory === null) return;
   for await (const names of vfs.names(path)) {
+    if (names.length > 0) await checkChangeable(vfs, path, directory);
     const stats = await vfs.statAll(path, names);
     for (const [i, stat] of stats.entries()) {
       if (stat === null) continue;
       const inside = `${path}/${names[i]}`;
       await checkRemovable(vfs, share, inside, stat, stat.directory, true);
+      if (guardsFiles(directory)) await checkDeletable(vfs, inside, (await vfs.stat(inside)) ?? stat);
       if (stat.directory) await checkBelow(vfs, share, inside);
     }
   }

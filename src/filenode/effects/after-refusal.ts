@@ -1,4 +1,5 @@
 import { closing } from "../../runtime/closing.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { effectName, statIfThere } from "./names.js";
@@ -18,7 +19,13 @@ export async function afterRefusal(
   again: () => Promise<EffectOutcome>,
 ): Promise<EffectOutcome> {
   if (refusal instanceof TakenBack || fateOf(refusal) !== "recorded") throw refusal;
-  if (await orNobodyKnows(effect, () => isDone(vfs, effect))) return orNobodyKnows(effect, again);
+  const look = () =>
+    isDone(vfs, effect).catch((error: unknown) => {
+      // Waiting does not help, and would block the path for good.
+      if (error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED) return false;
+      throw error;
+    });
+  if (await orNobodyKnows(effect, look)) return orNobodyKnows(effect, again);
   throw refusal;
 }
 
@@ -26,10 +33,14 @@ async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
   const { kind } = effect;
   switch (effect.directory && kind === v1.EffectKind.EFFECT_CREATE ? v1.EffectKind.EFFECT_MKDIR : kind) {
     case v1.EffectKind.EFFECT_CREATE:
-    case v1.EffectKind.EFFECT_SUPERSEDE:
     case v1.EffectKind.EFFECT_FENCE:
     case v1.EffectKind.EFFECT_PUT:
       return stands(vfs, effect.path, (await idAt(vfs, effectName(effect.id))) ?? "");
+    case v1.EffectKind.EFFECT_SUPERSEDE:
+      return (
+        (await stands(vfs, effect.path, (await idAt(vfs, effectName(effect.id))) ?? "")) ||
+        isCut(vfs, effect, 0)
+      );
     case v1.EffectKind.EFFECT_MKDIR:
       return stands(vfs, effect.path, await readNote(vfs, effectName(effect.id, ".id")));
     case v1.EffectKind.EFFECT_DELETE:

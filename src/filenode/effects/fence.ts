@@ -37,7 +37,7 @@ async function makeCopy(vfs: Vfs, effect: Effect): Promise<VfsStat> {
   const source = await expectIdentity(vfs, effect.path, effect.fileId);
   await removeIfThere(vfs, work);
   await vfs.copy(effect.path, work);
-  // Where the node may not give the file away, the fence still has to stand.
+  // Where the node may not give the file away, the fence still has to stand. An extended attribute that it cannot copy ends the effect.
   await vfs.adopt(work, effect.path);
   // Not the time of its birth: WebDAV knows a copy by that.
   const { readOnly, marks = 0, modifiedMs, modifiedTicks } = source;

@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { checkSyncable } from "../permissions.js";
 import { afterRefusal } from "./after-refusal.js";
 import { setAttributes } from "./attributes.js";
 import { appendData, resolveAppend } from "./append.js";
@@ -31,6 +32,7 @@ export async function performEffect(
   known?: KnownWorkspaces,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
+  if (how !== "resolve") await checkSyncable(vfs, effect);
   const run = async (there: Vfs) => {
     try {
       return await act(there, effect, how, data);
@@ -151,7 +153,7 @@ function act(vfs: Vfs, effect: Effect, how: EffectRun, data: Uint8Array | undefi
     case v1.EffectKind.EFFECT_OVERWRITE:
       return overwriteFile(vfs, effect, how);
     case v1.EffectKind.EFFECT_SUPERSEDE:
-      return supersedeFile(vfs, effect);
+      return supersedeFile(vfs, effect, how);
     case v1.EffectKind.EFFECT_DELETE:
       return deleteNamed(vfs, effect, how);
     case v1.EffectKind.EFFECT_RENAME:

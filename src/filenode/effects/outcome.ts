@@ -1,4 +1,5 @@
 import type { Decoded } from "../../wire/decoded.js";
+import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 
@@ -28,6 +29,7 @@ const NOT_RECORDED: Partial<Record<ErrorCode, Fate>> = {
   [ErrorCode.NOT_OWNER]: "maybe",
   [ErrorCode.INTERNAL]: "maybe",
   [ErrorCode.UNKNOWN_SHARE]: "maybe",
+  [ErrorCode.SHARE_UNAVAILABLE]: "maybe",
   [ErrorCode.OUTCOME_UNKNOWN]: "again",
   [ErrorCode.NO_QUORUM]: "again",
   [ErrorCode.NOT_LEADER]: "again",
@@ -38,7 +40,10 @@ const NOT_RECORDED: Partial<Record<ErrorCode, Fate>> = {
 
 /** The fate of what ended with this error. */
 export function fateOf(thrown: unknown): Fate {
-  return thrown instanceof HoldfastError ? (NOT_RECORDED[thrown.code] ?? "recorded") : "maybe";
+  if (!(thrown instanceof HoldfastError)) return "maybe";
+  // From a system call it tells of a stale descriptor or a lost mount, not of the file.
+  if (thrown.code === ErrorCode.FILE_NOT_AVAILABLE && errnoOf(thrown.cause) !== "") return "maybe";
+  return NOT_RECORDED[thrown.code] ?? "recorded";
 }
 
 /** What a caller is told then: the same request, sent again, gets the outcome once it is known. */

@@ -6,7 +6,7 @@ import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
 import { collision, effectName, ensureEffectsFolder, expectIdentity, stagedName, unless } from "./names.js";
 import { type Effect, type EffectOutcome, fateOf, orNobodyKnows } from "./outcome.js";
-import { openExpected } from "./replace.js";
+import { openExpected, takesAllOf } from "./replace.js";
 
 /** Bytes that are copied at a time. */
 const PIECE = 1024 * 1024;
@@ -87,12 +87,15 @@ async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<
 /** Gives the content that stands complete under the effect's own name to a file that is there. */
 export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
-  // Another file may take the name when nothing is lost by it: no other name of the old one, no owner, group or mode.
-  if (effect.replace && (await hasOneName(vfs, effect.path)) && (await vfs.adopt(own, effect.path)))
+  // Another file may take the name when nothing is lost by it: no other name of the old one, no owner, group, mode or attribute.
+  if (effect.replace && (await hasOneName(vfs, effect.path)) && (await takesAllOf(vfs, own, effect.path)))
     return swap(vfs, effect, own);
   await copyInto(vfs, effect, own);
   const { modifiedMs, modifiedTicks } = await expectIdentity(vfs, own);
-  await orNobodyKnows(effect, () => vfs.setAttributes(effect.path, { modifiedMs, modifiedTicks }));
+  // Only its owner may set the time of a file. For others it has the time of the write.
+  await orNobodyKnows(effect, () =>
+    unless(ErrorCode.ACCESS_DENIED, vfs.setAttributes(effect.path, { modifiedMs, modifiedTicks })),
+  );
 }
 
 const EXECUTE = 0o111;

@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import type { OwnedStat } from "../permissions.js";
 import { birthplace, moveAside, removeBeside } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
@@ -33,9 +34,10 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   return { fileId: effect.fileId, size: now?.size ?? 0, directory: now?.directory ?? false };
 }
 
-async function moveTo(vfs: Vfs, effect: Effect, source: VfsStat, target: VfsStat | null): Promise<void> {
+async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsStat | null): Promise<void> {
   if (target !== null && !effect.replace) throw collision(effect.targetPath);
-  if (source.directory || effect.replace) {
+  // In a sticky directory a link to the file of another user could be made, and neither name be removed again.
+  if (source.directory || effect.replace || source.foreign) {
     await vfs.rename(effect.path, effect.targetPath);
     crashPoint("rename.renamed");
     return;

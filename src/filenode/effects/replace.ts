@@ -1,9 +1,10 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs, VfsFile } from "../api.js";
+import type { Vfs, VfsFile, VfsStat } from "../api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { attributesOf } from "./attributes.js";
 import { makeOwnFile } from "./create.js";
 import { effectName, ensureEffectsFolder, expectIdentity, OPEN_FILE_REPLACED, unless } from "./names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
@@ -40,11 +41,22 @@ export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): P
   });
 }
 
+/** Gives the new file `own` the owner, permissions and extended attributes of `path`. False: something would be lost with the old file. */
+export async function takesAllOf(vfs: Vfs, own: string, path: string): Promise<boolean> {
+  try {
+    return await vfs.adopt(own, path);
+  } catch (error) {
+    if (error instanceof HoldfastError && error.code === ErrorCode.NOT_SUPPORTED) return false;
+    throw error;
+  }
+}
+
 /**
  * Puts a new, empty file in the place of an old one. The new file keeps the effect's own name beside its second one,
- * which is renamed over the target: so the target either is this effect's file or the step is still to be done.
+ * which is renamed over the target: so the target either is this effect's file or the step is still to be done. Where the new file
+ * cannot have the old one's owner and extended attributes, the old one is truncated instead.
  */
-export async function supersedeFile(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
+export async function supersedeFile(vfs: Vfs, effect: Effect, run: EffectRun): Promise<EffectOutcome> {
   const own = effectName(effect.id);
   const second = effectName(effect.id, ".n");
   await ensureEffectsFolder(vfs);
@@ -55,6 +67,10 @@ export async function supersedeFile(vfs: Vfs, effect: Effect): Promise<EffectOut
   if (standing?.fileId !== mine?.fileId) {
     if (standing !== null && effect.fileId !== "" && standing.fileId !== effect.fileId)
       throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${effect.path}: another file stands there now`);
+    if (standing !== null && mine !== null && !(await succeeds(vfs, effect, mine))) {
+      const emptied = await overwriteFile(vfs, effect, run === "resolve" ? run : "first");
+      return { ...emptied, createAction: v1.CreateAction.SUPERSEDED };
+    }
     await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, second));
     crashPoint("supersede.second-name");
     await vfs.rename(second, effect.path);
@@ -69,6 +85,18 @@ export async function supersedeFile(vfs: Vfs, effect: Effect): Promise<EffectOut
     directory: false,
     createAction: v1.CreateAction.SUPERSEDED,
   };
+}
+
+/** The new file takes over from the old one all but what Windows gives a new file: DOS attributes and the time of creation. */
+async function succeeds(vfs: Vfs, effect: Effect, { createdMs, createdTicks }: VfsStat): Promise<boolean> {
+  const own = effectName(effect.id);
+  if (!(await takesAllOf(vfs, own, effect.path))) return false;
+  const isOlder = (await vfs.stat(own))?.createdMs !== createdMs;
+  await vfs.setAttributes(own, {
+    ...attributesOf(effect.attributes),
+    ...(isOlder ? { createdMs, createdTicks } : {}),
+  });
+  return true;
 }
 
 /** Sets the end of a file. State-setting: to do it again is the same, as long as there was no write in between. */

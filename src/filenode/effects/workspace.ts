@@ -11,7 +11,7 @@ import { birthplace } from "./birth.js";
 import { syncFile } from "./create.js";
 import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "./names.js";
 import { readNote, writeNote } from "./notes.js";
-import { fateOf } from "./outcome.js";
+import { fateOf, TakenBack } from "./outcome.js";
 
 /** A directory that has a `.holdfast`. */
 export interface Workspace {
@@ -47,7 +47,10 @@ export async function inWorkspace<T>(
     return await inFittingWorkspace(share, work, known, use);
   } catch (error) {
     // The refused step may have been the removal of a name outside the workspace, where no sweep looks.
-    if (fateOf(error) === "recorded") await removeStrays(share, work).catch(() => undefined);
+    if (fateOf(error) === "recorded")
+      await removeStrays(share, work, error instanceof TakenBack).catch((why: unknown) => {
+        if (fateOf(why) !== "recorded") throw why;
+      });
     throw error;
   }
 }
@@ -183,8 +186,10 @@ async function removeForGood(vfs: Vfs, paths: readonly string[]): Promise<void> 
   }
 }
 
-function removeStrays(share: Vfs, work: Work): Promise<void> {
-  return removeForGood(share, [...work.names.map((name) => birthplace(work.path, name)), ...probesOf(work)]);
+/** `inherited`: a former owner may have removed a probe, and died before its fsync. */
+async function removeStrays(share: Vfs, work: Work, inherited: boolean): Promise<void> {
+  await removeForGood(share, [...work.names.map((name) => birthplace(work.path, name)), ...probesOf(work)]);
+  if (inherited) for (const directory of ancestors(work.path)) await share.syncDirectory(directory);
 }
 
 function probesOf(work: Work): string[] {

@@ -1,7 +1,8 @@
-import { chmod, stat as statOf } from "node:fs/promises";
+import { errnoOf } from "../../wire/errno.js";
 import type { VfsStat } from "../api.js";
+import { type ExtendedAttributes, extendedAttributes, isUnsupported } from "./extended-attributes.js";
+import { setAttribute } from "./ownership.js";
 import { floorOf } from "./posix-stat.js";
-import { callLater } from "./system-call.js";
 
 /** What Windows keeps with a file and the storage does not, as hidden and a time of creation that was set. */
 export interface Marks {
@@ -17,88 +18,58 @@ const NAME = "user.holdfast.marks";
 const BYTES = 4;
 const BYTES_WITH_TIME = 12;
 const TICKS_PER_MS = 10_000n;
-const OWNER_WRITES = 0o200;
-const ACL = "system.posix_acl_access";
-/** The most that Linux keeps in one attribute. */
-const ATTRIBUTE_BYTES_MAX = 65_536;
 
-/**
- * Marks in an extended attribute, which the file takes along and every node sees. Node knows no such attributes, so the system is called
- * directly. Nothing of them is remembered: any node may set them at any time.
- */
+/** Marks in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
 export interface FileMarks {
-  /** Of what stands there itself, no link followed. None where the storage keeps no such attributes. */
+  /** Of what stands there itself, no link followed. For listings, which one file must not spoil: none where they cannot be read. */
   read(path: string): Marks;
+  /** The same; throws where the storage fails. */
   readLater(path: string): Promise<Marks>;
-  /** Follows a link, as those are by which a descriptor is named. */
-  readPinned(path: string): Promise<Marks>;
-  /** Follows a link, too. Storage that keeps no such attributes goes on without. */
-  write(path: string, value: Marks): Promise<void>;
-  /** Gives a file the ACL of another, or none where that has none; follows links. False: the storage refuses it. */
-  copyAcl(from: string, to: string): Promise<boolean>;
+  /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
+  change(name: string, change: Partial<Marks>): Promise<void>;
 }
-
-let marks: Promise<FileMarks | null> | undefined;
 
 /** Null where the optional package `koffi` is not installed. */
-export function fileMarks(): Promise<FileMarks | null> {
-  marks ??= systemCalls().catch(() => null);
-  return marks;
+export async function fileMarks(): Promise<FileMarks | null> {
+  const system = await extendedAttributes();
+  return system && marksIn(system);
 }
 
-async function systemCalls(): Promise<FileMarks> {
-  const { default: koffi } = await import("koffi");
-  const system = koffi.load(null);
-  const types = ["const char *", "const char *", "void *", "size_t"];
-  const get = system.func("lgetxattr", "int64_t", types);
-  const follow = system.func("getxattr", "int64_t", types);
-  const set = system.func("setxattr", "int", ["const char *", "const char *", "void *", "size_t", "int"]);
-  const remove = system.func("removexattr", "int", ["const char *", "const char *"]);
-  const readBy = (call: typeof get) => async (path: string) => {
-    const value = Buffer.alloc(BYTES_WITH_TIME);
-    return decoded(await callLater(call, path, NAME, value, value.length), value);
-  };
+/** The node may not read the file, the file has gone, or the value is in no format of ours. */
+const UNREADABLE: ReadonlySet<string> = new Set(["EACCES", "EPERM", "ENOENT", "ERANGE"]);
+
+function orNone(error: unknown): Marks {
+  if (UNREADABLE.has(errnoOf(error))) return NO_MARKS;
+  throw error;
+}
+
+function marksIn(system: ExtendedAttributes): FileMarks {
   return {
     read(path) {
-      const value = Buffer.alloc(BYTES_WITH_TIME);
-      return decoded(Number(get(path, NAME, value, value.length)), value);
+      try {
+        return decoded(system.getOwnSync(path, NAME, BYTES_WITH_TIME));
+      } catch {
+        return NO_MARKS;
+      }
     },
-    readLater: readBy(get),
-    readPinned: readBy(follow),
-    async write(path, marked) {
-      const value = encoded(marked);
-      await callLater(set, path, NAME, value, value.length, 0);
-    },
-    async copyAcl(from, to) {
-      const acl = Buffer.allocUnsafe(ATTRIBUTE_BYTES_MAX);
-      const length = await callLater(follow, from, ACL, acl, acl.length);
-      if (length > 0) return (await callLater(set, to, ACL, acl, length, 0)) === 0;
-      // It may have got one from its folder.
-      await callLater(remove, to, ACL);
-      return true;
+    readLater: (path) => system.getOwn(path, NAME, BYTES_WITH_TIME).then(decoded, orNone),
+    async change(name, change) {
+      const before = await system.get(name, NAME, BYTES_WITH_TIME).then(decoded, orNone);
+      const wanted = { ...before, ...change };
+      if (wanted.marks === before.marks && wanted.created === before.created) return;
+      await setAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
+        if (!isUnsupported(error)) throw error;
+      });
     },
   };
 }
 
-/** Of the file that is open under this name; what `change` does not name stays. */
-export async function changeMarks(system: FileMarks, name: string, change: Partial<Marks>): Promise<void> {
-  const before = await system.readPinned(name);
-  const wanted = { ...before, ...change };
-  if (wanted.marks === before.marks && wanted.created === before.created) return;
-  const mode = (await statOf(name)).mode & 0o7777;
-  if ((mode & OWNER_WRITES) !== 0) return system.write(name, wanted);
-  // Linux lets only those set an attribute who may write to the file.
-  await chmod(name, mode | OWNER_WRITES);
-  try {
-    await system.write(name, wanted);
-  } finally {
-    await chmod(name, mode);
-  }
-}
-
-function decoded(length: number, value: Buffer): Marks {
-  if (length !== BYTES && length !== BYTES_WITH_TIME) return NO_MARKS;
-  return { marks: value.readUInt32LE(), created: length === BYTES ? null : value.readBigInt64LE(BYTES) };
+function decoded(value: Buffer | null): Marks {
+  if (value?.length !== BYTES && value?.length !== BYTES_WITH_TIME) return NO_MARKS;
+  return {
+    marks: value.readUInt32LE(),
+    created: value.length === BYTES ? null : value.readBigInt64LE(BYTES),
+  };
 }
 
 function encoded({ marks: value, created }: Marks): Buffer {

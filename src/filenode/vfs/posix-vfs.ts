@@ -1,11 +1,26 @@
 import { type BigIntStats, constants, type Dirent } from "node:fs";
-import { chmod, chown, link, lstat, mkdir, opendir, rename, rmdir, statfs, unlink } from "node:fs/promises";
+import {
+  chmod,
+  link,
+  lstat,
+  mkdir,
+  opendir,
+  readFile,
+  rename,
+  rmdir,
+  statfs,
+  unlink,
+} from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "../paths.js";
+import type { OwnedStat } from "../permissions.js";
+import { type Mount, mountWith } from "../shares/mounts.js";
 import { copyContent } from "./direct-io.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
-import { changeMarks, createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
+import { extendedAttributes } from "./extended-attributes.js";
+import { createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
+import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { page } from "./page.js";
 import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../../wire/errno.js";
@@ -14,6 +29,7 @@ import { PosixFile } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRefused, O_PATH, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
+import { refuseSnapshots, snapshotName } from "./snapshots.js";
 import { StatThread } from "./stat-thread.js";
 import { SyncGuard } from "./sync-guard.js";
 
@@ -31,25 +47,34 @@ export class PosixVfs implements Vfs {
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
     private readonly extended: FileMarks | null,
+    /** The name that is refused in every directory. */
+    private readonly snapshots: string | null,
   ) {}
 
-  /** `onFailure` hears of the first failed sync, after which nothing is written any more. */
-  static async open(root: string, onFailure: (error: HoldfastError) => void = () => {}): Promise<PosixVfs> {
-    return new PosixVfs(
-      await PosixWalk.open(root),
-      new SyncGuard(onFailure),
-      await exactTimes(),
-      await fileMarks(),
-    );
+  /** `onFailure` hears of the first failed sync, after which nothing is written any more. `mountOf` is for tests. */
+  static async open(
+    root: string,
+    onFailure: (error: HoldfastError) => void = () => {},
+    mountOf: (mountId: string) => Promise<Mount | null> = readMount,
+  ): Promise<PosixVfs> {
+    const walk = await PosixWalk.open(root);
+    try {
+      const snapshots = snapshotName(await mountOf((await walk.place()).mountId));
+      return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), await fileMarks(), snapshots);
+    } catch (error) {
+      await walk.close();
+      throw fileError(error, root);
+    }
   }
 
-  async stat(path: string): Promise<VfsStat | null> {
+  async stat(path: string): Promise<OwnedStat | null> {
     const what = placeOf(path);
     try {
       return await this.at(path, what, async (name) => {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
-        return await this.withMarks(name, toVfsStat(stats));
+        const stat = await this.withMarks(name, toVfsStat(stats));
+        return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
     } catch (error) {
       if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND) return null;
@@ -64,8 +89,10 @@ export class PosixVfs implements Vfs {
       // Looked at before it is opened: opening a device or a pipe already does something.
       const before = await lstat(name, { bigint: true });
       checkKind(before, this.walk.device, what);
-      if (before.isDirectory())
+      if (before.isDirectory()) {
+        await checkDirectory(name, before, options.write);
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${what}: it is a folder`);
+      }
       const fd = await (options.write ? openWritable(name, flags, before) : openFd(name, flags));
       try {
         const stats = await statFd(fd);
@@ -131,7 +158,7 @@ export class PosixVfs implements Vfs {
     return this.pinned(path, what, async (name, stats) => {
       const { marks, createdMs, createdTicks } = attributes;
       if (this.extended !== null && (marks !== undefined || createdMs !== undefined))
-        await changeMarks(this.extended, name, {
+        await this.extended.change(name, {
           ...(marks === undefined ? {} : { marks }),
           ...(createdMs === undefined ? {} : { created: createdAt(createdMs, createdTicks) }),
         });
@@ -139,10 +166,12 @@ export class PosixVfs implements Vfs {
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
       if (accessedMs !== undefined || modifiedMs !== undefined)
-        await this.setTimes(
-          name,
-          accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
-          modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
+        await setTimesIfOwner(name, () =>
+          this.setTimes(
+            name,
+            accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
+            modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
+          ),
         );
       await this.syncNamed(name, what);
     });
@@ -151,23 +180,14 @@ export class PosixVfs implements Vfs {
   adopt(path: string, from: string): Promise<boolean> {
     this.guard.check();
     const what = `give ${path} the rights of ${from}`;
-    return this.pinned(from, what, (named, wanted) =>
+    return this.pinned(from, what, (oldName, oldStats) =>
       this.pinned(path, what, async (name, stats) => {
-        if (stats.uid !== wanted.uid || stats.gid !== wanted.gid)
-          try {
-            await chown(name, Number(wanted.uid), Number(wanted.gid));
-          } catch (error) {
-            // The latter: the storage does not know that owner.
-            if (errnoOf(error) === "EPERM" || errnoOf(error) === "EINVAL") return false;
-            throw error;
-          }
-        // With an ACL the group's bits of the mode are its mask: alone they would give the group all that anybody may.
-        if ((await this.extended?.copyAcl(named, name)) === false) return false;
-        await chmod(name, Number(wanted.mode & 0o7777n));
-        if (this.extended !== null)
-          await changeMarks(this.extended, name, await this.extended.readPinned(named));
+        const isWhole = await adopt(await extendedAttributes(), name, stats, {
+          name: oldName,
+          stats: oldStats,
+        });
         await this.syncNamed(name, what);
-        return true;
+        return isWhole;
       }),
     );
   }
@@ -214,7 +234,7 @@ export class PosixVfs implements Vfs {
 
   private entries(path: string): Promise<AsyncIterable<Dirent<Buffer>>> {
     const what = placeOf(path);
-    return this.walk.inDirectory(path, what, async (directory) => {
+    return this.inDirectory(path, what, async (directory) => {
       try {
         const options = { encoding: "buffer", bufferSize: ENTRIES_AT_ONCE } as object;
         return (await opendir(directory, options)) as unknown as AsyncIterable<Dirent<Buffer>>;
@@ -225,16 +245,28 @@ export class PosixVfs implements Vfs {
   }
 
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
-    return this.walk.inDirectory(path, placeOf(path), async (directory) => {
-      if (names.length > FEW) return this.stats.ask(directory, names, this.walk.device);
-      // One after the other: a call into a share counts as one thread of the pool.
-      const stats: (VfsStat | null)[] = [];
-      for (const name of names) {
-        const stat = await servedStat(`${directory}/${name}`, this.walk.device);
-        stats.push(stat && (await this.withMarks(`${directory}/${name}`, stat)));
-      }
+    const what = placeOf(path);
+    return this.inDirectory(path, what, async (directory) => {
+      const stats = await (names.length > FEW
+        ? this.stats.ask(directory, names, this.walk.device)
+        : this.statEach(directory, names));
+      // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
+      if (stats.includes(null))
+        await lstat(directory).catch((error: unknown) => {
+          throw fileError(error, what);
+        });
       return stats;
     });
+  }
+
+  /** One after the other: a call into a share counts as one thread of the pool. */
+  private async statEach(directory: string, names: readonly string[]): Promise<(VfsStat | null)[]> {
+    const stats: (VfsStat | null)[] = [];
+    for (const name of names) {
+      const stat = await servedStat(`${directory}/${name}`, this.walk.device);
+      stats.push(stat && (await this.withMarks(`${directory}/${name}`, stat).catch(() => stat)));
+    }
+    return stats;
   }
 
   syncDirectory(path: string): Promise<void> {
@@ -274,7 +306,13 @@ export class PosixVfs implements Vfs {
     return this.extended === null ? stat : marked(stat, await this.extended.readLater(name));
   }
 
-  private at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+  private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    refuseSnapshots(this.snapshots, path, what);
+    return this.walk.inDirectory(path, what, use);
+  }
+
+  private async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    refuseSnapshots(this.snapshots, path, what);
     return this.walk.inParent(path, what, async (name) => {
       try {
         return await use(name);
@@ -336,42 +374,8 @@ export class PosixVfs implements Vfs {
   }
 }
 
-/**
- * A client that made a file read-only may write to it through the handle that made it; others were refused by the state. The
- * kernel looks at the mode at each open, so for that moment the owner may write.
- */
-async function openWritable(name: string, flags: number, before: BigIntStats): Promise<number> {
-  try {
-    return await openFd(name, flags);
-  } catch (error) {
-    const mode = Number(before.mode & 0o7777n);
-    if (errnoOf(error) !== "EACCES" || (mode & 0o200) !== 0) throw error;
-    const pinned = await openFd(name, O_PATH | constants.O_NOFOLLOW);
-    const inode = `/proc/self/fd/${pinned}`;
-    try {
-      await chmod(inode, mode | 0o200);
-      try {
-        return await openFd(inode, flags & ~constants.O_NOFOLLOW);
-      } finally {
-        await chmod(inode, mode);
-      }
-    } catch {
-      // Not the node's own file: then the first answer is the one to tell.
-      throw error;
-    } finally {
-      await closeFd(pinned);
-    }
-  }
-}
-
-/** A folder goes on handing down its group, unless the service is forbidden to name that bit (RestrictSUIDSGID). */
-async function setReadOnly(name: string, stats: BigIntStats, readOnly: boolean): Promise<void> {
-  const before = Number(stats.mode & (stats.isDirectory() ? 0o3777n : 0o777n));
-  const mode = readOnly ? before & ~0o222 : before | 0o200;
-  await chmod(name, mode).catch((error: unknown) => {
-    if (errnoOf(error) !== "EPERM") throw error;
-    return chmod(name, mode & ~0o2000);
-  });
+async function readMount(mountId: string): Promise<Mount | null> {
+  return mountWith(await readFile("/proc/self/mountinfo", "utf8"), mountId);
 }
 
 /** Entries that are read in one go; the event loop is held while it takes them in. */

@@ -2,5 +2,5 @@ import { dieAfterEveryChange } from "./every-change.js";
 import { inQuotas } from "./in-realms.js";
 
 describe("an effect in a directory with a quota whose owner dies after any change, and whose heir does", () => {
-  dieAfterEveryChange(inQuotas);
+  dieAfterEveryChange(inQuotas, 2);
 });

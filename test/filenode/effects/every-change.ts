@@ -108,13 +108,13 @@ async function threeNodes(
  * Named crash points stand between the steps of an operation. Here no step is trusted to be one: a node dies after every
  * single change that it makes on the storage, the one that resolves it too, and a third finishes (semantics.md C4).
  */
-export function dieAfterEveryChange(operations: readonly Operation[]): void {
+export function dieAfterEveryChange(operations: readonly Operation[], seedsMax = Infinity): void {
   for (const operation of operations)
     for (const cuts of CUTS)
       it(`${operation.name}: ${cuts.name}`, async () => {
         const from = Number(process.env["SEED"] ?? 1);
         let deaths = 0;
-        for (let seed = from; seed < from + cuts.seeds; seed++) {
+        for (let seed = from; seed < from + Math.min(cuts.seeds, seedsMax); seed++) {
           const random = new Prng([seed, 0x51ed270b, 0x243f6a88, 0xb7e15162]);
           for (let first = 1, firstDied = true; firstDied; first++)
             for (let second = 1, secondDied = true; secondDied; second++) {
