@@ -21,7 +21,8 @@ function ownHome(): string | null {
  */
 export function findPath(text: string, folder: string, home = ownHome()): FoundPath {
   const literal = resolve(folder, text);
-  if (existsSync(literal)) return { path: literal };
+  // Looked at only where it matters: a share that hangs would hold up the start of the whole node.
+  if (!/^["'~]|\$/.test(text) || existsSync(literal)) return { path: literal };
   const unquoted = /^(["'])(.*)\1$/s.exec(text)?.[2];
   if (unquoted !== undefined)
     return { why: "the quotes are part of the value", next: `write ${unquoted} without them` };

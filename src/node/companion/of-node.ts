@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { statfsSync } from "node:fs";
+import { statfs } from "node:fs/promises";
 import { LOCAL_TYPES } from "../../filenode/vfs/local-storage.js";
 import type { Replica } from "../../replica/api.js";
 import type { Random } from "../../runtime/api.js";
@@ -22,7 +22,9 @@ export interface Companionship {
 /** Draws the secret of this process. */
 export function companionship(config: NodeConfig, replica: Replica, random: Random): Companionship {
   const secret = random.bytes(32);
-  const writesBack = config.shares.map(({ path }) => path).filter(mayWriteBack);
+  const paths = config.shares.map(({ path }) => path);
+  /** Of the shares' present mounts. Until that is known, a share counts as one that writes back. */
+  let local = new Set<string>();
   const word = (): NodeWord => ({
     node: config.name,
     secret: Buffer.from(secret).toString("hex"),
@@ -30,7 +32,7 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
     coordinators: [...replica.state.members()]
       .filter(({ learner, name }) => !learner && name !== config.name)
       .map(({ grpcAddress }) => grpcAddress),
-    writesBack,
+    writesBack: paths.filter((path) => !local.has(path)),
     ...(config.tls === undefined
       ? {}
       : { tls: { ca: config.tls.ca, cert: config.tls.cert, key: config.tls.key } }),
@@ -39,8 +41,15 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
   return {
     endDigest: createHash("sha256").update(secret).digest(),
     begin() {
+      // A node registers after its shares were mounted, and again after a remount.
+      const found = (local = new Set());
       if (link === null) link = new CompanionLink(config.data, word);
       else link.look();
+      for (const path of paths)
+        void isLocal(path).then((is) => {
+          if (is) found.add(path);
+          link?.look();
+        });
     },
     problem: () => link?.problem() ?? "",
     leave: () => link?.leave(),
@@ -48,10 +57,9 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
 }
 
 /** The cache of a local file system dies with no process. */
-function mayWriteBack(path: string): boolean {
-  try {
-    return !LOCAL_TYPES.has(statfsSync(path).type);
-  } catch {
-    return true;
-  }
+function isLocal(path: string): Promise<boolean> {
+  return statfs(path).then(
+    ({ type }) => LOCAL_TYPES.has(type),
+    () => false,
+  );
 }
