@@ -1,0 +1,211 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { connect, type Session } from "../../src/client/index.js";
+import type { Lab } from "../lab/lab.js";
+import { useLab } from "../lab/mocha.js";
+import type { LabNode } from "../lab/node.js";
+import { WITHIN_MS } from "../lab/processes.js";
+import { TcpSmbClient } from "../lab/smb.js";
+import { Command } from "../../src/protocols/smb/header.js";
+import { fixed } from "../../src/testing/smb/talker.js";
+import { SERVICE_ID } from "../service-user.js";
+import { until } from "../until.js";
+import { coherenceCases, contentOf } from "./coherence.js";
+
+const MIB = 1024 * 1024;
+
+async function at<T>(node: LabNode, use: (session: Session) => Promise<T>): Promise<T> {
+  const session = await connect({ nodes: [node.grpc], deadlineMs: WITHIN_MS });
+  try {
+    return await use(session);
+  } finally {
+    await session.close();
+  }
+}
+
+/** What the nodes say of their shares, by node. */
+async function shareErrors(lab: Lab): Promise<string[]> {
+  const rows = await lab.items<{ node: string; errors: string[] }>("status");
+  return rows.map(({ errors }) => errors.filter((error) => error.includes("share demo")).join("; "));
+}
+
+/** The row of `check host` about the share's storage. */
+async function checked(lab: Lab, node: LabNode): Promise<{ result: string; text: string }> {
+  const command = [...lab.holdfast, "check", "host", "--config", node.configFile, "-o", "json"];
+  const { stdout } = await node.host.run(command, { unprivileged: true });
+  const { items } = JSON.parse(stdout) as { items: { check: string; result: string; text: string }[] };
+  return items.find(({ check }) => check === "share demo") ?? assert.fail(stdout);
+}
+
+/** Bytes that the mount's FUSE server has handed to the kernel, or sent elsewhere. */
+function writtenBy({ mountProcess }: LabNode): number {
+  return Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${mountProcess?.pid}/io`, "utf8"))?.[1]);
+}
+
+function onAnyStorage(lab: () => Lab): void {
+  coherenceCases(() => lab().endpoints);
+
+  it("reads a file that only one node uses from that host's page cache", () =>
+    at(lab().nodes[0], async (session) => {
+      const content = randomBytes(8 * MIB);
+      await session.writeFile("demo:/private", content);
+      const served = async () => {
+        const handle = await session.open("demo:/private", { access: "read", shareMode: { read: true } });
+        const before = writtenBy(lab().nodes[0]);
+        for (let offset = 0; offset < content.length; offset += MIB / 2)
+          assert.ok(content.subarray(offset, offset + MIB / 2).equals(await handle.read(offset, MIB / 2)));
+        await handle.close();
+        return writtenBy(lab().nodes[0]) - before;
+      };
+      assert.ok((await served()) >= content.length, "the first pass comes from the storage");
+      await until(
+        "a further pass comes from the cache",
+        30_000,
+        async () => (await served()) < content.length / 4,
+      );
+    }));
+
+  it("gives SMB clients the inode number as file id", async () => {
+    const [n1] = lab().nodes;
+    const smb = await (await TcpSmbClient.connect(n1.address)).ready();
+    const { file } = await smb.create("numbered");
+    // MS-FSCC 2.4.22, FileInternalInformation.
+    const { body } = await smb.must(
+      Command.QUERY_INFO,
+      fixed(41, { u8_2: 1, u8_3: 6, u32_4: 8, b_24: file }),
+    );
+    await smb.must(Command.LOGOFF, fixed(4));
+    smb.socket.destroy();
+    const inode = await n1.host.must(["stat", "--format=%i", `${lab().mountPoint}/demo/numbered`]);
+    assert.equal(body.readBigUInt64LE(8), BigInt(inode.trim()));
+  });
+
+  it("passes the coherence probe and check host", async () => {
+    const { result, text } = await checked(lab(), lab().nodes[0]);
+    assert.match(`${result} ${text}`, /^ok .*shows the writes of n[23]/);
+    assert.deepEqual(await shareErrors(lab()), ["", "", ""]);
+  });
+}
+
+describe("CephFS with ceph-fuse's default options", function () {
+  this.timeout(2 * WITHIN_MS);
+  const lab = useLab({ storage: "ceph" }, { setfattr: "attr" });
+
+  onAnyStorage(lab);
+
+  it("serves a directory with a quota", async () => {
+    const [n1, n2] = lab().nodes;
+    const directory = `${lab().mountPoint}/demo/quota`;
+    await n1.host.must(["install", "-d", `-o${SERVICE_ID}`, `-g${SERVICE_ID}`, directory]);
+    await n1.host.must(["setfattr", "-n", "ceph.quota.max_bytes", "-v", `${100 * MIB}`, directory]);
+    const large = randomBytes(3 * MIB);
+    await at(n1, async (session) => {
+      await session.mkdir("demo:/quota/sub");
+      for (const content of ["new", "replaced", large])
+        await session.writeFile("demo:/quota/sub/put", content);
+      const handle = await session.open("demo:/quota/made", { disposition: "create" });
+      await handle.append(Buffer.from("appended"));
+      await handle.close();
+      await session.writeFile("demo:/quota/saved", "old");
+      await session.rename("demo:/quota/made", "demo:/quota/saved", { replace: true });
+    });
+    await at(n2, async (session) => {
+      assert.ok(large.equals(await contentOf(session, "demo:/quota/sub/put")));
+      assert.equal(String(await contentOf(session, "demo:/quota/saved")), "appended");
+      for (const file of ["saved", "sub/put"]) await session.remove(`demo:/quota/${file}`);
+      await session.remove("demo:/quota/sub", { directory: true });
+      await session.remove("demo:/quota", { directory: true });
+    });
+  });
+
+  it("keeps clients out of Ceph's snapshots", () =>
+    at(lab().nodes[0], async (session) => {
+      await session.writeFile("demo:/deleted", "secret");
+      await lab().nodes[0].host.must(["mkdir", `${lab().mountPoint}/demo/.snap/before`]);
+      await session.remove("demo:/deleted");
+      await assert.rejects(contentOf(session, "demo:/.snap/before/deleted"));
+      await lab().nodes[0].host.must(["rmdir", `${lab().mountPoint}/demo/.snap/before`]);
+    }));
+
+  // Last, since nothing evicts the dead host here.
+  it("serves other files and commits while the files of a dead host hang", async () => {
+    const [n1, n2, n3] = lab().nodes;
+    const sessions = await Promise.all(
+      [n1, n2, n3].map(({ grpc }) => connect({ nodes: [grpc], deadlineMs: WITHIN_MS })),
+    );
+    const [survivors, stranded] = [sessions.slice(0, 2), sessions[2] as Session];
+    try {
+      for (const [i, session] of survivors.entries()) await session.mkdir(`demo:/alive-${i}`);
+      await stranded.mkdir("demo:/held");
+      const handles = await Promise.all(
+        Array.from({ length: 20 }, (_, n) => stranded.open(`demo:/held/${n}`, { disposition: "create" })),
+      );
+      const others = await Promise.all(
+        survivors.map((session, i) => session.open(`demo:/alive-${i}/file`, { disposition: "create" })),
+      );
+      await Promise.all(handles.map((handle) => handle.write(0, Buffer.from("before"))));
+      await n3.die();
+      let written = 0;
+      for (const handle of handles)
+        handle.write(0, Buffer.from("after")).then(
+          () => (written += 1),
+          () => undefined,
+        );
+      await until("the session has moved", WITHIN_MS, async () => {
+        const rows = await lab().items<{ session: string; owner: string }>("sessions");
+        return rows.some(({ session, owner }) => Number(session) === stranded.id && owner !== "n3");
+      });
+      for (let n = 0; n < 200; n++)
+        for (const handle of others) {
+          await handle.lock({ offset: n, length: 1 });
+          await handle.write(n, Buffer.from("x"));
+        }
+      assert.equal(written, 0, "the dead host's files hung all the while");
+    } finally {
+      for (const session of sessions) session.abandon();
+    }
+  });
+});
+
+describe("GlusterFS with the options of the manual", function () {
+  this.timeout(2 * WITHIN_MS);
+  onAnyStorage(useLab({ storage: "gluster" }));
+});
+
+describe("GlusterFS with its default options", function () {
+  this.timeout(2 * WITHIN_MS);
+  // Accepted at first, for the lab waits until all its nodes are ready.
+  const shares = [{ name: "demo", acceptIncoherent: true }];
+  const lab = useLab({ storage: "gluster", mountOptions: [], volumeOptions: {}, shares });
+  const advice = /seen late here.*attribute-timeout=0,entry-timeout=0,negative-timeout=0.*write-behind off/;
+
+  it("is served by all nodes where the operator accepts that, and status gives Gluster's own options", async () => {
+    await until("all nodes warn", WITHIN_MS, async () =>
+      (await shareErrors(lab())).every((error) => advice.test(error)),
+    );
+    await lab().untilReady();
+  });
+
+  it("is otherwise served by one node, and fails check host", async () => {
+    await Promise.all(lab().nodes.map((node) => node.stop()));
+    for (const node of lab().nodes) {
+      lab().configure(node, { shares: [{ name: "demo", path: `${lab().mountPoint}/demo` }] });
+      node.start();
+    }
+    await until("two nodes leave the share to the third", WITHIN_MS, async () => {
+      const errors = await shareErrors(lab());
+      assert.equal(errors.filter((error) => /left to n\d,/.test(error)).length, 2, errors.join("\n"));
+      return errors.every((error) => advice.test(error));
+    });
+    const { result, text } = await checked(lab(), lab().nodes[2]);
+    assert.equal(result, "fail");
+    assert.match(text, advice);
+    const session = await connect({ nodes: lab().endpoints, deadlineMs: WITHIN_MS });
+    await session.writeFile("demo:/kept", "by the first");
+    const first = session.owner;
+    await lab().node(first).kill();
+    assert.equal(String(await contentOf(session, "demo:/kept")), "by the first");
+    await session.close();
+  });
+});
