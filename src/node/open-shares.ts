@@ -5,6 +5,7 @@ import type { FileIdRegister } from "../filenode/shares/file-ids.js";
 import { ShareKeeper } from "../filenode/shares/keeper.js";
 import { mountWith } from "../filenode/shares/mounts.js";
 import { hasExactTimes } from "../filenode/vfs/exact-times.js";
+import { sambaAclRefusal } from "../filenode/shares/samba-acls.js";
 import { PosixVfs } from "../filenode/vfs/posix-vfs.js";
 import { ThreadBudget, threadsForShares } from "../filenode/vfs/thread-budget.js";
 import type { Replica } from "../replica/api.js";
@@ -64,6 +65,7 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
       fileIds: register,
       budget,
       acceptIncoherent: share.acceptIncoherent ?? false,
+      contentRefusal: async () => (share.acceptSambaAcls ? "" : sambaAclRefusal(path)),
     });
   });
 }

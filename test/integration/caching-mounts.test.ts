@@ -71,13 +71,20 @@ describe("a share on mounts of several kinds", function () {
     this.skip();
   });
 
-  it("tells the node whose mount caches, with the options to use, until it is mounted well", () =>
+  it("takes the node whose mount caches out of service, with the options to use, until it is mounted well", () =>
     mounted({ n1: 0, n2: 3, n3: 0 }, async (cluster, remount) => {
-      await cluster.untilReady();
-      const told = await until("n2 is told", 60_000, () => saidOf(cluster, "n2"));
-      assert.match(told, /^share demo: changes of n[13].* are seen late here.*mount-n2 .*attr_timeout=0/);
+      await cluster.untilReady(["n1", "n3"]);
+      const told = await until("n2 is told", 60_000, async () => {
+        const said = await saidOf(cluster, "n2");
+        return said.includes("left to") ? said : null;
+      });
+      assert.match(
+        told,
+        /left to n1, n3, since changes of n[13].* are seen late here.*mount-n2 .*attr_timeout=0/,
+      );
       const ready = await fetch(`http://${cluster.node("n2").http}/readyz?verbose`);
-      assert.match(await ready.text(), /shares share demo: changes/);
+      assert.equal(ready.status, 503);
+      assert.match(await ready.text(), /not held: share demo .*left to/);
       for (const name of ["n1", "n3"]) assert.equal(await saidOf(cluster, name), "");
       await remount("n2", 0);
       await until("n2 is well", 60_000, async () => (await saidOf(cluster, "n2")) === "");

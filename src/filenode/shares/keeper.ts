@@ -10,9 +10,10 @@ import type { ThreadBudget } from "../vfs/thread-budget.js";
 import type { Belonging } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { MountWatch } from "./mount-watch.js";
-import { type Mount, mountAdvice, mountProblem } from "./mounts.js";
+import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { Sight } from "./sight.js";
 import { tryStorage } from "./trial.js";
+import { OthersWatch } from "./watch-others.js";
 
 /** A directory that was opened. */
 export interface OpenedShare extends Vfs {
@@ -40,6 +41,8 @@ export interface ShareKeeperEnv {
   readonly budget: ThreadBudget;
   /** The operator accepts that several nodes serve a mount that is not coherent. */
   readonly acceptIncoherent: boolean;
+  /** Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is taken up. */
+  contentRefusal?(): Promise<string>;
 }
 
 /** While the nodes get to know each other's mounts; while something is amiss, or not on record yet; and when all is well. */
@@ -63,6 +66,8 @@ export class ShareKeeper {
   /** Called when another mount takes the place of one that was in use. */
   onRemount: () => void = () => {};
   private readonly sight: Sight;
+  /** Null where the mount cannot cache. */
+  private others: OthersWatch | null = null;
   private standing = false;
   private place = "";
   private mount: Mount | null = null;
@@ -129,7 +134,7 @@ export class ShareKeeper {
   /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
   private incoherence(): string {
     const { sight, mount } = this;
-    const late = sight.lateFor();
+    const late = [...new Set([...sight.lateFor(), ...(this.others?.late ?? [])])].sort();
     if (late.length > 0)
       return `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`;
     const peers = sight.present().length;
@@ -205,6 +210,7 @@ export class ShareKeeper {
       if (code !== ErrorCode.DISK_FULL) this.place = "";
       this.env.runtime.log.debug({ share: this.env.share, error: message }, "a look at a share failed");
     }
+    if (this.place !== "" && !this.stopped) void this.others?.watch(this.sight.lives());
     this.tell();
   }
 
@@ -230,6 +236,8 @@ export class ShareKeeper {
       const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
       if (unlike !== "") return unlike;
       if (held && this.tried) return "";
+      const content = held ? "" : ((await this.env.contentRefusal?.()) ?? "");
+      if (content !== "") return content;
       const fitness = await tryStorage(found, this.env.node);
       this.tried = fitness !== "full";
       if (fitness !== "full" && !fitness.fit) return fitness.why;
@@ -240,6 +248,11 @@ export class ShareKeeper {
       this.device = directory.split(":")[0] ?? "";
       const isRemount = this.standing && mountId !== this.mountId;
       this.mountId = mountId;
+      if (isRemount || !this.standing)
+        this.others =
+          this.mount && mayCache(this.mount)
+            ? new OthersWatch(this.forProbes, this.env.runtime.scheduler)
+            : null;
       if (isRemount) {
         this.sight.remounted();
         this.onRemount();

@@ -36,6 +36,11 @@ const UNCACHED: Readonly<Record<string, readonly string[]>> = {
   smb3: ["cache=none", "actimeo=0", "serverino"],
 };
 
+/** Whether a mount is of a kind that can keep attributes and names for a time. */
+export function mayCache({ type }: Mount): boolean {
+  return type in UNCACHED || type.startsWith("fuse") || type === "9p" || type === "virtiofs";
+}
+
 /** The options that a mount lacks by what the kernel says of it, in words for an operator; empty when it is well. */
 export function mountProblem(mount: Mount): string {
   const missing = (UNCACHED[mount.type] ?? []).filter((option) => !mount.options.includes(option));

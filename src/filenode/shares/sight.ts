@@ -139,6 +139,11 @@ export class Sight {
     return [...this.peers].filter(([, peer]) => peer.moved && peer.silent < SILENT_MAX).map(([name]) => name);
   }
 
+  /** The same, each with its process. */
+  lives(): Map<string, string> {
+    return new Map(this.present().map((name) => [name, this.peers.get(name)?.statement.life ?? ""]));
+  }
+
   /** Nodes that say that this one sees their changes late. */
   lateFor(): string[] {
     return this.seenLate;

@@ -2,12 +2,14 @@ import { readFile } from "node:fs/promises";
 import { ensureEffectsFolder } from "../../filenode/effects/names.js";
 import { EFFECTS_FOLDER } from "../../filenode/paths.js";
 import { readIdentities } from "../../filenode/shares/identity.js";
-import { type Mount, mountAdvice, mountProblem, mountWith } from "../../filenode/shares/mounts.js";
+import { type Mount, mayCache, mountAdvice, mountProblem, mountWith } from "../../filenode/shares/mounts.js";
 import { watchOthers } from "../../filenode/shares/watch-others.js";
+import { sambaAclRefusal } from "../../filenode/shares/samba-acls.js";
 import { tryStorage } from "../../filenode/shares/trial.js";
 import { PosixVfs } from "../../filenode/vfs/posix-vfs.js";
 import { realScheduler } from "../../runtime/index.js";
 import type { NodeConfig } from "../config.js";
+import { checkContent } from "./share-content.js";
 
 /** What was found out about one thing. `warn`: it works, and something is not as it should be. */
 export interface Finding {
@@ -52,7 +54,9 @@ export async function checkShare(
           `nothing of ${others.missing.join(" and ")} is seen here: run this on their hosts, too; if you have, it is not the same share`,
         ),
       );
-    return findings;
+    const acls = share.acceptSambaAcls ? "" : await sambaAclRefusal(share.path);
+    if (acls !== "") findings.push(found("fail", acls));
+    return [...findings, ...(await checkContent(check, share.path))];
   } catch (error) {
     return [found("fail", `${share.path}: ${(error as Error).message}`)];
   } finally {
@@ -71,7 +75,7 @@ async function coherence(
   const bad = share.acceptIncoherent || others.length === 0 ? "warn" : "fail";
   const caches = mount === null ? "" : mountProblem(mount);
   if (caches !== "") return [bad, caches];
-  const { timely, late } = await watchOthers(vfs, others, realScheduler);
+  const { timely, late } = await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []);
   if (late.length > 0)
     return [
       bad,
@@ -79,7 +83,14 @@ async function coherence(
     ];
   const fit = `${share.path} can do all that is needed`;
   if (timely.length > 0) return ["ok", `${fit}, and shows the writes of ${timely.join(", ")} at once`];
-  return ["ok", others.length === 0 ? fit : `${fit}; coherence is tested once another node runs`];
+  const isUntested = others.length > 0 && mount !== null && mayCache(mount);
+  return ["ok", isUntested ? `${fit}; coherence is tested once another node runs` : fit];
+}
+
+/** A cache that expires just as a count changes passes one watch. */
+async function watchTwice(vfs: PosixVfs, names: readonly string[]): ReturnType<typeof watchOthers> {
+  const first = await watchOthers(vfs, names, realScheduler);
+  return first.late.length > 0 ? first : watchOthers(vfs, first.timely, realScheduler);
 }
 
 async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {

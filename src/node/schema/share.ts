@@ -23,6 +23,12 @@ export const shareSchema = z.strictObject({
     .describe(
       "Serves the share from all nodes although a mount fails the coherence probe. Acknowledged writes can then be lost.",
     ),
+  acceptSambaAcls: z
+    .boolean()
+    .optional()
+    .describe(
+      "Serves a directory whose root or first level has Samba's Windows ACLs (`security.NTACL`). They are kept and not enforced: only `users` and `writers` count.",
+    ),
   users: z
     .array(z.string().min(1).max(limits.labelBytesMax))
     .optional()

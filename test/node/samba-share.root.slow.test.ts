@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Belonging } from "../../src/filenode/shares/belonging.js";
+import { ShareKeeper } from "../../src/filenode/shares/keeper.js";
+import { sambaAclRefusal } from "../../src/filenode/shares/samba-acls.js";
+import { extendedAttributes } from "../../src/filenode/vfs/extended-attributes.js";
+import { PosixVfs } from "../../src/filenode/vfs/posix-vfs.js";
+import { ThreadBudget } from "../../src/filenode/vfs/thread-budget.js";
+import type { NodeConfig } from "../../src/node/config.js";
+import { checkShare } from "../../src/node/fitness/share.js";
+import { shareSchema } from "../../src/node/schema/share.js";
+import { TestTime } from "../filenode/world.js";
+import { isRoot } from "../service-user.js";
+
+describe("a share that carries Samba's ACLs", () => {
+  let path: string;
+
+  before(async function () {
+    if (!isRoot) this.skip();
+    path = mkdtempSync(join(tmpdir(), "holdfast-samba-"));
+    mkdirSync(join(path, "anna"));
+    symlinkSync("anna", join(path, "current"));
+    await (await extendedAttributes())?.set(join(path, "anna"), "security.NTACL", Buffer.from("acl"));
+  });
+
+  after(() => {
+    if (isRoot) rmSync(path, { recursive: true });
+  });
+
+  it("fails check host unless the setting accepts it; its links are counted either way", async () => {
+    const config = { name: "n1", cluster: { id: "c", members: [{ name: "n1" }] } } as NodeConfig;
+    for (const acceptSambaAcls of [false, true]) {
+      const findings = await checkShare(config, shareSchema.parse({ name: "demo", path, acceptSambaAcls }));
+      const lines = findings.map(({ result, text }) => `${result}: ${text}`).join("\n");
+      assert.equal(/^fail: "anna" has a Windows ACL/m.test(lines), !acceptSambaAcls, lines);
+      assert.match(lines, /^warn: symbolic links are not served: 1 of/m);
+    }
+  });
+
+  it("is not served", async () => {
+    const register = { cluster: () => null, register: async () => "" };
+    const keeper = new ShareKeeper({
+      node: "n1",
+      share: "demo",
+      path,
+      runtime: new TestTime().runtime(1),
+      open: () => PosixVfs.open(path),
+      mount: async () => null,
+      nodes: () => ["n1"],
+      serving: () => [],
+      belonging: new Belonging({ node: "n1", register, adopt: undefined, newId: () => "1" }),
+      fileIds: { fileIds: () => null, choose: async () => {} },
+      budget: new ThreadBudget(8),
+      acceptIncoherent: false,
+      contentRefusal: () => sambaAclRefusal(path),
+    });
+    await keeper.start();
+    keeper.stop();
+    assert.match(keeper.unserved, /"anna" has a Windows ACL/);
+  });
+});
