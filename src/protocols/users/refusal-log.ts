@@ -6,6 +6,7 @@ const WINDOW_MS = 60_000;
 export const LINES_PER_ADDRESS = 10;
 export const LINES_MAX = 200;
 const NAME_MAX = 80;
+const REASON_MAX = 200;
 
 /** A login that was refused. */
 export interface Refusal {
@@ -26,7 +27,7 @@ export class RefusalLog {
   constructor(private readonly runtime: Pick<Runtime, "clock" | "log">) {}
 
   /** `omitted` in a line counts the refusals since the line before that were not logged. */
-  note({ protocol, address, user, reason }: Refusal): void {
+  note({ protocol, address, user, reason }: Refusal, message = "login refused"): void {
     const nowMs = this.runtime.clock.monotonicMs();
     if (nowMs >= this.windowEndMs) {
       this.windowEndMs = nowMs + WINDOW_MS;
@@ -41,12 +42,9 @@ export class RefusalLog {
       protocol,
       address: address.replace(/^::ffff:(?=.*\.)/i, ""),
       user: shorten(user, NAME_MAX),
-      reason,
+      reason: shorten(reason, REASON_MAX),
     };
-    this.runtime.log.warn(
-      this.omitted === 0 ? fields : { ...fields, omitted: this.omitted },
-      "login refused",
-    );
+    this.runtime.log.warn(this.omitted === 0 ? fields : { ...fields, omitted: this.omitted }, message);
     this.omitted = 0;
   }
 }

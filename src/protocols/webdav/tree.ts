@@ -101,7 +101,15 @@ async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly 
     const folder = info.directory || there?.directory;
     const failures = there !== null && folder ? await removeTree(exchange, to, there) : [];
     if (failures.length > 0) return failures;
-    await files.change({ rename: { ...from, targetPath: to.path, replace: there !== null && !folder } });
+    const replaced = folder ? null : there;
+    try {
+      await files.change({ rename: { ...from, targetPath: to.path, replace: replaced !== null } });
+    } catch (error) {
+      // As between two directories with a quota on CephFS. Nothing was renamed.
+      if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;
+      const notCopied = await copyTree(exchange, { ...transfer, there: replaced });
+      return notCopied.length > 0 ? notCopied : removeTree(exchange, from, info);
+    }
     await server.properties.move(from, to);
     return [];
   });

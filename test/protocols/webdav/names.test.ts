@@ -180,7 +180,7 @@ describe("names and headers as WebDAV clients send them", () => {
         body: `<propertyupdate xmlns="DAV:"><set><prop><lastmodified>${time}</lastmodified></prop></set></propertyupdate>`,
       });
     for (const set of [put, patch])
-      for (const seconds of [-86_400, 1_700_000_000.5]) {
+      for (const seconds of [-86_400, 0, 1_700_000_000.5]) {
         await set(String(seconds));
         assert.equal(modifiedMs(), seconds * 1000);
       }

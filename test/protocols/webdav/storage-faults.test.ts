@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Vfs } from "../../../src/filenode/api.js";
 import { fileError } from "../../../src/filenode/vfs/posix-errors.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { withRealms } from "../../filenode/realms.js";
 import { until } from "../../until.js";
 import { type Answer, type Ask, ask, hrefsIn, LOCK_BODY } from "./ask.js";
 import { type DavNode, type DavOptions, DavWorld, PASSWORD } from "./dav-world.js";
@@ -89,6 +90,20 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     assert.equal((await to("GET", "box/")).status, 403);
     assert.equal((await to("GET", "box/a")).status, 403);
     assert.deepEqual(hrefsIn(await to("PROPFIND", "", LIST)), ["/demo/", "/demo/box/"]);
+  });
+
+  it("moves by copy and delete where the storage does not rename", async () => {
+    await start({ storage: withRealms });
+    mkdirSync(join(world.share, "quota", "box"), { recursive: true });
+    writeFileSync(join(world.share, "quota", "box", "replaced"), "");
+    writeFileSync(join(world.share, "b"), "replaced");
+    const move = async (from: string, destination: string) =>
+      (await to("MOVE", from, { headers: { destination } })).status;
+    assert.equal(await move("box", "/demo/quota/box"), 204);
+    assert.equal(await move("quota/box/a", "/demo/b"), 204);
+    assert.deepEqual(readdirSync(join(world.share, "quota", "box")), []);
+    assert.deepEqual(hrefsIn(await to("PROPFIND", "", LIST)), ["/demo/", "/demo/b", "/demo/quota/"]);
+    assert.equal((await to("GET", "b")).body, "old");
   });
 
   for (const code of [ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.SHARE_UNAVAILABLE, ErrorCode.LEASE_LOST]) {
