@@ -102,6 +102,7 @@ describe("names and headers as WebDAV clients send them", () => {
       "Inc. ",
       "\x7f\x85",
       "\uffff",
+      "M\ufffdrz",
       "\ufeffbom",
       "%41",
       "]]>",
