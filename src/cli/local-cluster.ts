@@ -77,10 +77,12 @@ export function localConfig(
   )}`;
 }
 
-/** What a node says to a health check; null when it is gone, or too busy to answer in time. */
+/** What a node says to a health check; null when it is gone, or too busy to answer in time. A cordoned one has started, too. */
 export async function askHttp(node: LocalNode, check: "livez" | "readyz"): Promise<Response | null> {
   try {
-    const response = await fetch(`http://${node.http}/${check}`, { signal: AbortSignal.timeout(3_000) });
+    const response = await fetch(`http://${node.http}/${check}?exclude=not-cordoned`, {
+      signal: AbortSignal.timeout(3_000),
+    });
     await response.arrayBuffer();
     return response;
   } catch {

@@ -36,6 +36,10 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   if (query.effects) return { revision, effects: [...state.effects()] };
   if (query.cluster) return { revision, cluster: state.cluster(), members: [...state.members()] };
   if (query.operation) return operationAnswer(state, query.operation, revision);
+  if (query.handlesAwaiting?.length)
+    return { revision, handles: [...state.handlesAwaiting(query.handlesAwaiting)] };
+  if (query.nameChangesBy?.length)
+    return { revision, nameChanges: [...state.nameChangesBy(query.nameChangesBy)] };
   return { revision, error: errorDetail(ErrorCode.INVALID_ARGUMENT, "the query has no body") };
 }
 

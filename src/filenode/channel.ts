@@ -7,6 +7,7 @@ import type { PeerInfo } from "./api.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
 import { dispatch } from "./calls/dispatch.js";
+import { orphansOf } from "./calls/orphans.js";
 import { endPassing } from "./calls/passing.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
 import type { NodeCore } from "./core.js";
@@ -134,6 +135,8 @@ export class Channel implements SessionChannel {
     if (request.open) {
       const session = await openSession(core, peer, request.open);
       onConnected(session);
+      if (request.open.closesOrphans && request.open.previousSessionId)
+        session.orphans = await orphansOf(core, session.record);
       return { session, reconnected: none };
     }
     if (request.resume) {

@@ -1,6 +1,7 @@
 import { Signal } from "../runtime/signal.js";
 import type { v1 } from "../wire/index.js";
 import type { FileChannel, Vfs, VfsFile } from "./api.js";
+import type { Orphans } from "./calls/orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import type { FolderHold } from "./folder-holds.js";
 import { idKey } from "./ids.js";
@@ -130,6 +131,8 @@ export class OwnedSession {
   connection: number;
   /** Handles that an operator closes before their client has them back: they are not taken up. */
   readonly refused = new Set<string>();
+  /** What its client left in earlier sessions, if it has asked for that to be closed. */
+  orphans: Orphans | null = null;
 
   constructor(
     public record: v1.ISessionRecord,

@@ -1,6 +1,6 @@
 import { realClock } from "../runtime/index.js";
 import { v1 } from "../wire/index.js";
-import type { HealthChecks } from "./health.js";
+import type { CheckResult, HealthChecks } from "./health.js";
 import type { NodeView } from "./node-state.js";
 
 /** Above this a restart is the better way: the loop is stuck in something that will not end. */
@@ -57,4 +57,21 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
     const ok = replica.state.node(view.config.name)?.status === v1.NodeStatus.NODE_UP;
     return { ok, text: ok ? "up" : "not registered as up" };
   });
+  health.add("ready", "not-cordoned", () => cordonCheck(view.config.name, [...replica.state.nodes()]));
+}
+
+/**
+ * The virtual IP has to leave a node that is cordoned or draining, as long as another one can take it. If none can, this one
+ * stays ready: it must win against a node that is down.
+ */
+export function cordonCheck(name: string, nodes: readonly v1.INodeRecord[]): CheckResult {
+  const isCordoned = ({ cordoned, draining }: v1.INodeRecord) => !!cordoned || !!draining;
+  const own = nodes.find((node) => node.name === name);
+  if (own === undefined || !isCordoned(own)) return { ok: true, text: "takes new sessions" };
+  const state = own.draining ? "draining" : "cordoned";
+  const other = nodes.some(
+    (node) => node.status === v1.NodeStatus.NODE_UP && !node.foreign && !isCordoned(node),
+  );
+  if (other) return { ok: false, text: `${state}; to use it again: holdfast uncordon ${name}` };
+  return { ok: true, warns: true, text: `${name} is ${state}, and so is every other node that is up` };
 }

@@ -1,4 +1,6 @@
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import { sameBytes } from "../wire/same-bytes.js";
 import { type Id, idOf } from "./ids.js";
 import { preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
@@ -109,6 +111,23 @@ export class View {
   /** Of everything in a folder, at any depth. */
   *handlesBelow(share: string, path: string): Iterable<HandleRecord> {
     for (const row of this.store.handles.paths.below(share, path)) yield row.toRecord();
+  }
+
+  /** The protected handles that wait for a client, in any of its sessions (semantics.md A9). */
+  *handlesAwaiting(clientGuid: Uint8Array): Iterable<HandleRecord> {
+    for (const session of this.store.sessions.ofClient(idOf(clientGuid)))
+      for (const row of session.handles)
+        if (row.isOpen && row.isProtected && !row.isConnected) yield row.toRecord();
+  }
+
+  /** The names that a client was the last to change, as long as it may replay that (semantics.md B7). */
+  *nameChangesBy(clientGuid: Uint8Array): Iterable<v1.INameChangeRecord> {
+    const { names, cluster } = this.store;
+    const sinceMs = cluster.r.clusterTimeMs - limits.handleTimeoutMsMax;
+    for (const { r } of names.byNumber.values()) {
+      if (r.atMs < sinceMs || !sameBytes(r.clientGuid, clientGuid)) continue;
+      if (names.latestAt(r.share, r.path) === r.revision) yield { ...r };
+    }
   }
 
   /**

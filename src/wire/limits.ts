@@ -54,6 +54,10 @@ export const limits = {
   sessionTimeoutMsDefault: 60_000,
   handleTimeoutMsMax: 300_000,
   handleTimeoutMsDefault: 60_000,
+  /** SMB: Linux asks for no timeout, and notices a silent host only with an echo: up to two of its intervals of 60 s later. */
+  smbHandleTimeoutMsDefault: 150_000,
+  /** A client that is back and reclaims no handle for so long has forgotten the rest (semantics.md A9). */
+  reclaimPauseMsMax: 2_000,
   /**
    * Node leases, unless the configuration says otherwise: how long a promise lasts, how often it is asked for, and how much
    * earlier than that a node stops.
@@ -86,7 +90,7 @@ export const limits = {
   takeoverPauseMsMax: 24 * 3_600_000,
   /** Failover and operation records kept. */
   historyKeptMax: 1_000,
-  /** SMB: connections of a node, sessions of a connection, shares that a session has connected to. */
+  /** SMB: connections of a node, sessions of a connection that are not authenticated yet, shares that a session has connected to. */
   smbConnectionsMax: 4_096,
   smbSessionsMax: 64,
   /** Connections of one session. */

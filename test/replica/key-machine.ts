@@ -147,6 +147,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     loadOf: () => ({ sessions: 0, handles: 0, keys: keys.size }),
     handlesOfFile: () => [],
     handlesBelow: () => [],
+    handlesAwaiting: () => [],
+    nameChangesBy: () => [],
     key: (key) => keys.get(key),
     keysOf: () => keys.values(),
     leases: () => [],

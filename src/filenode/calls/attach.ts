@@ -40,6 +40,7 @@ export async function openSession(
     previousEndsFirst: true,
     ...(peer.previousOfPrincipal && (await core.hasLevel(2)) ? { previousOfPrincipal: true } : {}),
     ...(peer.singleCalls && (await core.hasLevel(2)) ? { singleCalls: true } : {}),
+    ...(request.oneAddress && (await core.hasLevel(4)) ? { oneAddress: true } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
     resumeToken,
   });

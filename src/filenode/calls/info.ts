@@ -87,19 +87,23 @@ async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, ma
   const revision = core.revision;
   const stat = await handle.vfs.stat(handle.path);
   if (mark && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
-  const empty = !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
+  const isEmpty = async () =>
+    !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
+  const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   // It may have to wait until others have given up their leases: until then nothing is marked.
   await executeToEnd(core, call, {
     setDisposition: {
-      fence: call.session.fence(),
+      ...target,
       request: call.request,
-      handleId: handle.record.id ?? null,
       delete: mark,
       observed: observed(stat, revision),
-      directoryEmpty: empty,
+      directoryEmpty: await isEmpty(),
     },
   });
-  return { done: {} };
+  if (!mark || !call.wasApart || (await isEmpty())) return { done: {} };
+  // A file was made in it during the wait. The delete would fail at the close, of which no client hears.
+  await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);
+  throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${handle.share}:${handle.path} is not empty`);
 }
 
 async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile: number): Promise<Reply> {
@@ -107,7 +111,7 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
   const length = position(endOfFile, "end of file");
   const fileId = handle.record.fileId ?? "";
   return holdingTail(core, call, handle.share, fileId, (file, hold) =>
-    effectCall(core, call, async () => {
+    effectCall(core, call, async (seenRevision) => {
       await closeWhole(file, hold);
       file.tail.narrow(hold, length);
       return {
@@ -118,6 +122,7 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
         fileId,
         sizeBefore: (await mustStat(handle.vfs, handle.path)).size,
         length,
+        seenRevision,
         // Writes that were let go while it was parked are cut now, and only once.
         beforePerform: () => file.writesEnded(length),
       };

@@ -1,6 +1,7 @@
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { type Call, handleOf, onHandle, type Reply, executeToEnd } from "./call.js";
+import { closeOrphans, inWayOfLock } from "./orphans.js";
 
 /**
  * Locks and unlocks ranges. Granted by the state, together with the sequence bucket (semantics.md B3); it holds for I/O
@@ -9,6 +10,7 @@ import { type Call, handleOf, onHandle, type Reply, executeToEnd } from "./call.
 export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, { modifying: false, recorded: true }, async () => {
+    if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
     const lock: v1.ILock = {
       fence: call.session.fence(),
       request: call.request,

@@ -5,8 +5,10 @@ import type { Vfs, VfsStat } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { clientName, refuseOtherSpelling } from "../paths.js";
+import type { OpenHandle } from "../sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectWish, effectCall } from "./effect.js";
+import { closeOrphans, inWayOfName } from "./orphans.js";
 import { needPuts, stagedId } from "./put.js";
 import { shareFor } from "./rights.js";
 
@@ -25,7 +27,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
         fileId: handle.record.fileId ?? "",
         directory: handle.record.directory ?? false,
         seenRevision,
-        ...(await newName(handle.vfs, handle.share, handle.path, handle.record.fileId ?? "")),
+        ...(await newNameFor(core, call, handle, newName)),
       })),
     );
   }
@@ -58,12 +60,25 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
       path: handle.path,
       fileId: handle.record.fileId ?? "",
       seenRevision,
-      ...(await newName(handle.vfs, handle.share, handle.path, handle.record.fileId ?? "")),
+      ...(await newNameFor(core, call, handle, newName)),
     })),
   );
 }
 
 type NewName = Pick<EffectWish, "targetPath" | "targetFileId" | "replace" | "asked">;
+
+/** For a handle, with nothing in the way that its client has forgotten. */
+async function newNameFor(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  newName: ReturnType<typeof newNameOf>,
+): Promise<NewName> {
+  const look = () => newName(handle.vfs, handle.share, handle.path, handle.record.fileId ?? "");
+  const name = await look();
+  const replaced = name.replace ? (name.targetPath ?? "") : null;
+  return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? look() : name;
+}
 
 /** The part of a wish that tells of the new name; what stands there is looked at anew each time. */
 function newNameOf(
@@ -220,6 +235,7 @@ export async function byPath(
       ? core.spellings.find(vfs, share, asked)
       : { path: asked, stat: await vfs.stat(asked) };
   const reply = await effectCall(core, call, async (seenRevision) => ({
+    ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(await wish({ vfs, share, ...(await look()) })),
     parentKey: request.parentLeaseKey ?? null,
     seenRevision,

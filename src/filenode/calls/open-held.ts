@@ -71,7 +71,10 @@ async function make(core: NodeCore, hold: FolderHold, wish: HeldWish): Promise<R
   // Somebody may have to be asked about what is there.
   if (request.ignoreCase && (await core.spellings.isTaken(vfs, share, path))) return null;
   const admit = () => core.admit(session);
-  const file = await core.writeGate.run(admit, () => vfs.create(path)).catch(orNothing);
+  const file = await core
+    .writeGateOf(share)
+    .run(admit, () => vfs.create(path))
+    .catch(orNothing);
   if (file === null) return null;
   const stat = await file.stat();
   hold.usedMs = core.options.runtime.clock.monotonicMs();

@@ -1,6 +1,43 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { VfsStat } from "../api.js";
+import type { NodeCore } from "../core.js";
 import { fileInfo } from "../handles.js";
+
+/**
+ * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
+ * flush writes that it cached, with or without a lease break, and this one caches the size that it is told (semantics.md F6).
+ */
+export async function statGranted(core: NodeCore, record: v1.IHandleRecord): Promise<VfsStat | null> {
+  const share = record.share ?? "";
+  const statOf = (path: string | null | undefined) =>
+    core
+      .vfs(share)
+      .stat(path ?? "")
+      .catch(keepHandle);
+  const stat = await statOf(record.path);
+  if (stat?.fileId === record.fileId) return stat;
+  // Another handle renames it just now.
+  const { handles, effects } = await core.options.coordinator.query({
+    file: { share, path: record.fileId ?? "" },
+  });
+  const paths = [...(effects ?? []).map((e) => e.targetPath), ...(handles ?? []).map((h) => h.path)];
+  for (const path of new Set(paths)) {
+    const moved = path ? await statOf(path) : null;
+    if (moved?.fileId === record.fileId) return moved;
+  }
+  return stat;
+}
+
+/** A client that took one of these for the outcome would give up a handle that the state has connected. */
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set([ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.STORAGE_FAILED]);
+
+function keepHandle(error: unknown): null {
+  if (!(error instanceof HoldfastError)) throw error;
+  if (error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return null;
+  if (!TRANSIENT.has(error.code)) throw error;
+  throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error, retryAfterMs: 100 });
+}
 
 /** What the client gets to know of a handle: of a create its own action, of a reconnect OPENED (semantics.md A6). */
 export function openReply(

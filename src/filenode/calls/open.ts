@@ -1,4 +1,5 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
@@ -12,7 +13,9 @@ import { checkGuid } from "./attach.js";
 import { overtaken } from "./effect.js";
 import { type Call, findHandle, needLevel, type Reply, executeToEnd } from "./call.js";
 import { openHeld } from "./open-held.js";
-import { openReply } from "./open-reply.js";
+import { openReply, statGranted } from "./open-reply.js";
+import { closeOrphans, inWayOfOpen } from "./orphans.js";
+import { lastChangeOf } from "./resolve.js";
 import { accessFor, shareFor, useOf } from "./rights.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
@@ -49,18 +52,19 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     if (stat === null && request.disposition !== v1.Disposition.OPEN)
       shareFor(core, call.session, share, "write");
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
+    if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(wish, stat)))) continue;
     try {
       const command = openCommand(call, wish, path, handleId, observed(stat, revision));
       if (askedPath !== "" && command.openHandle) command.openHandle.askedPath = askedPath;
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
       if (stat === null || !CUTS.has(request.disposition ?? 0))
-        return await opened(core, call, await executeToEnd(core, call, command, take), path, stat);
+        return await opened(core, call, await executeToEnd(core, call, command, take), path);
       return await holdingTail(core, call, share, stat.fileId, async (file, hold) => {
         await closeWhole(file, hold);
         const result = await executeToEnd(core, call, command, take);
         // Writes that were let go while it was parked are cut now, and only once.
         await file.writesEnded(0);
-        return opened(core, call, result, path, stat);
+        return opened(core, call, result, path);
       });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
@@ -115,29 +119,20 @@ function openCommand(
   };
 }
 
-async function opened(
-  core: NodeCore,
-  call: Call,
-  result: v1.ICommandResult,
-  path: string,
-  stat: VfsStat | null,
-): Promise<Reply> {
+async function opened(core: NodeCore, call: Call, result: v1.ICommandResult, path: string): Promise<Reply> {
   let open = result.open ?? {};
-  let now = stat;
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
     const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
     const how = open.handle?.kind === v1.HandleKind.PLAIN ? "unsynced" : "first";
     open = (await perform(core, open.effect, call.session, { take, how })).open ?? open;
     if (open.handle?.createAction === v1.CreateAction.CREATED)
       core.holds.noteCreated(call.session, open.handle.share ?? "", path, open.handle.directory ?? false);
-    now = null;
   }
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
   // A repeat is answered with what was once so; whether the handle is still open shows at its next use.
   if (!result.repeated) takenHandle(core, call.session, record);
-  if (now === null || now.fileId !== record.fileId || record.path !== path)
-    now = await core.vfs(record.share ?? "").stat(record.path ?? "");
+  const now = await statGranted(core, record);
   core.admitReply(call.session);
   return { open: openReply(record, open, now) };
 }
@@ -149,15 +144,37 @@ export async function reconnectCall(
   request: v1.IReconnectRequest,
 ): Promise<Reply> {
   core.admit(call.session);
+  call.session.orphans?.reclaiming(request.handleId);
   await mayTakeUp(core, call.session, request);
   if (request.byId) await needLevel(core, 2, "handles that are named by their id alone");
-  const command = reconnectCommand(call.session, request, call.channelSequence);
+  const path = await pathKnown(core, call.session, request);
+  const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);
   const result = await core.execute(
     { reconnectHandle: { ...command, request: call.request } },
     call.deadlineMs,
     (answer) => takeHandle(core, call.session, answer),
   );
-  return reconnected(core, call.session, result);
+  const reply = await reconnected(core, call.session, result);
+  call.session.orphans?.reclaiming(request.handleId);
+  return reply;
+}
+
+/** The state compares names byte by byte: it gets the path as it has it, or had it before this client renamed the file. */
+async function pathKnown(
+  core: NodeCore,
+  session: OwnedSession,
+  request: v1.IReconnectRequest,
+): Promise<string> {
+  const asked = request.path ?? "";
+  if (!request.ignoreCase || asked === "") return asked;
+  const { handles } = await core.options.coordinator.query({
+    stale: true,
+    handleId: request.handleId ?? null,
+  });
+  const [handle] = handles ?? [];
+  if (handle === undefined) return asked;
+  if (isSamePath(handle.path ?? "", asked)) return handle.path ?? "";
+  return (await lastChangeOf(core, session, handle.share ?? "", asked))?.path ?? asked;
 }
 
 /** Rights may have been changed since the handle was opened. */
@@ -205,8 +222,8 @@ export async function reconnected(
   const open = result.open ?? {};
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state reconnected a handle without a record");
-  const handle = takenHandle(core, session, record);
-  const stat = await handle.vfs.stat(handle.path);
+  takenHandle(core, session, record);
+  const stat = await statGranted(core, record);
   core.admitReply(session);
   return { open: openReply(record, open, stat) };
 }
@@ -241,6 +258,19 @@ async function closeHeld(core: NodeCore, handle: OpenHandle, briefly: boolean): 
   return { close: stat === null ? {} : { info: entryInfo(baseName(handle.path), stat) } };
 }
 
+/** A file that is deleted on close stays while others cache a handle of it: they are asked to close that first (semantics.md F4). */
+async function recallHandles(core: NodeCore, call: Call, { record, openFile }: OpenHandle): Promise<void> {
+  if (!record.deleteOnCloseInitial || !openFile.leasesPossible(record.leaseKey)) return;
+  const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
+  await executeToEnd(core, call, { breakLeases });
+}
+
+/** A handle closes whatever the storage says of its file; but a node that has lost its storage leaves that to the next. */
+function unlessLeaseLost(error: unknown): null {
+  if (error instanceof HoldfastError && error.code === ErrorCode.LEASE_LOST) throw error;
+  return null;
+}
+
 async function closeOnce(
   core: NodeCore,
   call: Call,
@@ -253,8 +283,9 @@ async function closeOnce(
     await handle.running.drained();
     const held = await closeHeld(core, handle, request.briefly ?? false);
     if (held !== null) return held;
+    await recallHandles(core, call, handle);
     const revision = core.revision;
-    const stat = await handle.vfs.stat(handle.path).catch(() => null);
+    const stat = await handle.vfs.stat(handle.path).catch(unlessLeaseLost);
     if (stat !== null) info = entryInfo(baseName(handle.path), stat);
     seen = observed(stat, revision);
     if (!handle.unmodified) core.changes.written(handle.record);

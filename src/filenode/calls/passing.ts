@@ -36,9 +36,11 @@ export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpe
   if (stat === null || stat.directory) return openCall(core, call, ordinary);
   const file = await vfs.open(path, { write: false });
   try {
-    const now = await file.stat();
+    const { fileId } = await file.stat();
     // Not by what this node has heard: another client may have been given a lease already.
-    if (await nobodyMinds(core, request.share ?? "", path, now.fileId, false)) {
+    if (await nobodyMinds(core, request.share ?? "", path, fileId, false)) {
+      // A client that cached writes may have flushed them and closed the file meanwhile.
+      const now = await file.stat();
       const id = core.options.runtime.random.bytes(limits.guidBytes);
       const asked = { ...ordinary, path, ignoreCase: false };
       core.admitReply(call.session);
@@ -134,9 +136,11 @@ async function use(core: NodeCore, call: Call, read: PassingRead, request: v1.IF
     }
     if (read.recorded !== null)
       return await readCall(core, call, { ...request.read, handle: await read.recorded });
-    const data = await core.readGate.run(
-      () => core.admit(call.session),
-      () => read.file.read(offset, length),
+    const data = await core.pageCache.read(
+      read.file,
+      { share, fileId: read.fileId, deniesWrite: false },
+      offset,
+      length,
     );
     core.admitReply(call.session);
     return { read: { data, endOfFile: data.length < length } };

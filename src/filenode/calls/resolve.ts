@@ -1,14 +1,22 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { effectReply } from "../effects/reply.js";
+import type { OwnedSession } from "../sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
+import { shareFor } from "./rights.js";
 
 /** Says what became of a mutating call whose answer was lost: never seen, under way, or its answer. */
 export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
   core.admit(call.session);
   const asked = request.request;
+  if (!asked && request.path) {
+    shareFor(core, call.session, request.share ?? "", "write");
+    const change = await lastChangeOf(core, call.session, request.share ?? "", request.path);
+    return { resolve: { known: change !== null, change } };
+  }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
   const answer = await core.options.coordinator.query(
     { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
@@ -22,6 +30,19 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
   return { resolve: { known: true, response: responseOf(result) } };
+}
+
+/** What the session's client did to a name, if nobody has changed that since (semantics.md B7). */
+export async function lastChangeOf(
+  core: NodeCore,
+  session: OwnedSession,
+  share: string,
+  path: string,
+): Promise<v1.INameChangeRecord | null> {
+  if (!(await core.hasLevel(4))) return null;
+  const answer = await core.options.coordinator.query({ nameChangesBy: session.record.clientGuid ?? null });
+  if (answer.error) throw HoldfastError.fromDetail(answer.error);
+  return answer.nameChanges?.findLast((c) => c.share === share && isSamePath(c.path ?? "", path)) ?? null;
 }
 
 /** A stored result in the form in which the client would have got it. */

@@ -1,5 +1,6 @@
 import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
 import type { Vfs, VfsStat } from "../api.js";
 import type { NodeCore } from "../core.js";
@@ -32,6 +33,17 @@ export async function look(
   await refuseOtherSpelling(vfs, path);
   if (request.ignoreCase) return { vfs, ...(await core.spellings.find(vfs, share, path)) };
   return { vfs, path, stat: await vfs.stat(path) };
+}
+
+/** The path that a request means: with `ignoreCase`, each component as it stands on the share. */
+export async function pathMeant(
+  core: NodeCore,
+  vfs: Vfs,
+  request: { share?: string | null; ignoreCase?: boolean | null },
+  asked: string,
+): Promise<string> {
+  await refuseOtherSpelling(vfs, asked);
+  return request.ignoreCase ? (await core.spellings.find(vfs, request.share ?? "", asked)).path : asked;
 }
 
 /** The names of one folder, by how they read without regard to letter case. */
@@ -133,22 +145,6 @@ function add(names: Names, name: string): void {
   const there = names.get(key);
   if (there === undefined) names.set(key, new Set([name]));
   else there.add(name);
-}
-
-const ASCII = /^[\0-\x7f]*$/;
-
-/**
- * Equal for names that differ in letter case alone, or in how their accents are encoded. Character by character, as on Windows:
- * no letter becomes two.
- */
-function folded(name: string): string {
-  if (ASCII.test(name)) return name.toUpperCase();
-  let key = "";
-  for (const character of name.normalize("NFC")) {
-    const upper = character.toUpperCase();
-    key += upper.length === character.length ? upper : character;
-  }
-  return key;
 }
 
 function below(folder: string, name: string): string {

@@ -9,7 +9,7 @@ export async function closeOpen(
   briefly = false,
 ): Promise<v1.IFileInfo | null> {
   session.opens.remove(open);
-  if (open.pipe !== null) return null;
+  if (open.pipe !== null || open.gone !== null) return null;
   // A time is put back through the handle.
   if (open.keptTime !== null) await open.keptTime.settled();
   const { close } = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });

@@ -1,4 +1,5 @@
 import { fromBigInt, v1 } from "../../wire/index.js";
+import { Dialect } from "./dialects.js";
 import { bytes, chained, part, struct, u16, u32, u64 } from "./layout.js";
 import { SmbError, Status } from "./errors.js";
 
@@ -70,8 +71,9 @@ export interface Reconnect {
 }
 
 /** Reads the contexts of a create. Throws INVALID_PARAMETER for a broken list, and for those that exclude each other. */
-export function readWishes(list: Buffer): Wishes {
+export function readWishes(list: Buffer, dialect: number): Wishes {
   const contexts = readContexts(list);
+  dropUnknownTo(dialect, contexts);
   const { durable = null, reconnect = null } = survival(contexts);
   return {
     durable,
@@ -99,6 +101,16 @@ function readContexts(list: Buffer): Map<string, Buffer> {
     rest = rest.subarray(next);
   }
   return contexts;
+}
+
+/** A context that the dialect does not have is ignored (MS-SMB2 3.3.5.9). */
+function dropUnknownTo(dialect: number, contexts: Map<string, Buffer>): void {
+  if (dialect >= Dialect.SMB_3_0) return;
+  for (const name of [Name.DURABLE_2, Name.DURABLE_2_RECONNECT, Name.APP_INSTANCE, Name.APP_VERSION])
+    contexts.delete(name);
+  const lease = contexts.get(Name.LEASE);
+  if (dialect < Dialect.SMB_2_1) contexts.delete(Name.LEASE);
+  else if (lease?.length === 52) contexts.set(Name.LEASE, lease.subarray(0, 32));
 }
 
 function survival(contexts: ReadonlyMap<string, Buffer>): Partial<Wishes> {

@@ -1,4 +1,5 @@
 import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { holdingBreaks, isOplockKey, Oplock, OPLOCK_STATES, oplockKey, levelOf } from "./breaks.js";
 import {
   accessContext,
@@ -13,10 +14,11 @@ import {
 import { type Facts, factsOf, volumeOf } from "./facts.js";
 import { ALL_ONES } from "./header.js";
 import { body, bytes, part, u16, u32, u64, u8 } from "./layout.js";
-import { pathOf } from "./names.js";
 import { fileIdOf, type Open, persistentOf } from "./opens.js";
-import { Pipe, SHARE_SERVICE } from "./pipes.js";
+import { admitPipe, Pipe, SHARE_SERVICE } from "./pipes.js";
+import { replayedCreate } from "./replays.js";
 import type { Body, Request } from "./request.js";
+import { resolvePath } from "./resolve-path.js";
 import type { Session } from "./session.js";
 import { SmbError, Status } from "./errors.js";
 import { ALL_ACCESS, rightOf, type Tree } from "./trees.js";
@@ -58,13 +60,17 @@ const Option = {
   BY_FILE_ID: 0x2000,
   RESERVE_OPFILTER: 0x100000,
 } as const;
-/** Bits of access that mean nothing, or more than anybody here may. */
-const NO_ACCESS = 0x0de0fe00;
+/** Bits of access that mean nothing. */
+const NO_ACCESS = 0x0ce0fe00;
+/** ACCESS_SYSTEM_SECURITY: it takes a privilege that no user has here. */
+const SYSTEM_SECURITY = 0x01000000;
 const DISPOSITION_LAST = 5;
 const IMPERSONATION_LAST = 3;
 const SHARING_ALL = 7;
 const EVERY_OPTION = 0xffffff;
 const EVERY_ATTRIBUTE = 0x7fb7;
+/** Integrity stream, no scrub, recall on open, pinned, unpinned, recall on data access (MS-FSCC 2.6): taken and dropped. */
+const NEWER_ATTRIBUTES = 0x5e8000;
 
 /** What was done to the file, in SMB's numbers. */
 const ACTIONS = new Map<v1.CreateAction, number>([
@@ -80,21 +86,25 @@ type Asked = ReturnType<typeof createRequest.read>;
 export async function create(request: Request): Promise<Body> {
   const asked = createRequest.read(request.body);
   const name = part(request.message, asked.nameOffset, asked.nameLength).toString("utf16le");
-  const wishes = readWishes(part(request.message, asked.contextsOffset, asked.contextsLength));
+  const wishes = readWishes(
+    part(request.message, asked.contextsOffset, asked.contextsLength),
+    request.connection.terms.dialect,
+  );
   if (request.tree.share === null) return openPipe(request, name);
   // Everything else in the request of a handle that comes back is not even looked at.
   if (wishes.reconnect !== null) return reconnect(request, name, wishes, wishes.reconnect);
   check(asked, wishes);
-  return createNew(request, asked, pathOf(name), wishes);
+  return createNew(request, asked, await resolvePath(request, name), wishes);
 }
 
 function check(asked: Asked, wishes: Wishes): void {
   const { impersonation, access, sharing, disposition, options, attributes } = asked;
   if (impersonation > IMPERSONATION_LAST) throw new SmbError(Status.BAD_IMPERSONATION_LEVEL);
   if (access === 0 || (access & NO_ACCESS) !== 0) throw new SmbError(Status.ACCESS_DENIED);
+  if (access & SYSTEM_SECURITY) throw new SmbError(Status.PRIVILEGE_NOT_HELD);
   const both = Option.DIRECTORY | Option.FILE;
   const wrong = disposition > DISPOSITION_LAST || sharing > SHARING_ALL || (options & both) === both;
-  if (wrong || (attributes & ~EVERY_ATTRIBUTE) !== 0 || options > EVERY_OPTION)
+  if (wrong || (attributes & ~(EVERY_ATTRIBUTE | NEWER_ATTRIBUTES)) !== 0 || options > EVERY_OPTION)
     throw new SmbError(Status.INVALID_PARAMETER);
   if (options & (Option.CONNECT_TREE | Option.BY_FILE_ID | Option.RESERVE_OPFILTER))
     throw new SmbError(Status.NOT_SUPPORTED);
@@ -105,7 +115,8 @@ function check(asked: Asked, wishes: Wishes): void {
 async function createNew(request: Request, asked: Asked, path: string, wishes: Wishes): Promise<Body> {
   const { connection, tree } = request;
   const handleId = newHandleId(request);
-  const lease = asked.oplock === Oplock.LEASE ? wishes.lease : oplockLease(asked.oplock, handleId);
+  const lease =
+    asked.oplock === Oplock.LEASE ? leaseOf(request, asked, wishes) : oplockLease(asked.oplock, handleId);
   const replay = request.replay && wishes.durable?.guid !== undefined && wishes.durable.guid !== null;
   const open: v1.IOpenRequest = {
     share: tree.share?.name ?? "",
@@ -117,11 +128,11 @@ async function createNew(request: Request, asked: Asked, path: string, wishes: W
     disposition: path === "" && asked.disposition === 3 ? v1.Disposition.OPEN : asked.disposition + 1,
     createGuid: wishes.durable?.guid ?? null,
     kind: kindOf(wishes, connection.terms.keepsHandles),
-    timeoutMs: wishes.durable?.timeoutMs ?? 0,
+    timeoutMs: timeoutOf(wishes, tree),
     deleteOnClose: (asked.options & Option.DELETE_ON_CLOSE) !== 0,
     wantDirectory: (asked.options & Option.DIRECTORY) !== 0,
     wantFile: (asked.options & Option.FILE) !== 0,
-    fileAttributes: asked.attributes,
+    fileAttributes: asked.attributes & EVERY_ATTRIBUTE,
     sparesMarked: true,
     lease,
     appInstance: wishes.appInstance,
@@ -131,13 +142,18 @@ async function createNew(request: Request, asked: Asked, path: string, wishes: W
   };
   return holdingBreaks(request, keyOf(lease), async () => {
     // The guid tells what a replay is; under a request id of its own it would be another create.
-    const { open: reply } = await request.ask({ open }, { once: !replay, waits: true, replay });
-    return opened(request, reply ?? {}, { lease, wishes, access: asked.access });
+    const { reply, gone } = await request.ask({ open }, { once: !replay, waits: true, replay }).then(
+      (response) => ({ reply: response.open ?? {}, gone: null }),
+      (error: unknown) => replayedCreate(request, open, error),
+    );
+    return opened(request, reply, { lease, wishes, access: asked.access, gone });
   });
 }
 
 async function reconnect(request: Request, name: string, wishes: Wishes, wanted: Reconnect): Promise<Body> {
   const lease = wishes.lease ?? { key: oplockKey(wanted.file), oplock: true };
+  // Id, create guid, lease key and user prove a persistent handle; its file may have been renamed since.
+  const path = wanted.persistent ? "" : await nameless(request, name);
   return holdingBreaks(request, keyOf(lease), async () => {
     const { open } = await request.ask(
       {
@@ -147,12 +163,13 @@ async function reconnect(request: Request, name: string, wishes: Wishes, wanted:
           byId: wanted.guid === null,
           persistent: wanted.persistent,
           lease,
-          path: nameless(name),
+          path,
+          ignoreCase: true,
         },
       },
       { once: true, replay: false },
     );
-    return opened(request, open ?? {}, { lease, wishes, access: 0 });
+    return opened(request, open ?? {}, { lease, wishes, access: 0, gone: null });
   });
 }
 
@@ -162,22 +179,26 @@ function openPipe(request: Request, name: string): Body {
   if (name.toLowerCase().replace(/^\\/, "") !== SHARE_SERVICE)
     throw new SmbError(Status.OBJECT_NAME_NOT_FOUND);
   const id = Buffer.from(connection.server.runtime.random.bytes(16));
-  return answer(
-    request,
-    {
-      ...newOpen(session, tree, id),
-      pipe: new Pipe(() => connection.server.shares().filter((share) => rightOf(session, share) !== "none")),
-    },
-    { facts: factsOf(null), action: 1, oplock: Oplock.NONE, contexts: Buffer.alloc(0) },
+  const pipe = new Pipe(() =>
+    connection.server.shares().filter((share) => rightOf(session, share) !== "none"),
   );
+  const open = { ...newOpen(session, tree, id), pipe };
+  admitPipe(request, open);
+  return answer(request, open, {
+    facts: factsOf(null),
+    action: 1,
+    oplock: Oplock.NONE,
+    contexts: Buffer.alloc(0),
+  });
 }
 
 /** A name that cannot be one is none that the handle was opened by. */
-function nameless(name: string): string {
+async function nameless(request: Request, name: string): Promise<string> {
   try {
-    return pathOf(name);
-  } catch {
-    return name;
+    return await resolvePath(request, name);
+  } catch (thrown) {
+    if (thrown instanceof SmbError) return name;
+    throw thrown;
   }
 }
 
@@ -186,9 +207,10 @@ interface Context {
   readonly wishes: Wishes;
   /** Zero: what was granted is what was asked for. */
   readonly access: number;
+  readonly gone: Open["gone"];
 }
 
-function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access }: Context): Body {
+function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access, gone }: Context): Body {
   const { session, tree, connection } = request;
   const handle = reply.handle ?? {};
   const facts = factsOf(reply.info);
@@ -200,6 +222,8 @@ function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access 
   const version = granted?.version || 2;
   const open: Open = Object.assign(newOpen(session, tree, fileIdOf(handle)), {
     handle,
+    gone,
+    isReconnected: wishes.reconnect !== null,
     directory: facts.directory,
     access: accessOf(reply.grantedAccess ?? 0, access),
     kind: reply.kind ?? v1.HandleKind.PLAIN,
@@ -231,6 +255,8 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
     tree,
     handle: {},
     pipe: null,
+    gone: null,
+    isReconnected: false,
     directory: false,
     access: ALL_ACCESS,
     kind: v1.HandleKind.PLAIN,
@@ -292,6 +318,11 @@ function newHandleId(request: Request): Buffer {
   }
 }
 
+/** SMB 2.1 has no directory leases (MS-SMB2 3.3.5.9.8). */
+function leaseOf({ isSmb3 }: Request, { options }: Asked, { lease }: Wishes): v1.ILeaseRequest | null {
+  return isSmb3 || (options & Option.DIRECTORY) === 0 ? lease : null;
+}
+
 function oplockLease(level: number, handleId: Buffer): v1.ILeaseRequest | null {
   const state = OPLOCK_STATES.get(level);
   return state === undefined ? null : { key: oplockKey(handleId), state, oplock: true };
@@ -304,6 +335,14 @@ function keyOf(lease: v1.ILeaseRequest | null): string {
 function kindOf({ durable }: Wishes, keepsHandles: boolean): v1.HandleKind {
   if (durable === null) return v1.HandleKind.PLAIN;
   return durable.persistent && keepsHandles ? v1.HandleKind.PERSISTENT : v1.HandleKind.DURABLE;
+}
+
+function timeoutOf({ durable }: Wishes, { share }: Tree): number {
+  if (durable === null) return 0;
+  // Only a persistent handle outlives a silent host.
+  return (
+    durable.timeoutMs || share?.handleTimeoutMs || (durable.persistent ? limits.smbHandleTimeoutMsDefault : 0)
+  );
 }
 
 function sharingOf(sharing: number): v1.IShareMode {

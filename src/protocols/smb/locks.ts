@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { fromBigInt, type v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { Dialect } from "./dialects.js";
 import { body, bytes, part, struct, u16, u32, u64 } from "./layout.js";
 import type { Open } from "./opens.js";
 import type { Body, Request } from "./request.js";
@@ -30,8 +31,9 @@ export async function lock(request: Request): Promise<Body> {
   const list = part(request.body, FIXED, count * ELEMENT);
   const elements = Array.from({ length: count }, (_, i) => lockElement.read(list.subarray(i * ELEMENT)));
   const open = request.file(file);
-  // The number in the low bits, the bucket above.
-  const bucket = { sequenceIndex: sequence >>> 4, sequenceNumber: sequence & 0xf };
+  // The number in the low bits, the bucket above. In SMB 2.0.2 the field is reserved.
+  const counted = request.connection.terms.dialect === Dialect.SMB_2_0_2 ? 0 : sequence;
+  const bucket = { sequenceIndex: counted >>> 4, sequenceNumber: counted & 0xf };
   if (elements[0]?.flags === Flag.UNLOCK) await unlock(request, open, elements, bucket);
   else await lockAll(request, open, elements, bucket);
   return emptyBody.write({});

@@ -26,6 +26,10 @@ export interface Open {
   readonly tree: Tree;
   readonly handle: v1.IHandleId;
   readonly pipe: Pipe | null;
+  /** No handle stands behind it: its compound is a replay, and the first run has removed or renamed the file in this way. */
+  readonly gone: v1.INameChangeRecord | null;
+  /** Its client had it on an earlier connection. */
+  readonly isReconnected: boolean;
   readonly directory: boolean;
   readonly access: number;
   readonly kind: v1.HandleKind;
@@ -81,15 +85,15 @@ export class Opens {
 
 const LEFT_MAX = 1_000;
 
-type Left = Pick<Open, "position" | "keptTime">;
+type Left = Pick<Open, "position" | "keptTime" | "cursor">;
 
 /** What only this node knows of the opens that wait for their clients. */
 export class LeftOpens {
   private readonly byHandle = new Map<string, Left>();
 
-  keep({ id, position, keptTime }: Open): void {
-    if (position === 0n && keptTime === null) return;
-    this.byHandle.set(persistentOf(id).toString("latin1"), { position, keptTime });
+  keep({ id, position, keptTime, cursor }: Open): void {
+    if (position === 0n && keptTime === null && cursor === null) return;
+    this.byHandle.set(persistentOf(id).toString("latin1"), { position, keptTime, cursor });
     const [oldest] = this.byHandle.keys();
     if (this.byHandle.size > LEFT_MAX && oldest !== undefined) this.byHandle.delete(oldest);
   }

@@ -89,6 +89,8 @@ export class Session {
       protocolVersion: 1,
       sessionId: Number(this.id),
       previousSessionId,
+      oneAddress: true,
+      closesOrphans: true,
     };
     await this.patient.call({ attach: { open } });
     this.user = user;
@@ -97,13 +99,12 @@ export class Session {
   private onNotice(notice: v1.INotice): void {
     if (notice.leaseBreak) onLeaseBreak(this, notice.leaseBreak);
     if (notice.handleClosed) this.forget(persistentOf(notice.handleClosed));
-    if (notice.handleMoved?.handleId) this.forget(persistentOf(notice.handleMoved.handleId));
     if (notice.closing) void this.closing();
     // Requests that arrive once the session is frozen could not be answered here.
     if (notice.moveSoon)
       for (const connection of this.connections) void connection.closeGracefully(limits.moveSoonMs / 2);
-    // It goes on at another node, where the address that the client knows will be.
-    if (notice.moveTo) this.hangUp();
+    // The client knows one address: it reconnects there, and reclaims its handles from wherever they have gone.
+    if (notice.moveTo || notice.handleMoved) this.hangUp();
   }
 
   // Another one has taken its place, or an operator has ended it: the client is told at its next request. Where the node

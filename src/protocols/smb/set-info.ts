@@ -1,12 +1,14 @@
+import { isSamePath } from "../../wire/folded.js";
 import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
-import type { v1 } from "../../wire/index.js";
+import { v1 } from "../../wire/index.js";
 import { factsOf } from "./facts.js";
 import { changeData, KeptTime } from "./kept-time.js";
 import { body, bytes, part, struct, u16, u32, u64, u8 } from "./layout.js";
-import { pathOf } from "./names.js";
 import type { Open } from "./opens.js";
+import { replayedLink } from "./replays.js";
 import type { Body, Request } from "./request.js";
+import { resolvePath } from "./resolve-path.js";
 import { SmbError, Status } from "./errors.js";
 import { fileTime } from "./times.js";
 
@@ -25,6 +27,8 @@ const number = struct(8, { value: u64(0) });
 const mark = struct(1, { delete: u8(0) });
 
 const FILE = 1;
+const RENAME = 10;
+const DISPOSITION = 13;
 
 export async function setInfo(request: Request): Promise<Body> {
   const { type, class: infoClass, length, offset, file } = setRequest.read(request.body);
@@ -35,17 +39,29 @@ export async function setInfo(request: Request): Promise<Body> {
   const change = CHANGES.get(infoClass);
   if (change === undefined)
     throw new SmbError(NOT_KEPT.has(infoClass) ? Status.NOT_SUPPORTED : Status.INVALID_INFO_CLASS);
-  await change(request, open, data);
+  if (open.gone === null) await change(request, open, data);
+  else if (!(await repeats(request, open, infoClass, data))) throw new SmbError(Status.OBJECT_NAME_NOT_FOUND);
   return setAnswer.write({});
+}
+
+/** True when a replay asks for the very change that its first run has made. */
+async function repeats(request: Request, open: Open, infoClass: number, data: Buffer): Promise<boolean> {
+  if (open.gone?.kind === v1.EffectKind.EFFECT_DELETE)
+    return infoClass === DISPOSITION && mark.read(data).delete !== 0;
+  if (infoClass !== RENAME) return false;
+  return isSamePath(open.gone?.targetPath ?? "", (await target(request, open, data)).targetPath ?? "");
 }
 
 type Change = (request: Request, open: Open, data: Buffer) => Promise<unknown>;
 
 const CHANGES = new Map<number, Change>([
   [4, setBasic],
-  [10, rename],
+  [RENAME, rename],
   [11, link],
-  [13, (request, open, data) => set(request, open, { deleteOnClose: mark.read(data).delete !== 0 }, true)],
+  [
+    DISPOSITION,
+    (request, open, data) => set(request, open, { deleteOnClose: mark.read(data).delete !== 0 }, true),
+  ],
   [14, setPosition],
   // Write-through and the like: nothing that a share keeps.
   [16, mayChange],
@@ -99,21 +115,24 @@ async function setPosition(request: Request, open: Open, data: Buffer): Promise<
   open.position = number.read(data).value;
 }
 
-function target(open: Open, data: Buffer): { targetPath: string; replace: boolean; handle: v1.IHandleId } {
+async function target(request: Request, open: Open, data: Buffer): Promise<v1.IRenameRequest> {
   const { replace, nameLength } = naming.read(data);
   const name = part(data, 20, nameLength).toString("utf16le");
-  const targetPath = pathOf(name.replace(/^\\/, ""));
+  const targetPath = await resolvePath(request, name.replace(/^\\/, ""));
   if (targetPath === "") throw new SmbError(Status.OBJECT_NAME_INVALID);
-  return { handle: open.handle, targetPath, replace: replace !== 0 };
+  return { handle: open.handle, targetPath, replace: replace !== 0, ignoreCase: true };
 }
 
 // Others may have to give up their handles first.
-function rename(request: Request, open: Open, data: Buffer): Promise<v1.IFileResponse> {
-  return request.ask({ rename: { ...target(open, data), ignoreCase: true } }, { once: true, waits: true });
+async function rename(request: Request, open: Open, data: Buffer): Promise<v1.IFileResponse> {
+  return request.ask({ rename: await target(request, open, data) }, { once: true, waits: true });
 }
 
-function link(request: Request, open: Open, data: Buffer): Promise<v1.IFileResponse> {
-  return request.ask({ link: { ...target(open, data), ignoreCase: true } }, { once: true, waits: true });
+async function link(request: Request, open: Open, data: Buffer): Promise<unknown> {
+  const wanted = await target(request, open, data);
+  return request
+    .ask({ link: wanted }, { once: true, waits: true })
+    .catch((error: unknown) => replayedLink(request, wanted.targetPath ?? "", error));
 }
 
 function setEnd(request: Request, open: Open, end: bigint): Promise<v1.IFileResponse> {

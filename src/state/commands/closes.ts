@@ -4,15 +4,16 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
+import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { closeHandle, closeHandle as close } from "../steps/closing.js";
-import { enterHandle, unknownHandle } from "../steps/fence.js";
+import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { closeIdentity } from "../steps/identity.js";
 import { mayRun } from "../steps/ownership.js";
 import { moveIfWaiting } from "../steps/takeover.js";
 import { advanceSequence } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import type { SessionRow } from "../tables/sessions.js";
+import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
 import { bytesProblem, reasonProblem } from "../validate.js";
 
@@ -24,12 +25,31 @@ const FORCED_MAX = 3 * limits.labelBytesMax;
  * answer of the first one from the tombstone, with or without a request id (semantics.md B5).
  */
 export function closeHandleCommand(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
+  if (command.orphan && levelOf(tx.store.cluster.r) >= 4) return closeOrphan(tx, command);
   return onHandleOnce(
     tx,
     command,
     () => closeIdentity(command),
     (session, handle) => closeOnce(tx, session, handle, command),
   );
+}
+
+/** A client is back, and its handle of before is in its own way (semantics.md A9). A resume that was committed first wins. */
+function closeOrphan(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
+  const session = enterSession(tx, command.fence);
+  if (!(session instanceof SessionRow)) return failed(session);
+  const id = idOf(command.handleId);
+  const handle = tx.store.handles.byId.get(id);
+  const isOwn = handle?.client === session.client && handle.principal === session.r.principal;
+  if (isOwn) moveIfWaiting(tx, handle.session);
+  if (!isOwn || !handle.isOpen || handle.isConnected)
+    return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} is no orphan of this client`);
+  const running = tx.store.effects.ofHandle(id)[0];
+  if (running !== undefined)
+    return fail(ErrorCode.NOT_READY, `effect ${running.r.id} of handle ${shortHex(id)} is under way`, {
+      retryAfterMs: 50,
+    });
+  return closeForced(tx, handle, "its client came back and did not reclaim it");
 }
 
 function closeOnce(

@@ -20,6 +20,7 @@ import { moveIfWaiting } from "../steps/takeover.js";
 import { mayNameFolder } from "../rules/disposition.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { LeaseRow } from "../tables/leases.js";
 import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
 import {
@@ -284,10 +285,15 @@ function invalidOf(tx: Tx, command: Decoded<v1.IReconnectHandle>, handle: Handle
   if (command.otherContexts) return "the request carries other create contexts";
   const marked = handle.deleteInitial || handle.deleteSet;
   const lease = tx.store.leases.of(handle);
-  if (lease !== undefined && !lease.r.oplock && !marked && command.path && command.path !== lease.r.path)
+  if (lease !== undefined && !lease.r.oplock && !marked && !namesFile(tx, command.path, lease))
     return `the path "${command.path}" is not that of the lease`;
   if (command.persistent && handle.kind !== v1.HandleKind.PERSISTENT) return "the handle is not persistent";
   return null;
+}
+
+/** The name before a rename does too: the client may never have got the answer. Such renames are kept from level 4 on. */
+function namesFile(tx: Tx, path: string, { r }: LeaseRow): boolean {
+  return !path || path === r.path || tx.store.names.hasRename(r.share, path, r.path);
 }
 
 function notFound(why: string): v1.ICommandResult {

@@ -42,7 +42,8 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
     return { ...sessionResult(same), repeated: true };
   }
   const record = tx.store.nodes.get(node)?.r;
-  if (record?.cordoned || record?.draining)
+  const hasNoChoice = command.oneAddress && levelOf(tx.store.cluster.r) >= 4;
+  if ((record?.cordoned || record?.draining) && !hasNoChoice)
     return fail(
       ErrorCode.NOT_READY,
       `node ${node} is ${record.draining ? "draining" : "cordoned"} and takes no new sessions`,

@@ -1,14 +1,16 @@
 import { ErrorCode } from "../../wire/errors.js";
+import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
+import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
-import { leaveLease } from "./lease-rows.js";
+import { leaveLease, startBreak } from "./lease-rows.js";
 import { markDeleted, noteChanged, parentKeyOf } from "./changes.js";
 import { byHandleId } from "./order.js";
 import { announceLocks, otherNodesOn } from "./file-locks.js";
@@ -105,6 +107,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
     markDeleted(tx, heir);
+    if (levelOf(tx.store.cluster.r) >= 4) recallHandles(tx, handle);
     return null;
   }
   const byClient = reason === "client";
@@ -124,6 +127,16 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
   });
   if (!byClient) tellOwner(tx, effect);
   return effect;
+}
+
+/** Clients that only cache a handle of a file that is to be deleted are asked to close it. */
+function recallHandles(tx: Tx, closed: HandleRow): void {
+  for (const lease of tx.store.leases.ofFile(closed.share, closed.fileId)) {
+    const { state, breaking, oplock } = lease.r;
+    const isOwn = lease.client === closed.client && lease.key === closed.leaseKey;
+    if (isOwn || breaking || (state & LeaseBit.handle) === 0 || lease.reachable() === null) continue;
+    startBreak(tx, lease, oplock ? LeaseBit.read : state & ~LeaseBit.handle);
+  }
 }
 
 /** The owner if it is up, otherwise a node that is. */

@@ -17,7 +17,7 @@ import { markDeleted, parentKeyOf } from "./changes.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
 import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
-import { appendMark, changedSince, writeMark } from "./names.js";
+import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
 import { mayPut } from "./putting.js";
@@ -115,7 +115,9 @@ function observationProblem(
   const paths = [effect.path ?? "", effect.targetPath ?? ""].filter((path) => path !== "");
   const append = effect.kind === v1.EffectKind.EFFECT_APPEND;
   if (append) paths.push(appendMark(effect.fileId ?? ""), writeMark(effect.fileId ?? ""));
-  const changed = paths.some((path) => changedSince(tx, share, path, seen));
+  // What is undone after a refusal goes back to `sizeBefore`, so that has to include what a lease holder flushed.
+  const flushed = tailFrom(effect) !== null && flushedSince(tx, share, effect.fileId ?? "", seen);
+  const changed = flushed || paths.some((path) => changedSince(tx, share, path, seen));
   if (!changed && !(append && writerMovedSince(tx, share, effect.fileId ?? "", handle, seen))) return null;
   return fail(ErrorCode.NOT_READY, `${share}:${effect.path} changed meanwhile`, {
     retryAfterMs: 1,

@@ -10,7 +10,7 @@ import { buryTombstone } from "./closing.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { endHold } from "./folder-hold.js";
-import { appendMark, noteNameChange } from "./names.js";
+import { appendMark, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";
 import { storeFinalAnswer } from "./reply-cache.js";
@@ -131,7 +131,7 @@ function finishAppend(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 
 function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
-  if (r.kind !== v1.EffectKind.EFFECT_OVERWRITE) noteNameChange(tx, r.share, r.path, false);
+  if (r.kind !== v1.EffectKind.EFFECT_OVERWRITE) noteNameChangeBy(tx, effect, r.path, false);
   const handle = handleOfEffect(tx, effect);
   if (handle === undefined || handle.state !== v1.HandleState.HANDLE_PENDING || handle.effectId !== r.id)
     return finishChange(tx, effect, outcome);
@@ -145,7 +145,7 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 
 function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
-  noteNameChange(tx, r.share, r.path, r.directory);
+  noteNameChangeBy(tx, effect, r.path, r.directory);
   const handle = handleOfEffect(tx, effect);
   noteChangedBy(tx, effect, r.path);
   if (handle?.state !== v1.HandleState.HANDLE_CLOSING) return plainDone(tx, effect, outcome);
@@ -161,7 +161,7 @@ function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 function finishName(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
   const path = r.targetPath || r.path;
-  noteNameChange(tx, r.share, path, false);
+  noteNameChangeBy(tx, effect, path, false);
   noteChangedBy(tx, effect, path);
   return plainDone(tx, effect, outcome);
 }
@@ -206,7 +206,7 @@ function finishFence(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.I
 function finishRename(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
   const { handles, leases } = tx.store;
-  noteNameChange(tx, r.share, r.path, r.directory);
+  noteNameChangeBy(tx, effect, r.path, r.directory);
   noteNameChange(tx, r.share, r.targetPath, r.directory);
   const moved = [...handles.paths.at(r.share, r.path), ...handles.paths.below(r.share, r.path)];
   // Sorted: indexes may hold rows in another order after a load, and events are in the order of this loop.

@@ -2,10 +2,11 @@ import { limits } from "../../wire/limits.js";
 import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
-import { leaseText, toLeaseState } from "../../wire/lease-state.js";
+import { LeaseBit, leaseText, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { LeaseRow } from "../tables/leases.js";
 import type { Tx } from "../tx.js";
+import { noteFlushed } from "./names.js";
 
 /** Sends the notification and starts the holder's time. */
 export function startBreak(tx: Tx, lease: LeaseRow, to: number): void {
@@ -74,7 +75,7 @@ export function endBreak(tx: Tx, lease: LeaseRow, state: number): void {
   r.breakToRequested = 0;
   r.breakToRequired = 0;
   r.breakDeadlineMs = 0;
-  r.state = toLeaseState(state);
+  lowerTo(tx, lease, state);
   tx.store.touch(lease);
   tx.wake(r.share, r.path, r.fileId);
 }
@@ -86,9 +87,14 @@ export function acknowledge(tx: Tx, lease: LeaseRow, state: number): void {
     endBreak(tx, lease, state);
     return;
   }
-  lease.r.state = toLeaseState(state);
+  lowerTo(tx, lease, state);
   startBreak(tx, lease, toLeaseState(state & required));
   tx.wake(lease.r.share, lease.r.path, lease.r.fileId);
+}
+
+function lowerTo(tx: Tx, { r }: LeaseRow, state: number): void {
+  if ((r.state & ~state & LeaseBit.write) !== 0) noteFlushed(tx, r.share, r.fileId);
+  r.state = toLeaseState(state);
 }
 
 /** Changes the state of a lease outside a break. */

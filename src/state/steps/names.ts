@@ -1,13 +1,26 @@
+import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { NameChangeRow, nameChangeRecord } from "../tables/records.js";
+import { levelOf } from "../level.js";
+import { type EffectRow, NameChangeRow, nameChangeRecord } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
 /** Remembers that what stands at this path changed, so that a caller that looked before has to look again. */
 export function noteNameChange(tx: Tx, share: string, path: string, below: boolean): void {
+  note(tx, { share, path, below });
+}
+
+/** The same for a name that a client made, removed or moved: its replay of that request is known by it (semantics.md B7). */
+export function noteNameChangeBy(tx: Tx, { r }: EffectRow, path: string, below: boolean): void {
+  const { share, clientGuid, kind, targetPath } = r;
+  const by = clientGuid.length === 0 ? {} : { clientGuid, kind, targetPath, atMs: tx.nowMs };
+  note(tx, { share, path, below, ...by });
+}
+
+function note(tx: Tx, change: v1.INameChangeRecord): void {
   const { store } = tx;
   const number = store.cluster.r.nextNameChange;
   store.cluster.r.nextNameChange = number + 1;
-  const row = new NameChangeRow(nameChangeRecord({ number, share, path, revision: tx.revision, below }));
+  const row = new NameChangeRow(nameChangeRecord({ ...change, number, revision: tx.revision }));
   store.names.add(row);
   store.touch(row);
   while (store.names.byNumber.size > limits.nameChangesKeptMax) {
@@ -33,4 +46,18 @@ export function writeMark(fileId: string): string {
 /** Stands in the ring of name changes for the end of a file that an append has moved. No path holds a NUL. */
 export function appendMark(fileId: string): string {
   return `\0end-of-file:${fileId}`;
+}
+
+/** A lease holder has flushed the writes that it cached: the size that a waiting call saw is out of date. */
+export function noteFlushed(tx: Tx, share: string, fileId: string): void {
+  if (levelOf(tx.store.cluster.r) >= 4) noteNameChange(tx, share, flushMark(fileId), false);
+}
+
+/** True when cached writes may have reached the file after an observation at this revision. */
+export function flushedSince(tx: Tx, share: string, fileId: string, revision: number): boolean {
+  return tx.store.names.latestAt(share, flushMark(fileId)) > revision;
+}
+
+function flushMark(fileId: string): string {
+  return `\0flushed:${fileId}`;
 }

@@ -15,7 +15,7 @@ import { closeHandle } from "./closing.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
-import { changedSince } from "./names.js";
+import { changedSince, flushedSince } from "./names.js";
 
 /** A create that is to be executed, for the first time or again after it was parked. */
 export interface OpenAttempt {
@@ -75,6 +75,10 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const path = command.path;
   const effect = effectBeforeOpen(tx, command);
   if (effect !== null) return { waitFor: effectText(effect) };
+  if (isSizeOutdated(tx, command, outcome))
+    return {
+      refuse: fail(ErrorCode.NOT_READY, `${share}:${path} was written meanwhile`, { retryAfterMs: 1 }),
+    };
   if (changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
   const fileId = command.observed?.exists ? command.observed.fileId : "";
@@ -94,6 +98,16 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const operation = outcome.kind === "effect" && aspirant.overwrites && fileId !== "" ? "overwrite" : "open";
   const waiting = breakLeases(tx, share, fileId, operation, aspirant);
   return waiting.length === 0 ? null : { waitFor: waitingText(waiting) };
+}
+
+/** An overwrite also rests on the size that was seen: its next owner tells by it whether the file was truncated. */
+function isSizeOutdated(
+  tx: Tx,
+  { share, observed }: Decoded<v1.IOpenHandle>,
+  outcome: DispositionOutcome,
+): boolean {
+  const truncates = outcome.kind === "effect" && outcome.effect === v1.EffectKind.EFFECT_OVERWRITE;
+  return truncates && flushedSince(tx, share, observed?.fileId ?? "", observed?.revision ?? 0);
 }
 
 /** Release valve (semantics.md H 25): a client that forgot its handle and opens again is not held off by itself. */

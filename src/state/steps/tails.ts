@@ -1,6 +1,7 @@
 import { decodeCommand, orEmpty } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
+import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
 import { tailFrom } from "../rules/tail.js";
@@ -118,14 +119,19 @@ export function reopenTail(tx: Tx, waiting: PendingRow | null): void {
   tx.woken.delete(waiting);
 }
 
-/** A node has closed the tail: an append goes behind all that the node has written. */
+/** A node has closed the tail: an append goes behind all that the node has written, and nothing is undone to before it. */
 export function noteFileSize(tx: Tx, waiting: PendingRow, fileSize: number): void {
   if (!waiting.r.prepared || fileSize === 0) return;
   const command = decodeCommand(waiting.r.command);
   const effect = command.beginEffect?.effect;
-  if (effect?.kind !== v1.EffectKind.EFFECT_APPEND || effect.offset >= fileSize) return;
-  effect.offset = fileSize;
-  effect.sizeBefore = fileSize;
+  const observed = command.openHandle?.observed;
+  if (effect?.kind === v1.EffectKind.EFFECT_APPEND) {
+    if (effect.offset >= fileSize) return;
+    effect.offset = fileSize;
+    effect.sizeBefore = fileSize;
+  } else if (levelOf(tx.store.cluster.r) < 4) return;
+  else if (effect) effect.sizeBefore = Math.max(effect.sizeBefore, fileSize);
+  else if (observed) observed.size = Math.max(observed.size, fileSize);
   waiting.r.command = v1.Command.encode(command).finish();
   tx.store.touch(waiting);
 }

@@ -22,6 +22,11 @@ export class NameTable {
     return undefined;
   }
 
+  /** True when one of them renamed `from` to `to`. */
+  hasRename(share: string, from: string, to: string): boolean {
+    return this.#paths.at(share, from).some(({ r }) => r.targetPath === to);
+  }
+
   /** Revision of the latest change that touched what stands at this path; zero when none is known. */
   latestAt(share: string, path: string): number {
     let latest = 0;

@@ -1,0 +1,59 @@
+import { access } from "../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { Request } from "./request.js";
+
+// Linux sends mkdir, rename, link, unlink and rmdir as compounds on handles without a create guid. Their replay (MS-SMB2 2.2.1.2,
+// SMB2_FLAGS_REPLAY_OPERATION) runs like a new request, and fails if the first run was done. Only then is the cluster asked
+// whether this client has caused that failure itself (semantics.md B7).
+
+const { EFFECT_CREATE, EFFECT_DELETE, EFFECT_LINK, EFFECT_RENAME } = v1.EffectKind;
+
+/** What a create is answered with. */
+export interface Created {
+  readonly reply: v1.IOpenReply;
+  /** As in `Open`. */
+  readonly gone: v1.INameChangeRecord | null;
+}
+
+/** Answers a create that has failed as its first run was answered, or throws its error again. */
+export async function replayedCreate(
+  request: Request,
+  open: v1.IOpenRequest,
+  error: unknown,
+): Promise<Created> {
+  if (!request.replay) throw error;
+  const { code } = HoldfastError.from(error);
+  const path = open.path ?? "";
+  if (code === ErrorCode.OBJECT_NAME_COLLISION) {
+    if ((await lastChange(request, path))?.kind !== EFFECT_CREATE) throw error;
+    const again = { ...open, disposition: v1.Disposition.OPEN };
+    const { open: reply } = await request.ask({ open: again }, { once: true, waits: true, replay: false });
+    return { reply: { ...reply, createAction: v1.CreateAction.CREATED }, gone: null };
+  }
+  // The rest of its compound says what the file was opened for.
+  if (request.header.next === 0 || ((open.desiredAccess ?? 0) & access.delete) === 0) throw error;
+  // A file that others have open goes when they close it.
+  if (code === ErrorCode.DELETE_PENDING) return withoutHandle(open, { kind: EFFECT_DELETE });
+  const done = code === ErrorCode.OBJECT_NAME_NOT_FOUND ? await lastChange(request, path) : null;
+  if (done?.kind === EFFECT_DELETE || (done?.kind === EFFECT_RENAME && !open.deleteOnClose))
+    return withoutHandle(open, done);
+  throw error;
+}
+
+/** Returns if a link has failed only because its first run was done; else throws its error again. */
+export async function replayedLink(request: Request, targetPath: string, error: unknown): Promise<void> {
+  const collides = request.replay && HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_COLLISION;
+  if (!collides || (await lastChange(request, targetPath))?.kind !== EFFECT_LINK) throw error;
+}
+
+async function lastChange(request: Request, path: string): Promise<v1.INameChangeRecord | null> {
+  if (path === "") return null;
+  const { resolve } = await request.ask({ resolve: { share: request.tree.share?.name ?? "", path } });
+  return resolve?.change ?? null;
+}
+
+function withoutHandle(open: v1.IOpenRequest, gone: v1.INameChangeRecord): Created {
+  const handle = { persistent: open.handleId ?? null, volatile: 0 };
+  return { reply: { handle, kind: v1.HandleKind.PLAIN, grantedAccess: access.delete }, gone };
+}
