@@ -35,6 +35,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   // A node may say that it goes, for itself alone; that another one is down is for the cluster to find.
   nodeDown: (c) => {
     if (!fitsNumber(c.incarnation) || !c.incarnation) return "incarnation is missing";
+    if (c.beginFence) return "beginFence is for the leader";
     if (c.cause !== LEAVING) return `cause must be "${LEAVING}": a node can only take its own leave`;
     return ofNode(c);
   },

@@ -9,7 +9,8 @@ import type { Take } from "./api.js";
 import { gate } from "./command-gate.js";
 import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
-import { FailureDetector, type Fence } from "./failure-detector.js";
+import { FailureDetector } from "./failure-detector.js";
+import { Fencing, type FencingHost } from "./fencing.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
 import { answerQuery } from "./state-queries.js";
 import { WatchHub } from "./watch-hub.js";
@@ -21,11 +22,10 @@ const LEASE_TICK_MS = 25;
 const REVOKED_REPEAT_MS = 100;
 
 /** What a coordinator is made of. */
-export interface CoordinatorDeps {
+export interface CoordinatorDeps extends Pick<FencingHost, "fence" | "unfence" | "stopOwn"> {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly config: CoordinatorConfig;
-  readonly fence?: Fence;
 }
 
 /**
@@ -37,6 +37,7 @@ export class Coordinator {
   readonly hub: WatchHub;
   readonly promises: LeasePromises;
   readonly detector: FailureDetector;
+  readonly fencing: Fencing;
   /** True when none of these shares is known to answer on this host. Set by whoever runs a file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
@@ -61,6 +62,7 @@ export class Coordinator {
       () => replica.state.cluster().clusterId,
     );
     this.promises = new LeasePromises(config, runtime.clock, () => replica.state);
+    this.fencing = new Fencing({ ...deps, promises: this.promises });
     this.detector = new FailureDetector({
       config,
       clock: runtime.clock,
@@ -69,7 +71,7 @@ export class Coordinator {
       conf: () => replica.status().raft.config,
       ready: () => replica.leader().ready && !replica.state.cluster().pause,
       propose: (command) => replica.propose(command),
-      ...(deps.fence === undefined ? {} : { fence: deps.fence }),
+      ...(deps.fence === undefined ? {} : { fencing: this.fencing }),
     });
     this.departures = new Departures({
       nowMs: () => runtime.clock.monotonicMs(),
@@ -82,6 +84,7 @@ export class Coordinator {
       replica.onResync((revision) => this.hub.resync(revision)),
       replica.onPeerFrame((from, frame) => {
         if (!frame.leaseRevoked) return;
+        if (frame.leaseRevoked.stop) return this.fencing.received(from, frame.leaseRevoked);
         this.detector.revoked(from, frame.leaseRevoked);
         this.ticker.hasten();
       }),
@@ -103,7 +106,10 @@ export class Coordinator {
     // A new leader has none of the revocations that were told to the old one.
     if (leaderId !== this.leaderId) this.toldMs = -Infinity;
     this.leaderId = leaderId;
-    if (ready && !this.wasReady) this.detector.becameReady();
+    if (ready && !this.wasReady) {
+      this.fencing.becameReady();
+      this.detector.becameReady();
+    }
     this.wasReady = ready;
     if (leaderId !== 0) this.tell(this.promises.revoked(false));
   }
@@ -118,6 +124,7 @@ export class Coordinator {
     // A node that is cut off during work on the network keeps the lease that it had.
     this.tell(this.promises.revoked(!this.replica.state.cluster().pause));
     this.detector.tick();
+    this.fencing.tick();
     this.departures.tick();
   }
 

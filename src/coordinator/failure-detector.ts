@@ -4,12 +4,10 @@ import type { StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import type { CoordinatorConfig } from "./config.js";
+import type { Fencing, Revoked } from "./fencing.js";
 
 /** After a failed attempt to declare a node down. */
 export const NODE_DOWN_RETRY_MS = 200;
-
-/** Asks the world outside to confirm that a node can do no more harm; resolves with what it did. */
-export type Fence = (node: string, incarnation: number) => Promise<string>;
 
 /** What the detector needs. */
 export interface DetectorHost {
@@ -23,12 +21,11 @@ export interface DetectorHost {
   ready(): boolean;
   propose(command: v1.ICommand): Promise<v1.ICommandResult>;
   /** Absent: nothing outside is asked. */
-  readonly fence?: Fence;
+  readonly fencing?: Pick<Fencing, "isDue" | "secure">;
 }
 
 /** The coordinators that have revoked one incarnation, and when it was last heard of. */
-interface Suspect {
-  readonly incarnation: number;
+interface Suspect extends Revoked {
   readonly revokers: Set<number>;
   /** The latest sign of life that any coordinator reports, on this clock. */
   lastAliveMs: number;
@@ -38,7 +35,9 @@ interface Suspect {
   processEnded: boolean;
   underWay: boolean;
   retryMs: number;
-  /** What the fence said when it confirmed the death of this incarnation; null: it has not. */
+  /** When this leader began to ask or fence it. */
+  fencingMs: number | null;
+  /** Why it can write no more, by the fence's word or its own; null: it may still. */
   confirmed: string | null;
 }
 
@@ -69,15 +68,15 @@ export class FailureDetector {
     const incarnation = Number(revocation.incarnation ?? 0);
     if (!this.isUp(node, incarnation)) return;
     let suspect = this.suspects.get(node);
+    const nowMs = this.host.clock.monotonicMs();
     if (suspect === undefined || suspect.incarnation !== incarnation) {
       const never = { lastAliveMs: -Infinity, lastHeartbeatMs: -Infinity };
-      const fresh = { processEnded: false, underWay: false, retryMs: 0, confirmed: null };
-      suspect = { incarnation, revokers: new Set(), ...never, ...fresh };
+      const fresh = { processEnded: false, underWay: false, retryMs: 0, fencingMs: null, confirmed: null };
+      suspect = { node, incarnation, sinceMs: nowMs, revokers: new Set(), ...never, ...fresh };
       this.suspects.set(node, suspect);
     }
     suspect.revokers.add(from);
     suspect.processEnded ||= revocation.processEnded === true;
-    const nowMs = this.host.clock.monotonicMs();
     const silentMs = revocation.silentMs ?? 0;
     suspect.lastAliveMs = Math.max(suspect.lastAliveMs, nowMs - silentMs);
     const heartbeatMs = nowMs - (revocation.heartbeatSilentMs || silentMs);
@@ -102,6 +101,7 @@ export class FailureDetector {
     this.readySinceMs = this.host.clock.monotonicMs();
     this.electionFromMs = this.leaderlessMs ?? this.readySinceMs;
     this.leaderlessMs = null;
+    for (const suspect of this.suspects.values()) suspect.fencingMs = null;
     this.tick();
   }
 
@@ -123,10 +123,15 @@ export class FailureDetector {
 
   private act(node: string, suspect: Suspect): void {
     const now = this.host.clock.monotonicMs();
-    if (suspect.underWay || now < suspect.retryMs || !this.host.ready()) return;
-    if (!isMajority(suspect.revokers, this.host.conf())) return;
+    if (!this.host.ready() || !isMajority(suspect.revokers, this.host.conf())) return;
+    const { fencing } = this.host;
+    if (fencing !== undefined && suspect.confirmed === null && !suspect.processEnded) {
+      suspect.fencingMs ??= now;
+      if (!fencing.isDue(suspect)) return;
+    }
+    if (suspect.underWay || now < suspect.retryMs) return;
     suspect.underWay = true;
-    this.declareDown(node, suspect, now).then(
+    this.declareDown(node, suspect, suspect.fencingMs ?? now).then(
       (error) => this.ended(suspect, error),
       (error: unknown) => this.ended(suspect, String(error)),
     );
@@ -142,9 +147,9 @@ export class FailureDetector {
   private async declareDown(node: string, suspect: Suspect, startMs: number): Promise<string | null> {
     // Not asked again when only the entry has failed: by then it would hit the process that was started since, and with
     // coordinators in the same processes the quorum that the entry needs.
-    const { fence } = this.host;
-    suspect.confirmed ??=
-      fence === undefined || suspect.processEnded ? "" : await fence(node, suspect.incarnation);
+    const { fencing } = this.host;
+    suspect.confirmed ??= fencing === undefined || suspect.processEnded ? "" : await fencing.secure(suspect);
+    if (suspect.confirmed === null) return `${node} may still write, and is not fenced for now`;
     const now = this.host.clock.monotonicMs();
     const phases = this.phases(suspect, startMs, now);
     const nodeDown: v1.INodeDown = {

@@ -16,6 +16,8 @@ interface Promised {
   aliveMs: number;
   /** The latest sign of life of any kind; for the record of a failover only, never for a promise. */
   lifeMs: number;
+  /** The first of an unbroken run of heartbeats that named no stalled share; null: the latest one did. */
+  healthyMs: number | null;
   /** Set once and for ever: this incarnation gets no more promises from here. */
   revokedMs: number | null;
   /** Of the secret that its companion has; empty: it has none. */
@@ -98,7 +100,10 @@ export class LeasePromises {
       });
     const known = this.know(name, incarnation);
     if (known.revokedMs !== null) return lost(name, incarnation, "its lease lapsed at this coordinator");
-    known.aliveMs = this.clock.monotonicMs();
+    const now = this.clock.monotonicMs();
+    if (request.stalledShares?.length) known.healthyMs = null;
+    else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;
+    known.aliveMs = now;
     known.lifeMs = known.aliveMs;
     known.endDigest = hex(request.endDigest);
     return null;
@@ -138,7 +143,8 @@ export class LeasePromises {
     let known = this.promised.get(name);
     if (known === undefined || known.incarnation !== incarnation) {
       const now = this.clock.monotonicMs();
-      known = { incarnation, aliveMs: now, lifeMs: now, revokedMs: null, endDigest: "", processEnded: false };
+      const times = { aliveMs: now, lifeMs: now, healthyMs: null, revokedMs: null };
+      known = { incarnation, ...times, endDigest: "", processEnded: false };
       this.promised.set(name, known);
     }
     return known;
@@ -202,6 +208,13 @@ export class LeasePromises {
   leftMs(name: string): number {
     const { leaseMs, leaseMarginMs } = this.config;
     return Math.max(0, leaseMs - (this.silentMs(name) ?? 0)) + leaseMarginMs;
+  }
+
+  /** For how long since `sinceMs` the heartbeats of a node have shown that all its shares work; zero when they do not now. */
+  healthyForMs(name: string, sinceMs: number): number {
+    const known = this.promised.get(name);
+    if (known === undefined || known.healthyMs === null || known.revokedMs !== null) return 0;
+    return known.aliveMs - Math.max(known.healthyMs, sinceMs);
   }
 
   /** Milliseconds since the last sign of life of a node's present incarnation; undefined when never heard of. */

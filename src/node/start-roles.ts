@@ -24,7 +24,7 @@ import type { NodeConfig } from "./config.js";
 import { consoleLabels } from "./console.js";
 import { NodeExitError } from "./exit-codes.js";
 import { davLabels } from "./dav.js";
-import { exceptOwnPast, fenceCommand } from "./fence-command.js";
+import { type NodeFence, nodeFence } from "./fence/node-fence.js";
 import type { Companionship } from "./companion/of-node.js";
 import type { GrpcServer } from "./grpc-server.js";
 import { shareKeepers, startShares } from "./open-shares.js";
@@ -80,12 +80,14 @@ const STAY_LOOK_MS = 20;
 /** Starts coordinator and file node and puts their services on the server. */
 export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Roles> {
   const { config, runtime, replica } = parts;
-  let firstIncarnation = Infinity;
-  const nextIncarnation = async (above?: number): Promise<number> => {
-    const next = await parts.nextIncarnation(above);
-    firstIncarnation = Math.min(firstIncarnation, next);
-    return next;
+  const labels: Record<string, string> = {
+    ...config.labels,
+    ...davLabels(config),
+    ...consoleLabels(config),
+    // The state goes by the label: a node that fences is not ready before it has done so.
+    ...(config.fence.copyOnTakeover ? { fence: "copy-on-takeover" } : {}),
   };
+  const fence = nodeFence(parts, labels);
   const coordinator = createCoordinator({
     runtime,
     replica,
@@ -98,18 +100,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       leaseMarginMs: config.options.leaseMarginMs,
       callTimeoutMs: config.options.proposalTimeoutMs,
     },
-    ...(config.fence.command === undefined
-      ? {}
-      : {
-          fence: exceptOwnPast(
-            fenceCommand({
-              command: config.fence.command,
-              timeoutMs: config.fence.commandTimeoutMs,
-              log: runtime.log,
-            }),
-            { node: config.name, firstIncarnation: () => firstIncarnation },
-          ),
-        }),
+    ...fence?.forCoordinator,
   });
   grpc.add({
     name: "Coordinator",
@@ -124,7 +115,9 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
     replica,
     leaseLeftMs: (node) => coordinator.promises.leftMs(node),
   });
+  const fenceProblems = () => [...coordinator.fencing.problems(), ...(fence?.problems() ?? [])];
   if (!config.roles.includes("file-node")) {
+    coordinator.stalledToo = () => true;
     return {
       coordinator,
       transfers,
@@ -133,32 +126,39 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       incarnation: () => 0,
       leaseLeftMs: () => undefined,
       withheld: () => "",
-      shareDoubts: () => [],
+      shareDoubts: fenceProblems,
       refusedOpens: () => [],
       stop: async () => {
         transfers.stop();
         coordinator.stop();
+        fence?.close();
       },
       hangUp: async () => undefined,
     };
   }
-  return startFileNode({ ...parts, nextIncarnation }, grpc, coordinator, transfers);
+  return startFileNode({ ...parts, labels, fence, fenceProblems }, grpc, coordinator, transfers);
+}
+
+interface FileNodeParts extends RoleParts {
+  /** Those that the node registers with; a built-in fence adds to them. */
+  readonly labels: Record<string, string>;
+  readonly fence: NodeFence | null;
+  fenceProblems(): string[];
 }
 
 async function startFileNode(
-  parts: RoleParts,
+  parts: FileNodeParts,
   grpc: GrpcServer,
   coordinator: Coordinator,
   transfers: Transfers,
 ): Promise<Roles> {
-  const { config, runtime } = parts;
+  const { config, runtime, labels, fence } = parts;
   const { log } = runtime;
   const client = localCoordinatorClient(coordinator);
   let stopped = false;
   /** Sessions that were given away, with a client that went there. */
   let given: readonly number[] = [];
-  const keepers = shareKeepers(parts);
-  const shares = new Map(keepers.map((keeper) => [keeper.share, keeper.vfs]));
+  const keepers = shareKeepers({ ...parts, opened: async (share, path) => fence?.opened(share, path) });
   const unserved = () =>
     [parts.replica.wrongState, ...keepers.map((keeper) => keeper.unserved)].find((why) => why !== "") ?? "";
   const network = new GrpcHeartbeats(runtime, parts.security, {
@@ -169,21 +169,18 @@ async function startFileNode(
     runtime,
     coordinator: client,
     network,
-    shares,
+    shares: new Map(keepers.map((keeper) => [keeper.share, keeper.forProbes])),
     node: {
       name: config.name,
       grpcAddress: config.advertise.grpc,
       httpAddress: config.advertise.http,
-      // The state goes by the label: a node that fences is not ready before it has done so.
-      labels: {
-        ...config.labels,
-        ...davLabels(config),
-        ...consoleLabels(config),
-        ...(config.fence.copyOnTakeover ? { fence: "copy-on-takeover" } : {}),
-      },
-      shares: [...shares.keys()],
+      labels,
+      shares: keepers.map((keeper) => keeper.share),
     },
-    nextIncarnation: (above) => parts.nextIncarnation(above),
+    async nextIncarnation(above) {
+      await fence?.beforeNextIncarnation();
+      return parts.nextIncarnation(above);
+    },
     endDigest: parts.companionship.endDigest,
     lease: {
       leaseMs: config.options.leaseMs,
@@ -198,9 +195,16 @@ async function startFileNode(
       return fileNode.start();
     },
   });
+  if (fence !== null) fence.lease = lease;
+  coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
+  for (const keeper of keepers) keeper.onRemount = () => lease.remounted();
+  const shares = new Map(keepers.map((keeper) => [keeper.share, keeper.forClients(lease)]));
   if (config.fence.copyOnTakeover)
     log.warn(
-      { fence: "copyOnTakeover", next: "use fence.command where clients share files" },
+      {
+        fence: "copyOnTakeover",
+        next: "use fence.ceph, fence.gluster or fence.command where clients share files",
+      },
       "fence by copies: files that several sessions have open, and files with several hard links, are not covered",
     );
   const rights = rightsOf(config.shares);
@@ -209,7 +213,7 @@ async function startFileNode(
     runtime,
     coordinator: client,
     lease,
-    shares,
+    shares: fence?.watch(shares) ?? shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
     ...(rights === undefined ? {} : { rights }),
   });
@@ -237,12 +241,18 @@ async function startFileNode(
     incarnation: () => lease.incarnation,
     leaseLeftMs: () => lease.leftMs(),
     withheld: () => lease.withheld,
-    shareDoubts: () => [...keepers.flatMap((keeper) => keeper.doubts), ...settingDoubts(parts)],
+    shareDoubts: () => [
+      ...parts.fenceProblems(),
+      ...keepers.flatMap((keeper) => keeper.doubts),
+      ...lease.doubts,
+      ...settingDoubts(parts),
+    ],
     refusedOpens: () => fileNode.core.refusedOpens.list(),
     async stop() {
       stopped = true;
       // First what can be done while everybody is served.
       const nextOwner = (session: number) => replica.state.nextOwner(session);
+      for (const protocol of protocols) protocol.prepareStop?.();
       await Promise.all([fileNode.prepareStop(nextOwner), replica.handOver()]);
       await Promise.all(protocols.map((protocol) => protocol.drain()));
       const quiet = await fileNode.endCalls();
@@ -271,6 +281,7 @@ async function startFileNode(
       for (const protocol of protocols) protocol.close();
       transfers.stop();
       coordinator.stop();
+      fence?.close();
     },
     async hangUp() {
       // Their new owners have much to do for the first time. Links that end, and are dialled again in vain, would come before it.

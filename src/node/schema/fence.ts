@@ -1,13 +1,40 @@
 import { z } from "zod";
 
-/** The section `fence`. */
-export const fenceSchema = z.strictObject({
-  command: z
-    .array(z.string().min(1))
-    .min(1)
+const command = z.array(z.string().min(1)).min(1);
+
+const cephSchema = z.strictObject({
+  user: z
+    .string()
+    .regex(/^(?!client\.)[\w.@-]+$/, "a cephx user without `client.`, for example holdfast-fence")
+    .default("holdfast-fence")
+    .describe("The cephx user that evicts, without `client.`."),
+  keyring: z.string().startsWith("/").optional().describe("Its keyring, if not where `ceph` looks for it."),
+  conf: z.string().startsWith("/").optional().describe("Ceph's configuration, if not `/etc/ceph/ceph.conf`."),
+});
+
+const glusterSchema = z.strictObject({
+  volume: z
+    .string()
+    .regex(/^\w[\w-]*$/, "the name of a GlusterFS volume")
+    .describe("The volume that all shares are on."),
+  address: z
+    .union([z.ipv4(), z.ipv6()], "an IP address")
+    .optional()
+    .describe("This host's IP address as the bricks see it, if not that of its gRPC address."),
+  command: command.default(["gluster"]).describe("The words that run Gluster's CLI."),
+});
+
+const fields = z.strictObject({
+  ceph: cephSchema
+    .optional()
+    .describe("Evicts a dead host's CephFS mount. See [fencing](fencing.md#cephfs)."),
+  gluster: glusterSchema
+    .optional()
+    .describe("Evicts a dead host from a GlusterFS volume. See [fencing](fencing.md#glusterfs)."),
+  command: command
     .optional()
     .describe(
-      "Run before a node is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms its death.",
+      "Run before a node that has not confirmed its stop is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms its death.",
     ),
   commandTimeoutMs: z
     .number()
@@ -15,7 +42,7 @@ export const fenceSchema = z.strictObject({
     .min(100)
     .max(600_000)
     .default(10_000)
-    .describe("How long the command may take."),
+    .describe("How long the command, or one call of `ceph` or `gluster`, may take."),
   copyOnTakeover: z
     .boolean()
     .default(false)
@@ -24,3 +51,9 @@ export const fenceSchema = z.strictObject({
         "files with several hard links.",
     ),
 });
+
+/** The section `fence`. */
+export const fenceSchema = fields.refine(
+  (fence) => [fence.ceph, fence.gluster, fence.command].filter((one) => one !== undefined).length <= 1,
+  "only one of ceph, gluster and command may be set",
+);

@@ -3,6 +3,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
+import { levelOf } from "../level.js";
 import { noteItem } from "../steps/operations.js";
 import {
   awaitClients,
@@ -65,6 +66,7 @@ function registerNew(tx: Tx, given: v1.INodeRecord): v1.ICommandResult {
   row.r.draining = false;
   row.r.reason = "";
   row.r.takeoverId = 0;
+  row.r.fencing = false;
   nodes.set(row.r.name, row);
   nodeUp(tx, row);
   return adopt(tx, row);
@@ -84,6 +86,12 @@ function registerAgain(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.IComman
 }
 
 function registerSuccessor(tx: Tx, node: NodeRow, given: v1.INodeRecord): v1.ICommandResult {
+  // The fence would hit the successor while it serves.
+  if (node.r.fencing)
+    return fail(
+      ErrorCode.NOT_READY,
+      `incarnation ${node.r.incarnation} of node ${node.r.name} is being fenced; the next one registers after that`,
+    );
   const wasUp = node.up;
   endTakeover(tx, node);
   update(node, given);
@@ -168,6 +176,13 @@ export function nodeDown(tx: Tx, command: Decoded<v1.INodeDown>): v1.ICommandRes
     );
   if (!node.up)
     return fail(ErrorCode.NO_CHANGE, `incarnation ${node.r.incarnation} of ${name} is down already`);
+  if (command.beginFence && levelOf(tx.store.cluster.r) >= 4) {
+    node.r.fencing = true;
+    node.r.changedRevision = tx.revision;
+    tx.store.touch(node);
+    return { node: { ...node.r } };
+  }
+  node.r.fencing = false;
   node.r.status = v1.NodeStatus.NODE_DOWN;
   node.r.reason = command.cause;
   node.r.changedRevision = tx.revision;

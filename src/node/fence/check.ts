@@ -1,0 +1,51 @@
+import { open, readFile } from "node:fs/promises";
+import { type Mount, mountWith } from "../../filenode/shares/mounts.js";
+import { parseAddress } from "../../wire/address.js";
+import type { NodeConfig } from "../config.js";
+import type { Finding } from "../fitness/share.js";
+import { cephFence } from "./ceph.js";
+import { glusterFence } from "./gluster.js";
+import { type Run, runProgram } from "./program.js";
+import type { StorageFence } from "./storage-fence.js";
+
+/** The built-in fence of a configuration; null: it has none. */
+export function storageFenceOf(config: NodeConfig, run: Run): StorageFence | null {
+  const { ceph, gluster, commandTimeoutMs } = config.fence;
+  if (ceph !== undefined) return cephFence(ceph, run, commandTimeoutMs);
+  if (gluster === undefined) return null;
+  const address = gluster.address ?? parseAddress(config.advertise.grpc)?.host ?? "";
+  return glusterFence(gluster, address, run, commandTimeoutMs);
+}
+
+/** The mount that a directory is on; null where the system does not tell. */
+export async function mountOf(path: string): Promise<Mount | null> {
+  const directory = await open(path, "r");
+  try {
+    const told = (file: string) => readFile(`/proc/self/${file}`, "utf8").catch(() => "");
+    const id = /^mnt_id:\s*(\d+)/m.exec(await told(`fdinfo/${directory.fd}`))?.[1];
+    return id === undefined ? null : mountWith(await told("mountinfo"), id);
+  } finally {
+    await directory.close();
+  }
+}
+
+/** For `check host`: whether the built-in fence could evict this host's mounts, and this host those of others. Evicts nothing. */
+export async function checkFence(config: NodeConfig): Promise<Finding[]> {
+  const fence = storageFenceOf(config, runProgram);
+  if (fence === null) return [];
+  const check = `fence.${fence.kind}`;
+  try {
+    const identities = new Set<string>();
+    for (const { path } of config.shares) identities.add(await fence.identify(path, await mountOf(path)));
+    for (const identity of identities) await fence.check(identity);
+    return [
+      {
+        check,
+        result: "ok",
+        text: `can evict; the storage knows this host as ${[...identities].join(", ")}`,
+      },
+    ];
+  } catch (error) {
+    return [{ check, result: "fail", text: (error as Error).message }];
+  }
+}

@@ -1,0 +1,80 @@
+import type { Fence, Unfence } from "../../coordinator/index.js";
+import type { StateView } from "../../state/index.js";
+import { v1 } from "../../wire/index.js";
+import type { StorageFence } from "./storage-fence.js";
+
+/** How the reason in a failover's record begins when a built-in fence has run. */
+const EVICTED = "evicted ";
+
+/** The label in which a node registers its mounts of a share, separated by blanks. */
+export function labelOf({ kind }: StorageFence, share: string): string {
+  return `fence.${kind}.${share}`;
+}
+
+/** The latest failover in which a node's mounts were evicted. */
+export function lastEviction(state: StateView, node: string): v1.IFailoverRecord | undefined {
+  const evictions = [...state.failovers()].filter(
+    ({ from, reason }) => from === node && reason.startsWith(EVICTED),
+  );
+  return evictions.sort((a, b) => b.id - a.id)[0];
+}
+
+/** The leader's side of a built-in fence: it evicts what a node has registered, and nothing else. */
+export class Evictions {
+  /** By node: the incarnation that was let in again. */
+  private readonly readmitted = new Map<string, number>();
+
+  constructor(
+    private readonly storage: StorageFence,
+    private readonly state: () => StateView,
+  ) {}
+
+  readonly fence: Fence = async (node) => {
+    const record = this.state().node(node);
+    const unknown = record?.shares.find((share) => !record.labels?.[labelOf(this.storage, share)]);
+    const identities = this.identities(node);
+    if (unknown !== undefined || identities.length === 0)
+      throw new Error(
+        `${node} has not registered its mount${unknown === undefined ? "" : ` of share ${unknown}`}; ` +
+          `start its node again, and see holdfast check host there`,
+      );
+    for (const { name } of this.state().nodes())
+      if (name !== node && this.identities(name).some((identity) => identities.includes(identity)))
+        throw new Error(
+          `the storage cannot tell ${node} from ${name}; each node needs a mount and an address of its own`,
+        );
+    return EVICTED + (await this.storage.evict(identities));
+  };
+
+  get unfence(): Unfence | undefined {
+    const { readmit } = this.storage;
+    if (readmit === undefined) return undefined;
+    return async (node, incarnation) => {
+      await readmit(this.identities(node));
+      this.readmitted.set(node, incarnation);
+    };
+  }
+
+  /** For `status`: hosts that cannot mount. */
+  problems(): string[] {
+    if (this.storage.readmit === undefined) return [];
+    return [...this.state().nodes()]
+      .filter(({ name, status, incarnation, changedRevision }) => {
+        if (status !== v1.NodeStatus.NODE_DOWN || this.readmitted.get(name) === incarnation) return false;
+        return lastEviction(this.state(), name)?.revision === changedRevision;
+      })
+      .map(
+        ({ name }) =>
+          `${this.identities(name).join(", ")} is in auth.reject until the node of ${name} runs again, ` +
+          `which needs no mount; on ${name}: systemctl start holdfast`,
+      );
+  }
+
+  private identities(node: string): string[] {
+    const record = this.state().node(node);
+    const labels = (record?.shares ?? []).map(
+      (share) => record?.labels?.[labelOf(this.storage, share)] ?? "",
+    );
+    return [...new Set(labels.flatMap((label) => label.split(" ")))].filter((identity) => identity !== "");
+  }
+}

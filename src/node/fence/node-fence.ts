@@ -1,0 +1,83 @@
+import type { CoordinatorDeps } from "../../coordinator/index.js";
+import type { Vfs } from "../../filenode/api.js";
+import type { LeaseKeeper } from "../../filenode/lease-keeper.js";
+import { Standstill } from "../../filenode/standstill.js";
+import type { Replica } from "../../replica/api.js";
+import type { Runtime } from "../../runtime/index.js";
+import type { NodeConfig } from "../config.js";
+import { fenceCommand } from "../fence-command.js";
+import { mountOf, storageFenceOf } from "./check.js";
+import { Evictions } from "./evictions.js";
+import { Launcher } from "./launcher.js";
+import { OwnMounts } from "./own-mounts.js";
+
+/** What a node's fence stands on. */
+interface FenceParts {
+  readonly config: NodeConfig;
+  readonly runtime: Runtime;
+  readonly replica: Replica;
+}
+
+/** The fence that runs a program, with all that the roles of a node need for it. Null: the configuration has none. */
+export function nodeFence(parts: FenceParts, labels: Record<string, string>): NodeFence | null {
+  const { command, ceph, gluster } = parts.config.fence;
+  return (command ?? ceph ?? gluster) === undefined ? null : new NodeFence(parts, labels);
+}
+
+/** See `nodeFence`. */
+export class NodeFence {
+  readonly forCoordinator: Pick<CoordinatorDeps, "fence" | "unfence" | "stopOwn">;
+  /** Null without the file node's role. */
+  lease: LeaseKeeper | null = null;
+  private readonly launcher = new Launcher();
+  private readonly standstill: Standstill;
+  private readonly evictions: Evictions | null;
+  private readonly mounts: OwnMounts | null;
+
+  constructor(
+    private readonly parts: FenceParts,
+    labels: Record<string, string>,
+  ) {
+    const { config, runtime, replica } = parts;
+    const { run } = this.launcher;
+    const standstill = new Standstill(runtime.scheduler, () => this.lease);
+    const storage = storageFenceOf(config, run);
+    const serving = () => standstill.serving;
+    this.standstill = standstill;
+    this.evictions = storage && new Evictions(storage, () => replica.state);
+    this.mounts =
+      storage && new OwnMounts({ node: config.name, runtime, replica, storage, labels, serving, mountOf });
+    const { command = [], commandTimeoutMs: timeoutMs } = config.fence;
+    this.forCoordinator = {
+      fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
+      unfence: this.evictions?.unfence,
+      stopOwn: (incarnation) => standstill.stop(incarnation),
+    };
+  }
+
+  /** The shares as clients are to be served from them. */
+  watch(shares: ReadonlyMap<string, Vfs>): ReadonlyMap<string, Vfs> {
+    return this.standstill.watch(shares);
+  }
+
+  async opened(share: string, path: string): Promise<void> {
+    await this.mounts?.opened(share, path);
+  }
+
+  async beforeNextIncarnation(): Promise<void> {
+    await this.standstill.beforeNextIncarnation();
+    this.mounts?.nextIncarnation();
+  }
+
+  /** For `status`. */
+  problems(): string[] {
+    const isOut = this.lease !== null && this.lease.leftMs() <= 0 && this.lease.withheld !== "";
+    const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.problems() : undefined;
+    return [...(this.mounts?.problems(isOut) ?? []), ...(ofOthers ?? [])];
+  }
+
+  close(): void {
+    this.standstill.close();
+    this.launcher.close();
+  }
+}

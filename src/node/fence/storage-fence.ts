@@ -1,0 +1,35 @@
+import type { Mount } from "../../filenode/shares/mounts.js";
+import { type Run, said } from "./program.js";
+
+/** A fence that evicts a host's mounts at the storage. Errors are one line for an operator. */
+export interface StorageFence {
+  readonly kind: "ceph" | "gluster";
+  /** How the storage knows the mount that `path` is on. Throws `Unfenceable`, or what a mount that has failed says. */
+  identify(path: string, mount: Mount | null): Promise<string>;
+  /** Whether this host could evict a mount; tried, without harm, on its own. */
+  check(identity: string): Promise<void>;
+  /** Resolves with what it did, once these mounts can write no more and hold no locks. */
+  evict(identities: readonly string[]): Promise<string>;
+  /** For a fence that would keep the host's next mount out as well. */
+  readonly readmit?: (identities: readonly string[]) => Promise<void>;
+}
+
+/** The mount works, but this fence could not evict it. */
+export class Unfenceable extends Error {}
+
+/** Runs the storage's command line tool, and resolves with what it printed. */
+export type Tool = (...words: string[]) => Promise<string>;
+
+/** `advice` says what an operator has to grant. */
+export function tool(run: Run, command: readonly string[], timeoutMs: number, advice: string): Tool {
+  return async (...words) => {
+    const outcome = await run([...command, ...words], timeoutMs);
+    if (outcome.failure === "") return outcome.stdout;
+    // These tools log first, and say last what went wrong.
+    const last = outcome.stderr.trim().split("\n").at(-1) ?? "";
+    const why = [outcome.failure, said({ ...outcome, stderr: last })]
+      .filter((text) => text !== "")
+      .join(": ");
+    throw new Error(`${command[0]} ${words.join(" ")}: ${why}; ${advice}`);
+  };
+}

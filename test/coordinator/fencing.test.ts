@@ -1,0 +1,131 @@
+import assert from "node:assert/strict";
+import { HUNG_MOUNT_MS } from "../../src/coordinator/fencing.js";
+import { levelOf } from "../../src/state/index.js";
+import { ErrorCode } from "../../src/wire/errors.js";
+import { v1 } from "../../src/wire/index.js";
+import { House, LEASE_MS } from "./house.js";
+
+const NAMES = ["n1", "n2", "n3"];
+
+/** Three nodes with a fence that takes notes. A node confirms its stop once it is in `stopped`. */
+async function setup() {
+  const [fenced, unfenced]: [string[], string[]] = [[], []];
+  const stopped = new Set<string>();
+  const fence = { outcome: (): Promise<string> => Promise.resolve("off") };
+  const house = await House.of(1, (id) => ({
+    fence(node) {
+      fenced.push(`n${id} fences ${node}`);
+      return fence.outcome();
+    },
+    unfence: async (node) => void unfenced.push(node),
+    stopOwn: () => stopped.has(`n${id}`),
+  }));
+  const { world } = house.cluster;
+  for (const name of NAMES) await house.fileNode(name);
+  await world.until("level 4", () => levelOf(house.state().cluster()) >= 4);
+  const leader = `n${(await house.cluster.ready()).raftId}`;
+  const other = `n${house.cluster.follower().raftId}`;
+  const isDown = (name: string) => house.state().node(name)?.status === v1.NodeStatus.NODE_DOWN;
+  const down = (name: string) => world.until(`${name} is down`, () => isDown(name));
+  const die = (name: string) => {
+    house.silence(name);
+    house.kill(Number(name.slice(1)));
+  };
+  return { house, world, leader, other, fenced, unfenced, stopped, fence, isDown, down, die };
+}
+
+describe("a fence", () => {
+  it("hits a silent host soon after its lease, also while no other node holds one", async () => {
+    const { house, world, leader, other, fenced, down, die } = await setup();
+    for (const name of NAMES) house.silence(name);
+    const atMs = world.clock.monotonicMs();
+    die(other);
+    await down(other);
+    assert.deepEqual(fenced, [`${leader} fences ${other}`]);
+    assert.ok(world.clock.monotonicMs() - atMs < LEASE_MS + 400);
+  });
+
+  it("spares a node that confirms its stop", async () => {
+    const { house, other, fenced, stopped, down } = await setup();
+    stopped.add(other);
+    house.silence(other);
+    await down(other);
+    assert.deepEqual(fenced, []);
+  });
+
+  it("spares all in a stall that they share, and at its end those that recover later", async () => {
+    const { house, world, fenced, isDown } = await setup();
+    for (const name of NAMES) house.silence(name);
+    await world.pass(30_000);
+    for (const name of NAMES) {
+      assert.equal(isDown(name), false, "it may still write");
+      await house.fileNode(name, 2);
+      await world.pass(2_000);
+    }
+    await world.pass(2 * HUNG_MOUNT_MS);
+    assert.deepEqual(fenced, []);
+  });
+
+  it("hits a node whose mount alone hangs with changes in the kernel; a leader has another do it", async () => {
+    const { house, world, leader, fenced, isDown, down } = await setup();
+    house.silence(leader);
+    await world.pass(LEASE_MS + HUNG_MOUNT_MS);
+    assert.deepEqual([fenced, isDown(leader)], [[], false]);
+    await down(leader);
+    assert.deepEqual(fenced, [`n${(await house.cluster.ready()).raftId} fences ${leader}`]);
+    assert.notEqual(fenced[0], `${leader} fences ${leader}`);
+  });
+
+  it("is not run when no other file node could take over", async () => {
+    const fenced: string[] = [];
+    const house = await House.of(1, () => ({ fence: async (node) => String(fenced.push(node)) }));
+    const { raftId } = house.cluster.follower();
+    await house.fileNode(`n${raftId}`);
+    house.silence(`n${raftId}`);
+    house.kill(raftId);
+    await house.cluster.world.pass(20_000);
+    assert.deepEqual(fenced, []);
+  });
+
+  it("keeps the next incarnation out while it runs", async () => {
+    const { house, world, other, fenced, fence, down, die } = await setup();
+    let end = (_said: string) => {};
+    fence.outcome = () => new Promise((resolve) => (end = resolve));
+    die(other);
+    await world.until("it runs", () => fenced.length > 0);
+    const early = await house.execute({ registerNode: { node: { name: other, incarnation: 2 } } });
+    assert.equal(early.error?.code, ErrorCode.NOT_READY);
+    end("off");
+    await down(other);
+    await house.fileNode(other, 2);
+  });
+
+  it("that fails moves nothing, and the leader says why", async () => {
+    const { house, world, leader, other, fence, isDown, die } = await setup();
+    fence.outcome = () => Promise.reject(new Error("no power switch"));
+    die(other);
+    await world.pass(5_000);
+    assert.equal(isDown(other), false);
+    assert.deepEqual(house.coordinators.get(Number(leader.slice(1)))?.fencing.problems(), [
+      `${other} cannot be fenced, so its sessions wait: no power switch`,
+    ]);
+  });
+
+  it("is lifted once, when the node has confirmed that it can write no more", async () => {
+    const { house, world, other, unfenced, stopped, down } = await setup();
+    house.silence(other);
+    await world.pass(LEASE_MS + HUNG_MOUNT_MS);
+    await down(other);
+    await world.pass(5_000);
+    assert.deepEqual(unfenced, []);
+    stopped.add(other);
+    await world.pass(5_000);
+    assert.deepEqual(unfenced, [other]);
+  });
+
+  it("cannot be begun by a file server", async () => {
+    const { house, other } = await setup();
+    const nodeDown = { node: other, incarnation: 1, cause: "orderly stop", beginFence: true };
+    assert.equal((await house.execute({ nodeDown })).error?.code, ErrorCode.INVALID_ARGUMENT);
+  });
+});

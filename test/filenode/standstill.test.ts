@@ -1,0 +1,73 @@
+import assert from "node:assert/strict";
+import type { Vfs } from "../../src/filenode/api.js";
+import { Standstill } from "../../src/filenode/standstill.js";
+import { quiet, TestTime } from "./world.js";
+
+/** A process at incarnation 5 whose lease has run out, over a share whose calls hang until they are released. */
+function setup() {
+  const time = new TestTime();
+  const lease = {
+    incarnation: 5,
+    withheld: "",
+    left: 0,
+    leftMs: () => lease.left,
+    revoked: () => void revocations++,
+  };
+  let revocations = 0;
+  const releases: (() => void)[] = [];
+  const hang = () => new Promise<null>((resolve) => releases.push(() => resolve(null)));
+  const standstill = new Standstill(time.runtime(1).scheduler, () => lease);
+  const share = { unlink: hang, stat: hang } as unknown as Vfs;
+  const vfs = standstill.watch(new Map([["demo", share]])).get("demo") as Vfs;
+  const pass = async () => {
+    await quiet();
+    time.advance(100);
+    await quiet();
+  };
+  const release = async () => {
+    for (const go of releases.splice(0)) go();
+    await pass();
+  };
+  return { lease, standstill, vfs, pass, release, revocations: () => revocations };
+}
+
+describe("a node that is asked to stop", () => {
+  it("confirms at once for a process before it, and goes on serving", () => {
+    const { standstill, vfs, revocations } = setup();
+    void vfs.unlink("a");
+    assert.equal(standstill.stop(4), true);
+    assert.deepEqual([revocations(), standstill.serving], [0, 5]);
+    assert.equal(new Standstill(new TestTime().runtime(1).scheduler, () => null).stop(5), true);
+  });
+
+  it("gives its incarnation up, and confirms once no change is in the kernel", async () => {
+    const { standstill, vfs, release, revocations } = setup();
+    void vfs.unlink("a");
+    assert.deepEqual([standstill.stop(5), standstill.stop(5)], [false, false]);
+    assert.deepEqual([revocations(), standstill.serving], [1, 0]);
+    await release();
+    void vfs.stat("a");
+    assert.equal(standstill.stop(5), true, "a lookup that hangs harms nothing");
+  });
+
+  it("does not confirm while its lease lasts", () => {
+    const { standstill, lease } = setup();
+    lease.left = 1;
+    assert.deepEqual([standstill.stop(5), standstill.stop(5)], [false, false]);
+  });
+
+  it("registers again only when its changes have ended and its shares work", async () => {
+    const { standstill, vfs, lease, pass, release } = setup();
+    let mayRegister = false;
+    void vfs.unlink("a");
+    void standstill.beforeNextIncarnation().then(() => (mayRegister = true));
+    await pass();
+    assert.equal(mayRegister, false);
+    lease.withheld = "a share does not answer";
+    await release();
+    assert.equal(mayRegister, false);
+    lease.withheld = "";
+    await pass();
+    assert.equal(mayRegister, true);
+  });
+});
