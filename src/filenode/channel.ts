@@ -39,12 +39,15 @@ export class Channel implements SessionChannel {
 
   async call(request: v1.IFileRequest): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
+    const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {
       return copyOf(await this.run(request, id), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
       if (this.owned !== null) this.core.refusedOpens.note(this.owned.id, request, error);
       return { id, error };
+    } finally {
+      responded?.();
     }
   }
 
@@ -135,6 +138,8 @@ export class Channel implements SessionChannel {
     if (request.open) {
       const session = await openSession(core, peer, request.open);
       onConnected(session);
+      if (session.record.movedBy)
+        core.pauses.clientBack(session.record, core.options.runtime.clock.monotonicMs(), 0);
       if (request.open.closesOrphans && request.open.previousSessionId)
         session.orphans = await orphansOf(core, session.record);
       return { session, reconnected: none };

@@ -8,7 +8,7 @@ import { limits } from "../wire/limits.js";
 const GATHER_MS = 50;
 /** After its first answer a client has this long to say how long it waited. */
 const REPORT_WITHIN_MS = 150;
-/** A client that asks for nothing once it is back: its return counts as its first answer. */
+/** A client that asks for nothing for this long once it is back: the latest response to it counts as its first answer. */
 const IDLE_AFTER_MS = 500;
 
 const TAKEOVERS_KEPT = 16;
@@ -27,6 +27,8 @@ interface Arrival {
   readonly movedMs: number;
   /** When the client was back; zero: not yet. */
   backMs: number;
+  /** The latest response to it of any kind: to its return, to a reconnect, or an error. */
+  respondedMs: number;
   /** From the client's last answer to the move; zero: not known, one: there was none, the answer came after the move. */
   leadUs: number;
   /** From here reclaim counts: the move, or the client's last answer from the former owner if that came later. */
@@ -49,6 +51,8 @@ export class Pauses {
   private readonly arrivals = new Map<number, Arrival>();
   /** When the latest takeovers were applied here, by the number of their record. */
   private readonly takeovers = new Map<number, number>();
+  /** Requests in flight, of sessions that are being resumed or whose first answer is awaited. */
+  private readonly inFlight = new Map<number, number>();
   private gathered: v1.ISessionPause[] = [];
   private sending = false;
 
@@ -69,8 +73,8 @@ export class Pauses {
   /** A session came here, now or with a takeover that was applied before. */
   arrived(sessionId: number, epoch: number, atMs?: number): void {
     const movedMs = atMs ?? this.env.runtime.clock.monotonicMs();
-    const arrival = { epoch, movedMs, backMs: 0, leadUs: 0, waitingSinceMs: movedMs, reclaimUs: 0 };
-    this.arrivals.set(sessionId, arrival);
+    const unknown = { backMs: 0, respondedMs: 0, leadUs: 0, reclaimUs: 0 };
+    this.arrivals.set(sessionId, { epoch, movedMs, waitingSinceMs: movedMs, ...unknown });
   }
 
   /** Its client came at `cameMs`, and said how long it had then waited by its own clock; zero: it was not waiting. */
@@ -81,16 +85,44 @@ export class Pauses {
       this.arrived(sessionId, record.epoch ?? 0, this.takeovers.get(record.movedBy));
     const arrival = this.arrivals.get(sessionId);
     if (arrival === undefined || arrival.backMs !== 0) return;
-    const { clock, scheduler } = this.env.runtime;
-    arrival.backMs = clock.monotonicMs();
+    arrival.backMs = this.env.runtime.clock.monotonicMs();
     if (silentUs > 0) {
       const lastAnswerMs = cameMs - silentUs / 1_000;
       arrival.leadUs = microseconds(arrival.movedMs - lastAnswerMs);
       arrival.waitingSinceMs = Math.max(arrival.movedMs, lastAnswerMs);
     }
+    this.responded(sessionId);
+  }
+
+  /**
+   * A request begins on a connection of this session (zero: of none yet). A client that waits for one is not idle. Returns what
+   * to call when it has its response; null where that does not matter.
+   */
+  begin(ownId: number, request: v1.IFileRequest): (() => void) | null {
+    const resumed = request.attach?.resume?.context?.sessionId;
+    const arrival = this.arrivals.size === 0 || request.ping ? undefined : this.arrivals.get(ownId);
+    if (!resumed && arrival === undefined) return null;
+    // SMB clients ask about the share before they reconnect their handles: their pause is not over then.
+    if (arrival !== undefined && request.reconnect) arrival.reclaimUs = 0;
+    const sessionId = resumed || ownId;
+    this.inFlight.set(sessionId, (this.inFlight.get(sessionId) ?? 0) + 1);
+    return () => {
+      const left = (this.inFlight.get(sessionId) ?? 1) - 1;
+      if (left === 0) this.inFlight.delete(sessionId);
+      else this.inFlight.set(sessionId, left);
+      this.responded(sessionId);
+    };
+  }
+
+  private responded(sessionId: number): void {
+    const arrival = this.arrivals.get(sessionId);
+    if (arrival === undefined || arrival.reclaimUs !== 0) return;
+    const { clock, scheduler } = this.env.runtime;
+    const atMs = clock.monotonicMs();
+    arrival.respondedMs = atMs;
     scheduler.after(IDLE_AFTER_MS, () => {
-      if (this.arrivals.get(sessionId) === arrival && arrival.reclaimUs === 0)
-        this.answeredAt(sessionId, arrival.backMs);
+      const isIdle = arrival.respondedMs === atMs && !this.inFlight.has(sessionId);
+      if (isIdle && this.arrivals.get(sessionId) === arrival) this.answeredAt(sessionId, atMs);
     });
   }
 

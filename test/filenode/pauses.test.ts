@@ -76,3 +76,45 @@ describe("the new owner's figures of a move", () => {
     assert.deepEqual([leadUs, reclaimUs, clientGapUs], [0, 25_000, 0]);
   });
 });
+
+describe("the pause of a client that is back", () => {
+  const resume = { attach: { resume: { context: { sessionId: 7 } } } };
+
+  it("lasts while its return or its first call waits for the storage", async () => {
+    const { pauses, pass, first, now } = setup();
+    pauses.arrived(7, 3);
+    const attached = pauses.begin(0, resume);
+    pauses.clientBack(SESSION, now(), 0);
+    await pass(30_000);
+    attached?.();
+    const written = pauses.begin(7, { write: {} });
+    await pass(36_000);
+    pauses.answered(7);
+    written?.();
+    assert.equal((await first())?.reclaimUs, 66_000_000);
+  });
+
+  it("ends with its return when it asks for nothing", async () => {
+    const { pauses, pass, first, now } = setup();
+    pauses.arrived(7, 3);
+    const attached = pauses.begin(0, resume);
+    pauses.clientBack(SESSION, now(), 0);
+    await pass(2_000);
+    attached?.();
+    assert.equal(pauses.begin(7, { ping: {} }), null);
+    assert.equal((await first())?.reclaimUs, 2_000_000);
+  });
+
+  it("goes on when it reconnects a handle after a first answer, as SMB clients do", async () => {
+    const { pauses, pass, first, now } = setup();
+    pauses.takeover(1);
+    await pass(100);
+    pauses.clientBack(SESSION, now(), 0);
+    pauses.answered(7);
+    const reconnected = pauses.begin(7, { reconnect: {} });
+    await pass(5_000);
+    reconnected?.();
+    pauses.answered(7);
+    assert.equal((await first())?.reclaimUs, 5_100_000);
+  });
+});

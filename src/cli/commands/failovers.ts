@@ -13,7 +13,7 @@ const PHASES = [
   {
     key: "fenceMs",
     name: "fence",
-    what: "margin and fence command; of a planned move: freeze until nothing ran any more",
+    what: "margin, request to stop, and the fence; of a planned move: freeze until nothing ran any more",
   },
   { key: "reassignMs", name: "reassign", what: "the new owner: proposed until applied" },
   { key: "reclaimMs", name: "reclaim", what: "applied until the client's first answer from the new owner" },
@@ -46,6 +46,7 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "HANDLES", right: true, wide: true, show: (row) => row.handles },
   { title: "BACK", right: true, wide: true, show: (row) => row.back },
   { title: "MOVED ON", right: true, wide: true, show: (row) => row.movedOn },
+  { title: "IDLE", right: true, wide: true, show: (row) => row.idle },
   { title: "LOST", right: true, show: (row) => row.lost },
   { title: "CAUSE", text: true, show: (row) => row.cause },
   { title: "OPERATION", wide: true, show: (row) => row.operation },
@@ -66,7 +67,7 @@ export function toRow(record: Decoded<v1.IFailoverRecord>) {
     betweenMs: ms(record.betweenUs),
   };
   const [sessions, back, gone] = [record.sessions, record.sessionsBack, record.sessionsLost];
-  const movedOn = record.sessionsMovedOn;
+  const [movedOn, idle] = [record.sessionsMovedOn, record.sessionsIdle];
   return {
     id: String(record.id),
     when: record.wallTime,
@@ -80,10 +81,12 @@ export function toRow(record: Decoded<v1.IFailoverRecord>) {
     clientGapMs: record.clientGapUs === 0 ? null : ms(record.clientGapUs),
     sessions,
     handles: record.handles,
-    // Whose clients came back; were moved again before that; did not come in time, so session and handles are closed.
+    // Whose clients came back; were moved again before that; had no durable handle to come back for; did not come in time, so
+    // session and handles are closed.
     back,
     movedOn,
-    lost: Math.max(0, gone - movedOn),
+    idle,
+    lost: Math.max(0, gone - movedOn - idle),
     // Whose clients may still come.
     awaited: Math.max(0, sessions - back - gone),
     measured: record.sessionsMeasured,
@@ -119,7 +122,8 @@ export async function failovers(context: CliContext, id = ""): Promise<number> {
 function story(row: FailoverRow): string {
   const line = (name: string, value: string, what = "") =>
     `  ${name.padEnd(10)}${value.padStart(11)}${what === "" ? "" : `   ${what}`}`;
-  const counts = `${row.back} came back, ${row.movedOn} moved on, ${row.lost} did not come, ${row.awaited} are waited for`;
+  const idle = row.idle === 0 ? "" : `${row.idle} had no durable handle to come back for, `;
+  const counts = `${row.back} came back, ${row.movedOn} moved on, ${idle}${row.lost} did not come, ${row.awaited} are waited for`;
   const operation = row.operation === "" ? "" : `, operation ${row.operation}`;
   return [
     `${row.kind} ${row.id} (${row.cause}${operation})${row.when === "" ? "" : `, ${row.when}`}`,

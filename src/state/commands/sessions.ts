@@ -9,6 +9,7 @@ import { endSession } from "../steps/closing.js";
 import { closeAtDisconnect } from "../steps/disconnecting.js";
 import { enterSession, checkNode } from "../steps/fence.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
+import { inheritPause, noteExpiry } from "../steps/pauses.js";
 import { finishPending } from "../steps/parking.js";
 import { sessionResult } from "../steps/reply.js";
 import { moveIfWaiting } from "../steps/takeover.js";
@@ -64,6 +65,7 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
   const ending = command.previousEndsFirst ? endFirst(tx, command, replaced) : null;
   if (ending !== null) return ending;
   const session = create(tx, command);
+  inheritPause(tx, session, replaced);
   for (const previous of replaced) replace(tx, session, previous);
   tx.emitSession(EventKind.sessionOpened, "", session, `session ${session.r.id} opened at ${node}`);
   return sessionResult(session);
@@ -289,7 +291,7 @@ export function expireSession(tx: Tx, command: Decoded<v1.IExpireSession>): v1.I
   if (r.connected || !same) return fail(ErrorCode.NO_CHANGE, `session ${r.id} was taken up again`);
   if (tx.nowMs < r.deadlineMs)
     return fail(ErrorCode.NO_CHANGE, `session ${r.id} has ${r.deadlineMs - tx.nowMs} ms left`);
-  noteReturn(tx, session, "lost");
+  noteExpiry(tx, session);
   endSession(tx, session, "expired", "its client did not come back in time");
   tx.emitSession(EventKind.sessionExpired, "", session, `session ${r.id} expired`);
   return {};

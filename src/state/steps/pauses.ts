@@ -1,4 +1,5 @@
 import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { levelOf } from "../level.js";
 import {
@@ -14,6 +15,7 @@ import type { FailoverRecord, FailoverRow, OperationRow } from "../tables/record
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { fittedMove, fitTakeover } from "./fitted-pauses.js";
+import { noteReturn } from "./ownership.js";
 
 /** Beyond an hour it was no pause; also keeps sums of hostile figures exact. */
 const PAUSE_US_MAX = 3_600_000_000;
@@ -99,6 +101,37 @@ function noteTakeover(tx: Tx, record: FailoverRecord, session: SessionRow, pause
   if (record.slowestSession !== 0 && together(phases) <= together(record)) return;
   record.slowestSession = session.r.id;
   Object.assign(record, phases);
+}
+
+/**
+ * An SMB client never resumes its session: it opens another, which names the former one or has its client guid. The client is
+ * back with that, and its pause ends with the new session's first answered call.
+ */
+export function inheritPause(tx: Tx, session: SessionRow, replaced: readonly SessionRow[]): void {
+  if (levelOf(tx.store.cluster.r) < 4) return;
+  const awaited = tx.store.sessions
+    .ofClient(session.client)
+    .filter(({ r }) => r.failoverId !== 0 && r.principal === session.r.principal && isNeverResumed(r));
+  for (const former of [...replaced, ...awaited]) {
+    noteReturn(tx, former, "back");
+    if (tx.store.failovers.get(former.r.movedBy)?.r.operationId !== "") continue;
+    session.r.movedBy = Math.max(session.r.movedBy, former.r.movedBy);
+    former.r.movedBy = 0;
+    tx.touchSession(former);
+  }
+}
+
+/** A session expires that a takeover waits for. An SMB client without durable handles need not return before its next use. */
+export function noteExpiry(tx: Tx, session: SessionRow): void {
+  const row = tx.store.failovers.get(session.r.failoverId);
+  const isIdle = isNeverResumed(session.r) && session.r.handleTimeoutMaxMs === 0;
+  if (row !== undefined && isIdle && levelOf(tx.store.cluster.r) >= 4) row.r.sessionsIdle++;
+  noteReturn(tx, session, "lost");
+}
+
+/** Such a session asks for the shortest timeout: only its handles wait for the client. */
+function isNeverResumed({ timeoutMs }: SessionRow["r"]): boolean {
+  return timeoutMs === limits.sessionTimeoutMsMin;
 }
 
 /** Tells watchers of a record with figures that it did not have before. */

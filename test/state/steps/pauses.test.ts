@@ -204,3 +204,28 @@ describe("the phases of a takeover", () => {
     }
   });
 });
+
+describe("a takeover of SMB sessions, which are never resumed", () => {
+  function killed(level: number) {
+    const world = new World({ level });
+    const [named, unnamed] = ["a", "b", "idle"].map((name) => world.client(name, "n1", { timeoutMs: 1 }));
+    world.kill("n1");
+    const successors = [
+      world.client("a", "n2", { timeoutMs: 1, previousSessionId: named?.sessionId ?? 0 }),
+      world.client("b", "n2", { timeoutMs: 1, resumeToken: Buffer.alloc(16, unnamed?.sessionId) }),
+    ];
+    successors.forEach((client, i) => recorder(world, client).note("n2", { reclaimUs: 66_000_000 - i }));
+    world.pass(5_000);
+    const record = [...world.machine.failovers()].at(-1);
+    const { sessionsBack, sessionsLost, sessionsIdle, sessionsMeasured, reclaimUs } = record ?? {};
+    return [sessionsBack, sessionsLost, sessionsIdle, sessionsMeasured, reclaimUs];
+  }
+
+  it("measures the pause in the sessions that succeed them, and tells those apart that had nothing to return for", () => {
+    assert.deepEqual(killed(4), [2, 1, 1, 2, 66_000_000]);
+  });
+
+  it("records the same as ever below level 4", () => {
+    assert.deepEqual(killed(3), [1, 2, 0, 0, 0]);
+  });
+});
