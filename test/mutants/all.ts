@@ -1,6 +1,7 @@
 import { DISK_MUTANTS, type DiskMutant } from "../../src/testing/core-world/mutants.js";
 import type { Bug, Bugs } from "./bug.js";
 import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
+import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
@@ -21,12 +22,13 @@ const DISK_BUGS: Bugs = Object.fromEntries(
 );
 
 /** Where a bug is looked for: in a world of the simulator (`test/simulation/worlds.ts`), or by etcd's test files. */
-export type Finder = "core" | "etcd" | "cluster" | "damaged" | "scenes";
+export type Finder = "core" | "etcd" | "cluster" | "damaged" | "scenes" | "fences";
 
 /** The name of a known bug. */
 export type BugName =
   | DiskMutant
   | keyof typeof COORDINATOR_BUGS
+  | keyof typeof FENCE_BUGS
   | keyof typeof FILENODE_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof REPLICA_BUGS
@@ -50,6 +52,7 @@ export const BUGS: readonly KnownBug[] = [
   ...known(DISK_BUGS, "core"),
   ...known(STATE_BUGS, "cluster", "scenes"),
   ...known(COORDINATOR_BUGS, "cluster"),
+  ...known(FENCE_BUGS, "fences"),
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged", "scenes"),
   ...known(FILENODE_BUGS, "cluster", "scenes"),

@@ -3,6 +3,7 @@ import {
   CLUSTER_SITUATION_SEEDS,
   CLUSTER_SITUATIONS,
   damagesDisks,
+  FENCE_SITUATIONS,
   runCluster,
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
@@ -59,7 +60,22 @@ export const sceneWorld: World = {
   run: (seed, sink = null) => runCluster(seed, sink, true),
 };
 
-export const WORLDS: readonly World[] = [coreWorld, clusterWorld, sceneWorld];
+/** The whole product with a fence: stalls of the storage, hung mounts, dead hosts and deposed leaders. */
+export const fenceWorld: World = {
+  name: "fences",
+  situations: FENCE_SITUATIONS,
+  seedsForSituations: 20,
+  situationSeeds: [],
+  run: (seed, sink = null) => runCluster(seed, sink, false, true),
+};
+
+export const WORLDS: readonly World[] = [coreWorld, clusterWorld, sceneWorld, fenceWorld];
 
 /** Those in which planted bugs are looked for. */
-export const HUNTS = { core: coreWorld, cluster: clusterWorld, damaged: damagedWorld, scenes: sceneWorld };
+export const HUNTS = {
+  core: coreWorld,
+  cluster: clusterWorld,
+  damaged: damagedWorld,
+  scenes: sceneWorld,
+  fences: fenceWorld,
+};

@@ -4,6 +4,7 @@ import { Witness } from "../../coordinator/witness.js";
 import { EFFECTS_FOLDER } from "../../filenode/paths.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease-keeper.js";
+import { Standstill } from "../../filenode/standstill.js";
 import type { Coordinator } from "../../coordinator/index.js";
 import type { Runtime } from "../../runtime/api.js";
 import { createReplica, type ReplicaConfig, replicaDefaults } from "../../replica/index.js";
@@ -27,6 +28,7 @@ import {
 import type { AdmitPeer } from "../../transport/handshake.js";
 import type { Introductions, PeerEvents, Transport } from "../../transport/api.js";
 import { Companions } from "./companions.js";
+import type { Fences } from "./fences.js";
 import { smbDoor } from "./smb-door.js";
 import { type HeldWrites, type InKernel, type ShareTimes, processVfs } from "./sim-vfs.js";
 import type { SimStreams } from "./stream-network.js";
@@ -52,6 +54,8 @@ export interface ClusterParts {
    */
   readonly remembersDisks?: boolean;
   readonly companions?: Companions;
+  /** Null or absent: the cluster has no fence. */
+  readonly fences?: Fences | null;
   /** An incarnation of a node is declared down. */
   declaredDown?(name: string, incarnation: number): void;
   /** A node's process ended by itself, with one of `NODE_EXIT`. */
@@ -224,15 +228,22 @@ export class ClusterNode {
       throw loadExit(name, thrown);
     });
     this.replica = replica;
+    const { fences } = parts;
     replica.onEvents((events) => {
-      for (const { kind, nodeRecord } of events)
-        if (kind === EventKind.nodeDown)
-          parts.declaredDown?.(nodeRecord?.name ?? "", nodeRecord?.incarnation ?? 0);
+      for (const { kind, nodeRecord } of events) {
+        const [about, incarnation] = [nodeRecord?.name ?? "", nodeRecord?.incarnation ?? 0];
+        if (kind === EventKind.nodeUp) fences?.takenOver(about, incarnation - 1);
+        if (kind !== EventKind.nodeDown) continue;
+        parts.declaredDown?.(about, incarnation);
+        fences?.takenOver(about, incarnation);
+      }
     });
+    const standstill = new Standstill(runtime.scheduler, () => this.lease);
     const coordinator = createCoordinator({
       runtime,
       replica,
       config: { ...coordinatorDefaults, raftId: id, name, clusterId: "sim" },
+      ...(fences && { fence: (node) => fences.fence(this, node), stopOwn: (own) => standstill.stop(own) }),
     });
     this.coordinator = coordinator;
     this.transfers = new Transfers({ runtime, replica });
@@ -248,13 +259,18 @@ export class ClusterNode {
       network: this.heartbeats(process),
       shares,
       node: { name, grpcAddress: addressOf(id), httpAddress: "", labels: {}, shares: [...shares.keys()] },
-      nextIncarnation: (above) => storage.nextFileNodeIncarnation(above),
+      nextIncarnation: (above) =>
+        fences
+          ? standstill.beforeNextIncarnation().then(() => storage.nextFileNodeIncarnation(above))
+          : storage.nextFileNodeIncarnation(above),
       ...(this.secret === null ? {} : { endDigest: Companions.digest(this.secret) }),
       inUse: () => fileNode.core.sessions.size > 0,
       onRegistered: () => fileNode.start(),
     });
     this.lease = lease;
-    const fileNode = createFileNode({ node: name, runtime, coordinator: client, lease, shares });
+    if (fences?.comparesStalls) coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
+    const served = fences ? standstill.watch(fences.watch(this, shares)) : shares;
+    const fileNode = createFileNode({ node: name, runtime, coordinator: client, lease, shares: served });
     const smb = smbDoor({
       name,
       runtime,
@@ -274,14 +290,14 @@ export class ClusterNode {
   }
 
   private vfs(process: SimProcess, share: MemoryShare): ReturnType<typeof processVfs> {
-    const { sim, shareTimes } = this.parts;
+    const { sim, shareTimes, fences } = this.parts;
     return processVfs(
       sim,
       sim.seeds.stream(`share ${this.id}.${this.life}`),
       share,
       this.name,
       process,
-      shareTimes,
+      fences ? { ...shareTimes, mount: fences.mountOf(this) } : shareTimes,
       (operation, path) => this.changing(operation, path),
       () => this.heldWrites,
       this.inKernel,

@@ -23,6 +23,7 @@ import { DiskDamage } from "./disk-damage.js";
 import { ClusterOperator } from "./cluster-operator.js";
 import { addressOf, ClusterNode, type ClusterParts } from "./cluster-node.js";
 import { type ClusterSettings, drawClusterSettings } from "./cluster-settings.js";
+import { fencedSettings, Fences } from "./fences.js";
 import { FilePromises } from "./file-promises.js";
 import { Population } from "./population.js";
 import { calm } from "./scenes.js";
@@ -64,6 +65,7 @@ export class ClusterWorld implements ClusterParts {
   private readonly checks = new ClusterChecks(this);
   readonly faults: ClusterFaults;
   readonly companions: Companions;
+  readonly fences: Fences | null;
   readonly damage: DiskDamage;
   private readonly unmounted: Unmounted;
   private readonly operator: ClusterOperator;
@@ -74,15 +76,16 @@ export class ClusterWorld implements ClusterParts {
   writes = 0;
   reads = 0;
 
-  /** With `scenes`, the faults and clients are those of the scenes alone. */
+  /** With `scenes`, the faults and clients are those of the scenes alone. With `fenced`, the faults are those of `Fences`. */
   constructor(
     seed: number,
     readonly scenes = false,
+    fenced = false,
   ) {
     this.sim = new Simulation(seed);
     const { seeds } = this.sim;
     const drawn = drawClusterSettings(seeds.stream("swarm"));
-    const settings = scenes ? calm(drawn) : drawn;
+    const settings = scenes ? calm(drawn) : fenced ? fencedSettings(drawn) : drawn;
     this.settings = settings;
     this.network = new SimNetwork(this.sim, seeds.stream("network"), (_from, _to, run) => run());
     this.network.faults = { ...CALM, delayMeanUs: settings.networkDelayMeanUs, lossRate: settings.lossRate };
@@ -116,6 +119,7 @@ export class ClusterWorld implements ClusterParts {
     };
     this.faults = new ClusterFaults(this, seeds.stream("faults"));
     this.companions = new Companions(this, seeds.stream("companions"));
+    this.fences = fenced ? new Fences(this, seeds.stream("fences")) : null;
     this.damage = new DiskDamage(this);
     this.unmounted = new Unmounted(this);
     this.operator = new ClusterOperator(this, seeds.stream("operator"));
@@ -244,7 +248,7 @@ export class ClusterWorld implements ClusterParts {
 
   /** Faults and work, then work on a healed cluster, then a look at everything that was promised. */
   async run(): Promise<void> {
-    if (!this.scenes) this.upgrade.prepare();
+    if (!this.scenes && this.fences === null) this.upgrade.prepare();
     for (const node of this.nodes) node.start();
     await this.unmounted.play((untilUs, done) => this.advance(untilUs, done));
     for (let id = 1; id <= this.settings.clients; id++) {
@@ -257,6 +261,7 @@ export class ClusterWorld implements ClusterParts {
     }
     this.population.start();
     this.faults.start();
+    this.fences?.start();
     this.damage.start();
     this.operator.start();
     await this.advance(this.sim.nowUs + this.settings.safetyUs);
@@ -277,6 +282,7 @@ export class ClusterWorld implements ClusterParts {
     this.network.heal();
     this.streams.refuseRate = 0;
     this.shareTimes.hungUntilUs = 0;
+    this.fences?.heal();
     for (const node of this.nodes) {
       const { faults } = node.disk;
       node.disk.faults = { ...faults, stallRate: 0, syncErrorRate: 0 };

@@ -43,7 +43,7 @@ export class DiskDamage {
   constructor(private readonly world: ClusterWorld) {
     const prng = world.sim.seeds.stream(STREAM);
     this.prng = prng;
-    const on = drawn(prng) && !world.scenes;
+    const on = drawn(prng) && !world.scenes && world.fences === null;
     const rate = 0.1 + prng.fraction() * 0.4;
     const torn = prng.pick([0.1, 0.5, 1]);
     this.perSecond = on ? rate : 0;

@@ -54,12 +54,12 @@ export class Population {
 
   start(): void {
     if (this.world.scenes) this.members.push(new Scenes(this.world, this.world.sim.seeds.stream("scenes")));
-    else this.draw();
+    else if (this.world.fences === null) this.draw();
     for (const member of this.members) {
       const program = member.name === null ? member.run() : this.calls.follow(member.name, member.run());
       program.catch((error: unknown) => this.world.fail(error));
     }
-    if (this.world.scenes) return;
+    if (this.world.scenes || this.world.fences !== null) return;
     const crashes = new CrashPointFaults(this.world, this.world.sim.seeds.stream("crash points"));
     crashes.start();
   }

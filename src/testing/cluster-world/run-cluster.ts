@@ -3,15 +3,16 @@ import { Violation } from "../sim/simulation.js";
 import { ClusterWorld } from "./cluster-world.js";
 
 /**
- * Runs one seed of the whole product to its end; with `scenes`, of the scenes that are played on it. `sink` receives the
- * trace as text. Never rejects.
+ * Runs one seed of the whole product to its end; with `scenes`, of the scenes that are played on it; with `fenced`,
+ * of a cluster with a fence. `sink` receives the trace as text. Never rejects.
  */
 export async function runCluster(
   seed: number,
   sink: ((line: string) => void) | null = null,
   scenes = false,
+  fenced = false,
 ): Promise<RunReport> {
-  const world = new ClusterWorld(seed, scenes);
+  const world = new ClusterWorld(seed, scenes, fenced);
   world.sim.trace.sink = sink;
   let failure: RunFailure | null = null;
   try {
@@ -29,7 +30,7 @@ export async function runCluster(
     world.population.end();
   }
   return {
-    world: scenes ? "scenes" : "cluster",
+    world: scenes ? "scenes" : fenced ? "fences" : "cluster",
     seed,
     virtualUs: world.sim.nowUs,
     events: world.sim.events,

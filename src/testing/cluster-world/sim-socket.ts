@@ -15,6 +15,7 @@ export class SimSocket extends EventEmitter {
   readonly writableNeedDrain = false;
   /** The server takes nothing for now. */
   isPaused = false;
+  destroyed = false;
 
   constructor(private readonly client: Link) {
     super();
@@ -27,9 +28,12 @@ export class SimSocket extends EventEmitter {
 
   end(ended: () => void): void {
     ended();
+    // The server only half-closes, and a client would close its side at that.
+    if (!this.destroyed) this.destroy();
   }
 
   destroy(): void {
+    this.destroyed = true;
     this.client.close();
     this.emit("close");
   }

@@ -11,6 +11,8 @@ export interface ShareTimes {
   meanUs: number;
   /** A hung share: what is asked before then waits. */
   hungUntilUs: number;
+  /** What each call waits for after that: the mount of its host. */
+  readonly mount?: () => Promise<void>;
 }
 
 /** What one node's kernel does to one file: writes are kept back, while everything else goes through; syncs may fail. */
@@ -48,7 +50,8 @@ export function processVfs(
 ): Vfs {
   const pause = (atLeastUntilUs = 0): Promise<void> => {
     const hung = Math.max(0, times.hungUntilUs - sim.nowUs, atLeastUntilUs - sim.nowUs);
-    return new Promise((go) => sim.after(hung + prng.exponential(times.meanUs), go));
+    const paused = new Promise<void>((go) => sim.after(hung + prng.exponential(times.meanUs), go));
+    return times.mount === undefined ? paused : paused.then(times.mount);
   };
   const inner = new MemoryVfs(share, node);
   const through = <T>(act: () => Promise<T>, notBeforeUs = 0): Promise<T> =>

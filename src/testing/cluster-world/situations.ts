@@ -85,3 +85,12 @@ export const SCENE_SITUATIONS: readonly string[] = [
   "scene: owner killed while it creates files",
   "scene: served by another while its owner was stopped",
 ];
+
+/** What runs with a fence have to reach. */
+export const FENCE_SITUATIONS: readonly string[] = [
+  "dead host fenced while the others stall",
+  "deposed leader woke up",
+  "hung mount fenced",
+  "node stopped, not fenced",
+  "shared stall ended",
+];

@@ -24,7 +24,7 @@ export class Unmounted {
 
   constructor(private readonly world: ClusterWorld) {
     this.prng = world.sim.seeds.stream("unmounted disks");
-    this.on = this.prng.chance(0.15) && !world.scenes && world.settings.nodes > 1;
+    this.on = this.prng.chance(0.15) && !world.scenes && world.fences === null && world.settings.nodes > 1;
   }
 
   async play(advance: Advance): Promise<void> {
