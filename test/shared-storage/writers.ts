@@ -1,0 +1,173 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { Agent, request } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "../../src/client/index.js";
+import { Status } from "../../src/protocols/smb/errors.js";
+import { Command } from "../../src/protocols/smb/header.js";
+import { context, fixed } from "../../src/testing/smb/talker.js";
+import { PORTS, VIRTUAL_IP } from "../lab/addresses.js";
+import { PASSWORD } from "../lab/lab.js";
+import { WITHIN_MS } from "../lab/processes.js";
+import { TcpSmbClient } from "../lab/smb.js";
+
+export const BLOCK = 512;
+const PACE_MS = 20;
+const RETRY_MS = 50;
+const CONNECT_MS = 1_000;
+const PERSISTENT = 2;
+
+/** A client with one file that it writes to. Its calls end when they are acknowledged, over as many connections as that takes. */
+export interface Client {
+  /** The file, in share `demo`. */
+  readonly name: string;
+  write(offset: number, data: Buffer): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** A library client whose session begins at the first of `nodes`, with a persistent handle and a lock. */
+export async function libraryClient(name: string, node: string): Promise<Client> {
+  const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS });
+  const handle = await session.open(`demo:/${name}`, { disposition: "create" });
+  await handle.lock({ offset: 2 ** 30, length: 1 });
+  return {
+    name,
+    write: async (offset, data) => void (await handle.write(offset, data)),
+    close: () => session.close(),
+  };
+}
+
+/** An SMB client at the virtual IP with a persistent handle, which it reconnects as in MS-SMB2 3.2.4.4. */
+export async function smbClient(name: string): Promise<Client> {
+  const [guid, createGuid] = [randomBytes(16), randomBytes(16)];
+  let talker: TcpSmbClient | undefined;
+  let file: Buffer | undefined;
+  const open = async (): Promise<void> => {
+    const previous = talker?.sessionId ?? 0n;
+    talker?.socket.destroy();
+    const next = await TcpSmbClient.connect(VIRTUAL_IP, guid, CONNECT_MS).catch(() => null);
+    if (next === null) return;
+    talker = next;
+    const isIn =
+      (await next.negotiate()).status === 0 &&
+      (await next.logon("anna", PASSWORD, previous)) === 0 &&
+      (await next.connectTree()).status === 0;
+    const flags = Buffer.from([PERSISTENT, 0, 0, 0]);
+    const contexts = context.list(
+      file === undefined
+        ? ["DH2Q", Buffer.concat([Buffer.alloc(4), flags, Buffer.alloc(8), createGuid])]
+        : ["DH2C", Buffer.concat([file, createGuid, flags])],
+    );
+    const opened = isIn ? await next.create(name, { contexts }) : null;
+    assert.notEqual(opened?.status, Status.OBJECT_NAME_NOT_FOUND, "the SMB client has lost its handle");
+    if (opened?.status === 0) file = opened.file;
+    else {
+      next.socket.destroy();
+      next.end();
+    }
+  };
+  const call = async (command: Command, body: (file: Buffer) => Buffer): Promise<void> => {
+    for (const untilMs = performance.now() + WITHIN_MS; performance.now() < untilMs; await sleep(RETRY_MS)) {
+      if (talker?.closed !== false) await open();
+      if (talker?.closed !== false || file === undefined) continue;
+      const { status } = await talker.one(command, body(file));
+      if (status === 0) return;
+      assert.ok(talker.closed, `the SMB client got status 0x${status.toString(16)}`);
+    }
+    assert.fail("the SMB client has given up");
+  };
+  return {
+    name,
+    write: (offset, data) =>
+      call(Command.WRITE, (id) =>
+        Buffer.concat([fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: id }), data]),
+      ),
+    async close() {
+      await call(Command.CLOSE, (id) => fixed(24, { b_8: id }));
+      await talker?.one(Command.LOGOFF, fixed(4));
+      talker?.socket.destroy();
+    },
+  };
+}
+
+/** A WebDAV client at the virtual IP. It puts the whole file each time, and again after a reset or a 503. */
+export function davClient(name: string): Client {
+  const agent = new Agent({ keepAlive: true });
+  let content = Buffer.alloc(0);
+  const put = () =>
+    new Promise<number>((resolve) => {
+      const target = { host: VIRTUAL_IP, port: PORTS.dav, path: `/demo/${name}` };
+      request({ ...target, method: "PUT", auth: `anna:${PASSWORD}`, agent }, (response) =>
+        resolve(response.resume().statusCode ?? 0),
+      )
+        .on("error", () => resolve(0))
+        .end(content);
+    });
+  return {
+    name,
+    async write(offset, data) {
+      content = Buffer.concat([content.subarray(0, offset), data, content.subarray(offset + data.length)]);
+      for (
+        const untilMs = performance.now() + WITHIN_MS;
+        performance.now() < untilMs;
+        await sleep(RETRY_MS)
+      ) {
+        const status = await put();
+        if (status === 201 || status === 204) return;
+        assert.ok(status === 0 || status === 503, `the WebDAV client got status ${status}`);
+      }
+      assert.fail("the WebDAV client has given up");
+    },
+    close: async () => agent.destroy(),
+  };
+}
+
+/** Writes block after block, and measures the time between acknowledgements. */
+export class Writer {
+  /** What has been acknowledged. */
+  content = Buffer.alloc(0);
+  longestMs = 0;
+  /** When the latest write that was acknowledged had begun. */
+  private begunMs = -Infinity;
+  private acknowledgedMs = performance.now();
+  private failure: unknown;
+  private isOver = false;
+  private readonly running: Promise<void>;
+
+  constructor(readonly client: Client) {
+    this.running = this.run().catch((error: unknown) => void (this.failure = error));
+  }
+
+  get waitingMs(): number {
+    return performance.now() - this.acknowledgedMs;
+  }
+
+  /** Whether a write that began after `sinceMs` has been acknowledged. */
+  wroteSince(sinceMs: number): boolean {
+    return this.failure !== undefined || this.begunMs > sinceMs;
+  }
+
+  /** Throws what the client has met. */
+  async stop(): Promise<void> {
+    this.isOver = true;
+    await this.running;
+    if (this.failure !== undefined) throw this.failure;
+  }
+
+  /** Replaces all that was written, so that a late write of before would show. */
+  async overwrite(): Promise<void> {
+    this.content = randomBytes(this.content.length);
+    for (let at = 0; at < this.content.length; at += 65_536)
+      await this.client.write(at, this.content.subarray(at, at + 65_536));
+  }
+
+  private async run(): Promise<void> {
+    for (; !this.isOver; await sleep(PACE_MS)) {
+      const [block, begunMs] = [randomBytes(BLOCK), performance.now()];
+      await this.client.write(this.content.length, block);
+      this.content = Buffer.concat([this.content, block]);
+      this.longestMs = Math.max(this.longestMs, this.waitingMs);
+      [this.begunMs, this.acknowledgedMs] = [begunMs, performance.now()];
+    }
+  }
+}
