@@ -36,13 +36,13 @@ async function setup() {
 
 describe("a fence", () => {
   it("hits a silent host soon after its lease, also while no other node holds one", async () => {
-    const { house, world, leader, other, fenced, down, die } = await setup();
+    const { house, leader, other, fenced, down, die } = await setup();
     for (const name of NAMES) house.silence(name);
-    const atMs = world.clock.monotonicMs();
     die(other);
     await down(other);
     assert.deepEqual(fenced, [`${leader} fences ${other}`]);
-    assert.ok(world.clock.monotonicMs() - atMs < LEASE_MS + 400);
+    const [record] = house.state().failovers();
+    assert.ok(Number(record?.detectUs) + Number(record?.fenceUs) < (LEASE_MS + 250) * 1_000);
   });
 
   it("spares a node that confirms its stop", async () => {

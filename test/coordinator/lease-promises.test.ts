@@ -188,7 +188,9 @@ describe("failure detector", () => {
         if (command.nodeDown) proposed.push(command.nodeDown);
         return Promise.resolve(answer);
       },
-      ...(fence === undefined ? {} : { fence }),
+      ...(fence && {
+        fencing: { isDue: () => true, secure: ({ node, incarnation }) => fence(node, incarnation) },
+      }),
     });
     return { made, proposed, answer: (next: v1.ICommandResult) => (answer = next) };
   }
@@ -292,7 +294,11 @@ describe("failure detector", () => {
     assert.deepEqual(asked, ["a/1", "a/1"]);
     assert.equal(proposed.length, 1);
     assert.equal(proposed[0]?.fenceConfirmed, "power off");
-    assert.deepEqual(phasesOf(proposed[0])[2], 140);
+    assert.deepEqual(
+      phasesOf(proposed[0])[2],
+      440,
+      "the margin, and both attempts with the time between them",
+    );
   });
 
   it("does not ask the fence again about what it has confirmed: it would hit whoever was started since", async () => {
