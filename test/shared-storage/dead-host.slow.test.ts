@@ -45,7 +45,10 @@ async function writersAt(node: LabNode): Promise<Writer[]> {
 
 async function allWrite(writers: readonly Writer[]): Promise<void> {
   const sinceMs = performance.now();
-  await until("all clients write", WITHIN_MS, () => writers.every((writer) => writer.wroteSince(sinceMs)));
+  await until("all clients write", WITHIN_MS, () => {
+    for (const writer of writers) assert.ok(writer.wroteSince(sinceMs), `${writer.client.name} waits`);
+    return true;
+  });
 }
 
 async function stop(writers: readonly Writer[]): Promise<void> {

@@ -16,6 +16,11 @@ const PACE_MS = 20;
 const RETRY_MS = 50;
 const CONNECT_MS = 1_000;
 const PERSISTENT = 2;
+/**
+ * A client whose request the dead host has acknowledged sends nothing more, and so gets no reset from the virtual IP's new
+ * host. Without TCP keepalive it would wait for its own timeout.
+ */
+const KEEPALIVE_MS = 1_000;
 
 /** A client with one file that it writes to. Its calls end when they are acknowledged, over as many connections as that takes. */
 export interface Client {
@@ -48,6 +53,7 @@ export async function smbClient(name: string): Promise<Client> {
     const next = await TcpSmbClient.connect(VIRTUAL_IP, guid, CONNECT_MS).catch(() => null);
     if (next === null) return;
     talker = next;
+    next.socket.setKeepAlive(true, KEEPALIVE_MS);
     const isIn =
       (await next.negotiate()).status === 0 &&
       (await next.logon("anna", PASSWORD, previous)) === 0 &&
@@ -100,6 +106,7 @@ export function davClient(name: string): Client {
       request({ ...target, method: "PUT", auth: `anna:${PASSWORD}`, agent }, (response) =>
         resolve(response.resume().statusCode ?? 0),
       )
+        .on("socket", (socket) => socket.setKeepAlive(true, KEEPALIVE_MS))
         .on("error", () => resolve(0))
         .end(content);
     });
