@@ -217,7 +217,7 @@ export class TestCluster {
           if (early !== null && early !== undefined) {
             throw new Error(`${name} ended with ${early}: ${(await this.running.get(name)?.ended)?.stderr}`);
           }
-          const answer = await fetch(`http://${this.node(name).http}/readyz?verbose`);
+          const answer = await fetch(`http://${this.node(name).http}/readyz?verbose&exclude=not-cordoned`);
           // At the deadline this is what the failure tells.
           if (!answer.ok) throw new Error(await answer.text());
           return true;
