@@ -19,6 +19,8 @@ export interface TransferDeps {
 }
 
 const RELEASE_TIMEOUT_MS = 5_000;
+/** The longest that a graceful close of an SMB connection takes. */
+const SMB_CLOSE_MS = 3_000;
 const CALL_TIMEOUT_MS = 5_000;
 /** Safety net behind the events: how often operations are looked at while one runs. */
 const LOOK_MS = 100;
@@ -294,7 +296,9 @@ export class Transfers {
         moveSession: { fence, handleId, to: item.to ?? "", toIncarnation, operationId: id, forced: true },
       };
     }
-    if (session.connected && this.#prepareLeftMs(id) > 0) return null;
+    // An SMB client cannot follow its session: its node closes the connection first, once every request has its response.
+    const closesFirst = (session.id ?? 0) >= limits.proposedSessionIdMin && !item.handleId?.length;
+    if (session.connected && this.#prepareLeftMs(id) + (closesFirst ? SMB_CLOSE_MS : 0) > 0) return null;
     const key = keyOf(id, item);
     const attempt = this.#attempts.get(key) ?? { count: 0, askedAtMs: Number.NEGATIVE_INFINITY };
     const nowMs = this.#runtime.clock.monotonicMs();

@@ -27,7 +27,7 @@ export class OneMember {
   }
 
   /** A session owned by `node`; its id. */
-  open(node: string, tag: number): number {
+  open(node: string, tag: number, sessionId = 0): number {
     const result = this.apply({
       openSession: {
         clientGuid: new Uint8Array(16).fill(tag),
@@ -37,6 +37,7 @@ export class OneMember {
         nodeIncarnation: this.machine.node(node)?.incarnation ?? 1,
         resumeToken: new Uint8Array(16).fill(tag),
         timeoutMs: 60_000,
+        sessionId,
       },
     });
     if (result.error) throw new Error(result.error.message ?? "refused");

@@ -3,6 +3,7 @@ import { planTransfer } from "../../src/coordinator/transfer-plan.js";
 import { Transfers } from "../../src/coordinator/transfers.js";
 import { ErrorCode, type HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
+import { limits } from "../../src/wire/limits.js";
 import { World } from "../client/world.js";
 import { OneMember } from "./one-member.js";
 
@@ -210,6 +211,17 @@ describe("coordinator: transfers", () => {
     assert.equal(member.machine.node("n1")?.draining, true);
     assert.equal(freezes.length, ids.length);
     assert.ok(Math.max(...freezes) <= 20, `longest freeze ${Math.max(...freezes)} ms`);
+  });
+
+  it("gives an SMB session time to close its connection, and moves it all the same if it does not", async () => {
+    const { world, member, begin, ended } = made();
+    member.apply({ raiseLevel: { level: 2, clusterUid: "0".repeat(32) } });
+    const id = member.open("n1", 1, limits.proposedSessionIdMin + 1);
+    await begin({ sessionId: id, to: "n2", operationId: "op-1" });
+    await world.pass(2_000);
+    assert.deepEqual([member.machine.session(id)?.owner, member.machine.session(id)?.frozenBy], ["n1", ""]);
+    await ended("op-1");
+    assert.equal(member.machine.session(id)?.owner, "n2");
   });
 
   it("is driven on by the next leader", async () => {

@@ -97,11 +97,16 @@ export class Connection {
     }
   }
 
+  /** Anybody can cause such a line without a login, so their rate is bounded. */
+  logRefusal(reason: string, { user = "", message }: { user?: string; message?: string } = {}): void {
+    this.server.refusals.note({ protocol: "smb", address: this.address, user, reason }, message);
+  }
+
   /** Ends the connection for what the client has sent. */
   abort(thrown: unknown): void {
     const { address, server } = this;
     if (thrown instanceof MalformedMessage || thrown instanceof SmbError)
-      server.rejections.add("an SMB client was cut off", { address, reason: thrown.message });
+      this.logRefusal(thrown.message, { message: "an SMB client was cut off" });
     else server.runtime.log.error({ address, error: (thrown as Error).stack }, "internal error");
     this.end();
   }
@@ -254,8 +259,8 @@ export class Connection {
   }
 
   /** Ends the connection once every request that has arrived has its response. */
-  closeGracefully(quietWithinMs: number): Promise<void> {
-    this.closing ??= closeGracefully(this, quietWithinMs);
+  closeGracefully(): Promise<void> {
+    this.closing ??= closeGracefully(this);
     return this.closing;
   }
 

@@ -81,6 +81,8 @@ async function list(request: Request, open: Open, cursor: Cursor, page: Page): P
 function cursorOf(open: Open, pattern: string, flags: number): Cursor {
   const again = (flags & (Flag.RESTART | Flag.REOPEN)) !== 0;
   if (open.cursor !== null && !again) return open.cursor;
+  // The position is lost with the connection, and so is the pattern: starting again would return other names, and some twice.
+  if (open.isReconnected && !again && pattern === "") throw new SmbError(Status.INVALID_PARAMETER);
   // A restart alone goes on with the old pattern where it names none.
   const kept = pattern === "" && open.cursor !== null ? open.cursor.pattern : pattern || "*";
   open.cursor = { pattern: kept, after: "", dots: 0, begun: false, ended: false };

@@ -31,7 +31,6 @@ const setupRequest = body(25, {
 });
 const setupAnswer = body(9, { flags: u16(2), tokenOffset: u16(4), tokenLength: u16(6) });
 
-const LOGIN_REJECTED = "SMB login rejected";
 const BIND = 1;
 const MUST_ENCRYPT = 4;
 const TOKEN_AT = 72;
@@ -107,12 +106,13 @@ function checkJoins(request: Request): void {
 }
 
 /** Sessions that are not authenticated yet have a lower limit: anybody can begin one. */
-function checkSessionLimits({ sessions, server, address }: Connection): void {
+function checkSessionLimits(connection: Connection): void {
+  const { sessions } = connection;
   let unauthenticated = 0;
   for (const { user } of sessions.values()) if (user === null) unauthenticated += 1;
   if (unauthenticated < limits.smbSessionsMax && sessions.size < SESSIONS_PER_CONNECTION_MAX) return;
   const reason = `the connection has ${sessions.size} sessions, ${unauthenticated} of them not authenticated yet`;
-  server.rejections.add(LOGIN_REJECTED, { address, reason });
+  connection.logRefusal(reason);
   throw new SmbError(Status.INSUFFICIENT_RESOURCES);
 }
 
@@ -193,9 +193,8 @@ function whyNotProven({ connection }: Request, claim: Authentication): string {
     : "the user has no NT hash: set the password with `holdfast users passwd`";
 }
 
-function reject({ connection }: Request, status: number, reason: string, user?: string): never {
-  const { server, address } = connection;
-  server.rejections.add(LOGIN_REJECTED, { address, reason, ...(user === undefined ? {} : { user }) });
+function reject({ connection }: Request, status: number, reason: string, user = ""): never {
+  connection.logRefusal(reason, { user });
   throw new SmbError(status);
 }
 

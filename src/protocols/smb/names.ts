@@ -75,22 +75,3 @@ export function componentsOf(name: string): string[] {
   }
   return components;
 }
-
-/** The path as the client has sent it, without the mapping. */
-export function pathOf(name: string): string {
-  return componentsOf(name).join("/");
-}
-
-const ASCII = /^[\0-\x7f]*$/;
-
-/** Equal for names that differ only in case or Unicode form. As on Windows, no letter becomes two. */
-export function foldCase(name: string): string {
-  if (ASCII.test(name)) return name.toUpperCase();
-  return Array.from(name.normalize("NFC"), upcase).join("");
-}
-
-/** The simple uppercase mapping of one character. */
-export function upcase(character: string): string {
-  const upper = character.toUpperCase();
-  return upper.length === character.length ? upper : character;
-}

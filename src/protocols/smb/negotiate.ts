@@ -160,12 +160,13 @@ function commonDialect(server: SmbServer, offered: readonly number[]): number | 
   return Object.values(DIALECTS).find((each) => each >= minDialectOf(server) && offered.includes(each));
 }
 
-function logNoDialect({ server, address }: Connection, offered: string): void {
+function logNoDialect(connection: Connection, offered: string): void {
+  const { server } = connection;
   const floor = minDialectOf(server);
   const setting = floor > (server.minDialect ?? 0) && server.encrypt ? "smb.encrypt" : "smb.minDialect";
   const needs = floor === Dialect.SMB_2_0_2 ? "the server" : setting;
   const reason = `the client offers ${offered}; ${needs} requires SMB ${dialectName(floor)} or later`;
-  server.rejections.add("SMB negotiation rejected", { address, reason });
+  connection.logRefusal(reason, { message: "SMB negotiation refused" });
 }
 
 function capabilitiesOf({ multichannel = true }: SmbServer, dialect: number): number {

@@ -1,4 +1,4 @@
-import { foldCase } from "./names.js";
+import { folded } from "../../wire/folded.js";
 
 /** A pattern is a name component (MS-FSA 2.1.5.6.3). Matching costs its length times that of the name. */
 export const PATTERN_LENGTH_MAX = 255;
@@ -12,8 +12,8 @@ export function isPattern(text: string): boolean {
 /** Tells which names a pattern means (MS-FSA 2.1.4.4); case does not matter. */
 export function matcher(pattern: string): (name: string) => boolean {
   if (pattern === "*") return () => true;
-  const masks = masksOf(foldCase(pattern));
-  return (name) => matches(masks, foldCase(name));
+  const masks = masksOf(folded(pattern));
+  return (name) => matches(masks, folded(name));
 }
 
 /** Follows all ways through the pattern at once, so that no pattern takes long. */

@@ -5,11 +5,11 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { Door, Protocol } from "../api.js";
 import type { GuessGuard } from "../users/guess-guard.js";
+import { RefusalLog } from "../users/refusal-log.js";
 import type { Users } from "../users/users.js";
 import { Clients } from "./clients.js";
 import { Connection, type Wire } from "./connection.js";
 import { LeftOpens } from "./opens.js";
-import { RejectionLog } from "./rejections.js";
 import { Framer, frameOf } from "./frames.js";
 
 /** What the connections of a node share. */
@@ -27,7 +27,7 @@ export interface SmbServer {
   readonly minDialect?: number;
   /** False: SMB2_GLOBAL_CAP_MULTI_CHANNEL is not announced. */
   readonly multichannel?: boolean;
-  readonly rejections: RejectionLog;
+  readonly refusals: RefusalLog;
   readonly guid: Buffer;
   readonly clients: Clients;
   readonly leftOpens: LeftOpens;
@@ -38,15 +38,12 @@ export interface SmbServer {
 /** A client whose machine is gone is noticed after this and a few questions more. */
 const KEEP_ALIVE_MS = 10_000;
 
-/** How long a node that stops waits for a pause in the requests of a client. */
-const QUIET_WITHIN_MS = 250;
-
 const GOODBYE_MS = 1_000;
 const COPIED_MAX = 16 * 1024;
 
 /** SMB 2 and 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
-  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "rejections" | "draining">,
+  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "refusals" | "draining">,
   door: Door,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
@@ -55,14 +52,14 @@ export function smbProtocol(
     guid,
     clients: new Clients(),
     leftOpens: new LeftOpens(),
-    rejections: new RejectionLog(parts.runtime),
+    refusals: new RefusalLog(parts.runtime),
     draining: false,
   };
   const links = new Map<Connection, Socket>();
   const drain = async () => {
     if (!server.draining) door.close();
     server.draining = true;
-    await Promise.all([...links.keys()].map((connection) => connection.closeGracefully(QUIET_WITHIN_MS)));
+    await Promise.all([...links.keys()].map((connection) => connection.closeGracefully()));
   };
   return {
     name: "smb",

@@ -101,8 +101,7 @@ export class Session {
     if (notice.handleClosed) this.forget(persistentOf(notice.handleClosed));
     if (notice.closing) void this.closing();
     // Requests that arrive once the session is frozen could not be answered here.
-    if (notice.moveSoon)
-      for (const connection of this.connections) void connection.closeGracefully(limits.moveSoonMs / 2);
+    if (notice.moveSoon) for (const connection of this.connections) void connection.closeGracefully();
     // The client knows one address: it reconnects there, and reclaims its handles from wherever they have gone.
     if (notice.moveTo || notice.handleMoved) this.hangUp();
   }
@@ -148,6 +147,8 @@ export class Session {
     if (this.closed) return;
     this.closed = true;
     for (const open of this.opens) {
+      // The last page of a listing may not have reached the client.
+      open.cursor = null;
       this.connection.server.leftOpens.keep(open);
       this.opens.remove(open);
     }

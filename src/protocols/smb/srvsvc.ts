@@ -1,4 +1,4 @@
-import { foldCase } from "./names.js";
+import { shareKey } from "../../wire/share-key.js";
 import { type Member, NdrReader, POINTER, structures, uint32s } from "./ndr.js";
 
 const NERR_SUCCESS = 0;
@@ -50,11 +50,11 @@ function netrShareEnum(input: NdrReader, shares: readonly string[]): Buffer {
 /** MS-SRVS 3.1.4.10. */
 function netrShareGetInfo(input: NdrReader, shares: readonly string[]): Buffer {
   input.optionalString();
-  const wanted = foldCase(input.string());
+  const wanted = shareKey(input.string());
   const level = input.uint32();
   const infoOf = SHARE_INFO.get(level);
   if (infoOf === undefined) return failure(level, SHARE_ARMS.includes(level), ERROR_INVALID_LEVEL);
-  const name = [...shares, IPC].find((each) => foldCase(each) === wanted);
+  const name = [...shares, IPC].find((each) => shareKey(each) === wanted);
   return name === undefined ? failure(level, true, NERR_NET_NAME_NOT_FOUND) : success(level, infoOf(name));
 }
 

@@ -1,8 +1,8 @@
+import { shareKey } from "../../wire/share-key.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access as rights } from "../../wire/access.js";
 import { body, part, u16, u32, u8 } from "./layout.js";
-import { foldCase } from "./names.js";
 import type { Body, Request } from "./request.js";
 import type { ShareRight } from "../../filenode/api.js";
 import { closeAll } from "./close.js";
@@ -37,13 +37,13 @@ export function treeConnect(request: Request): Body {
   // Of \\server\share the server is the node that was reached.
   const path = part(message, pathOffset, pathLength).toString("utf16le").split("\\");
   const name = path.at(-1) ?? "";
-  const folded = foldCase(name);
+  const key = shareKey(name);
   const shares = connection.server.shares();
   const share =
     shares.find((each) => each.name === name) ??
-    shares.find((each) => foldCase(each.name ?? "") === folded) ??
+    shares.find((each) => shareKey(each.name ?? "") === key) ??
     null;
-  if (share === null && folded !== "IPC$") throw new SmbError(Status.BAD_NETWORK_NAME);
+  if (share === null && key !== "IPC$") throw new SmbError(Status.BAD_NETWORK_NAME);
   const right = share === null ? "write" : rightOf(session, share);
   if (right === "none") throw new SmbError(Status.ACCESS_DENIED);
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(Status.INSUFFICIENT_RESOURCES);

@@ -2,9 +2,9 @@ import type { ShareRight } from "../../../src/filenode/api.js";
 import type { MemoryFaults } from "../../../src/memory/memory-vfs.js";
 import { Clients } from "../../../src/protocols/smb/clients.js";
 import { LeftOpens } from "../../../src/protocols/smb/opens.js";
-import { RejectionLog } from "../../../src/protocols/smb/rejections.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
 import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
+import { RefusalLog } from "../../../src/protocols/users/refusal-log.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { SmbClient } from "./client.js";
@@ -22,7 +22,7 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
     guid: Buffer.alloc(16, number),
     clients: new Clients(),
     leftOpens: new LeftOpens(),
-    rejections: new RejectionLog(at.runtime),
+    refusals: new RefusalLog(at.runtime),
     draining: false,
   };
 }

@@ -1,6 +1,5 @@
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { bytes, part, struct, u16, u32, utf16 } from "../layout.js";
-import { upcase } from "../names.js";
 import { rc4 } from "./rc4.js";
 
 const SIGNATURE = Buffer.from("NTLMSSP\0", "latin1");
@@ -159,6 +158,12 @@ const NEWER_LETTERS = new RegExp(
     "\u026a-\u026c\u0271\u027d-\u0282\u0287\u0289\u028c\u029d-\u037d\u03d0-\u03e1\u03f0-\u03fb\u0450\u045d\u048b-\u048f" +
     "\u04c6\u04ca\u04ce\u04cf\u04ed\u04f7\u04fb-\u052f\u10d0-\u1d8e\u1e9b\u1efb-\u1eff\u2c30-\uabbf]",
 );
+
+/** The simple uppercase mapping: no letter becomes two. */
+function upcase(letter: string): string {
+  const upper = letter.toUpperCase();
+  return upper.length === letter.length ? upper : letter;
+}
 
 /** NTOWFv2 is over the user name in uppercase (MS-NLMP 3.3.2), and clients differ in what that is. */
 function uppercaseForms(name: string): string[] {

@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { Status } from "../../../src/protocols/smb/errors.js";
+import { Command } from "../../../src/protocols/smb/header.js";
+import { context, fixed, PASSWORD, SmbClient } from "./client.js";
+import { listRequest, must, namesIn, OPEN_DIRECTORY, send } from "./requests.js";
+import { client, SmbWorld } from "./world.js";
+
+const CREATE_GUID = Buffer.alloc(16, 0xc5);
+const PERSISTENT = Buffer.from([2, 0, 0, 0]);
+const [RESTART_SCANS, RETURN_SINGLE_ENTRY] = [1, 2];
+
+describe("SMB: listings and free space", () => {
+  for (const failsOver of [false, true])
+    it(`a listing does not go on with other names after ${failsOver ? "a failover" : "a reconnect"}`, async () => {
+      const world = new SmbWorld();
+      const [first, second] = [await world.server("n1"), await world.server("n2")];
+      const anna = await client(first);
+      for (const name of ["d\\", "d\\0.doc", "d\\1.tmp", "d\\2.tmp"])
+        assert.equal((await anna.create(name, { options: name.endsWith("\\") ? 1 : 0 })).status, 0);
+      const durable = Buffer.concat([Buffer.alloc(4), PERSISTENT, Buffer.alloc(8), CREATE_GUID]);
+      const { file } = await anna.create("d", {
+        ...OPEN_DIRECTORY,
+        contexts: context.list(["DH2Q", durable]),
+      });
+      assert.deepEqual(namesIn((await must(anna, listRequest(file, "*.tmp", RETURN_SINGLE_ENTRY))).body), [
+        "1.tmp",
+      ]);
+
+      if (failsOver) world.lose("n1");
+      else anna.connection.end();
+      const again = new SmbClient(failsOver ? second : first, anna.guid);
+      await again.negotiate();
+      await again.logon("anna", PASSWORD, anna.sessionId);
+      await again.connectTree();
+      const back = await again.create("d", {
+        contexts: context.list(["DH2C", Buffer.concat([file, CREATE_GUID, PERSISTENT])]),
+      });
+      assert.equal(back.status, 0);
+      assert.equal((await send(again, listRequest(back.file, ""))).status, Status.INVALID_PARAMETER);
+      const restarted = await must(again, listRequest(back.file, "*.tmp", RESTART_SCANS));
+      assert.deepEqual(namesIn(restarted.body), ["1.tmp", "2.tmp"]);
+      assert.equal((await send(again, listRequest(back.file, ""))).status, Status.NO_MORE_FILES);
+    });
+
+  it("blocks that are reserved for root do not count as free", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { vfs } = world.nodes.get("n1") ?? assert.fail();
+    vfs.space = async () => ({ totalBytes: 250 * 4_096, freeBytes: 240 * 4_096, availableBytes: 78 * 4_096 });
+    const { file } = await anna.create("", OPEN_DIRECTORY);
+    const { body } = await anna.must(
+      Command.QUERY_INFO,
+      fixed(41, { u8_2: 2, u8_3: 7, u32_4: 32, b_24: file }),
+    );
+    assert.deepEqual(
+      [8, 16, 24].map((at) => body.readBigUInt64LE(at)),
+      [250n, 78n, 78n],
+    );
+  });
+});
