@@ -198,7 +198,8 @@ async function startFileNode(
   if (fence !== null) fence.lease = lease;
   coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
   for (const keeper of keepers) keeper.onRemount = () => lease.remounted();
-  const shares = new Map(keepers.map((keeper) => [keeper.share, keeper.forClients(lease)]));
+  const served = new Map(keepers.map((keeper) => [keeper.share, keeper.forClients(lease)]));
+  const shares = fence?.watch(served) ?? served;
   if (config.fence.copyOnTakeover)
     log.warn(
       {
@@ -213,12 +214,13 @@ async function startFileNode(
     runtime,
     coordinator: client,
     lease,
-    shares: fence?.watch(shares) ?? shares,
+    shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
     ...(rights === undefined ? {} : { rights }),
   });
   const { replica, security, users } = parts;
   const protocols = protocolsOf({ config, runtime, replica, fileNode, shares, grpc, security, users });
+  if (fence !== null) lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
   return {
     coordinator,
     transfers,

@@ -7,6 +7,8 @@ export interface Protocol {
   start(): Promise<void>;
   /** Reads files of its own anew, such as a certificate. */
   reload?(): void;
+  /** The node was taken for dead. Clients may have repeated elsewhere what it holds of theirs: none of that may be done any more. */
+  abandon?(): void;
   /** The node is about to stop: it still serves its sessions, and opens no new ones. */
   prepareStop?(): void;
   /** Takes no new clients, and answers what runs. */

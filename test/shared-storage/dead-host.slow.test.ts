@@ -145,6 +145,8 @@ for (const storage of ["ceph", "gluster"] as const)
         // Its mount stops first, so that writes are in its kernel when it dies.
         victim.mountProcess?.kill("SIGSTOP");
         await until("writes wait", WITHIN_MS, () => writers.every(({ waitingMs }) => waitingMs > 40));
+        // To find all its processes takes a moment, which is no part of the pause.
+        victim.process?.kill("SIGSTOP");
         await victim.die();
         await allWrite(writers);
         await stop(writers);

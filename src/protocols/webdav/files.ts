@@ -52,11 +52,13 @@ export class Files {
     private readonly sessions: Sessions,
     private readonly client: Client,
     private readonly runtime: Runtime,
+    /** True once the request must not get another session. */
+    private readonly isAbandoned: () => boolean = () => false,
   ) {}
 
   /** The same in the name of another user. */
   as(principal: string): Files {
-    return new Files(this.sessions, { ...this.client, principal }, this.runtime);
+    return new Files(this.sessions, { ...this.client, principal }, this.runtime, this.isAbandoned);
   }
 
   /** The names of all shares. */
@@ -170,6 +172,7 @@ export class Files {
     for (;;) {
       try {
         const session = await this.sessions.of(this.client);
+        if (this.isAbandoned()) throw new Unavailable("the node has lost its sessions");
         session.usedMs = this.runtime.clock.monotonicMs();
         return session;
       } catch (thrown) {

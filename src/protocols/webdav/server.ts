@@ -96,6 +96,7 @@ export function webdavProtocol(parts: DavParts, door: Door): Protocol {
       await door.listen((socket) => dav.take(socket));
     },
     reload: () => parts.certificate?.reload(),
+    abandon: () => dav.abandon(),
     async drain() {
       door.close();
       await dav.drain();
@@ -118,6 +119,7 @@ class WebDav {
   private running = 0;
   private quiet = (): void => {};
   private draining = false;
+  private readonly abandoned = new WeakSet<Socket>();
 
   constructor(private readonly parts: DavParts) {
     const { node, runtime, view, certificate, silenceMs = SILENCE_MS } = parts;
@@ -151,6 +153,12 @@ class WebDav {
     socket.once("close", () => this.sockets.delete(socket));
     socket.setNoDelay(true);
     this.http.emit("connection", socket);
+  }
+
+  /** A request that waits here, or unread in its socket, would go on in a new session and overwrite what its client wrote since. */
+  abandon(): void {
+    for (const socket of this.pending.keys()) this.abandoned.add(socket);
+    for (const socket of this.sockets) socket.destroy();
   }
 
   async drain(): Promise<void> {
@@ -194,7 +202,9 @@ class WebDav {
       const handler = handlerOf(method);
       urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
       const client = { principal: user.principal, address: origin.address };
-      const files = new Files(this.server.sessions, client, this.parts.runtime);
+      const files = new Files(this.server.sessions, client, this.parts.runtime, () =>
+        this.abandoned.has(socket),
+      );
       await this.run(new Exchange(this.server, request, response, user, urls, files), handler);
     } catch (thrown) {
       this.refuse(request, response, thrown, urls);
