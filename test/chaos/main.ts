@@ -9,6 +9,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { hasNetem } from "../lab/links.js";
+import { until } from "../until.js";
 import { checkRun, type Verdict } from "./checks.js";
 import { ChaosCluster, type ChaosNode } from "./cluster.js";
 import { FAULTS, type Fault } from "./faults.js";
@@ -101,6 +102,9 @@ async function untilLeader(cluster: ChaosCluster): Promise<NodeRow> {
 
 /** Once nothing disturbs it any more, the cluster keeps its leader, and every node knows it. */
 async function checkStable(cluster: ChaosCluster, violations: string[]): Promise<void> {
+  // The last fault may have restarted a node. One that never answers is a violation below.
+  const answer = async () => (await cluster.probe()).length === cluster.nodes.length;
+  await until("all nodes answer", LEADER_WITHIN_MS, answer).catch(() => {});
   const before = await untilLeader(cluster);
   await pause(STABLE_MS);
   const rows = await cluster.probe();
