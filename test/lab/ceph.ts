@@ -115,3 +115,26 @@ export function cephStorage(network: Network, mountOptions: readonly string[] = 
     },
   };
 }
+
+/** In a guest: the guest kernel's CephFS client on each host, for servers that `cephStorage` runs outside the guest. */
+export function cephKernelStorage(network: Network, mountOptions: readonly string[] = []): Storage {
+  return {
+    async start(server) {
+      // The storage host outside has the same address.
+      await server.cable("down");
+      await network.plugIntoGuest();
+    },
+    async mount(host, path) {
+      await host.must([
+        "mount",
+        "-t",
+        "ceph",
+        ":/",
+        path,
+        "-o",
+        [`name=${host.name}`, ...mountOptions].join(","),
+      ]);
+      return undefined;
+    },
+  };
+}

@@ -8,7 +8,7 @@ import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
 import { ADDRESSES, NODE_NAMES, PORTS } from "./addresses.js";
-import { cephStorage } from "./ceph.js";
+import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
 import { hasVirtualIp, isSeenReady } from "./keepalived.js";
@@ -37,6 +37,7 @@ const GUEST_TIMING = {
 export type { StorageKind };
 
 export interface LabOptions {
+  /** `ceph` is mounted with ceph-fuse, but in a guest with the kernel's client. */
   readonly storage: StorageKind;
   /** Runs keepalived on each node's host. */
   readonly virtualIp?: boolean;
@@ -68,7 +69,7 @@ export function missing(
 }
 
 function storageOf(network: Network, { storage, mountOptions, volumeOptions }: LabOptions): Storage {
-  if (storage === "ceph") return cephStorage(network, mountOptions);
+  if (storage === "ceph") return (IN_GUEST ? cephKernelStorage : cephStorage)(network, mountOptions);
   if (storage === "gluster") return glusterStorage(network, mountOptions, volumeOptions);
   if (storage === "nfs") return nfsStorage(network.directory, mountOptions, volumeOptions);
   return localStorage(network.directory);

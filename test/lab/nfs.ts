@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { ADDRESSES } from "./addresses.js";
 import type { Storage } from "./storage.js";
 
+/** `nosharecache` only because the hosts share a kernel, which could give their mounts one page cache. */
 export const NFS_MOUNT_OPTIONS = ["vers=4.2", "noac", "lookupcache=none", "nosharecache"];
 
 /** Arguments: the exported directory, then pairs of a file in /proc/fs/nfsd and its value. */

@@ -53,8 +53,9 @@ function machineCommand(
 ): string[] {
   const kernel = join(directory, "kernel");
   if (kind === "uml") {
-    // Each system call of the guest is a switch between two processes, which is far cheaper on one CPU.
-    const cpu = /^Cpus_allowed_list:.*?(\d+)$/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? "0";
+    // Each system call of the guest is a switch between two processes, which is far cheaper on one CPU. This takes the one
+    // that the scheduler chose for this process (field 39 in proc_pid_stat(5)), so that guests spread.
+    const cpu = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ")[36] ?? "0";
     return [
       ...[
         "env",

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { ADDRESSES } from "../addresses.js";
+import { cephStorage } from "../ceph.js";
 import type { Host } from "../host.js";
-import { missingPrograms } from "../needs.js";
+import { missingPrograms, STORAGE_PROGRAMS } from "../needs.js";
 import { joinNetwork } from "../namespaces.js";
 import { CHECKOUT, Network } from "../network.js";
 import { IN_GUEST } from "../processes.js";
@@ -20,11 +22,16 @@ export interface GuestSite {
   readonly guest: Guest;
 }
 
-export async function startGuestSite(kernel: KernelKind): Promise<GuestSite> {
+/** What a lab in a guest can mount. */
+type GuestStorage = "nfs" | "ceph";
+
+export async function startGuestSite(kernel: KernelKind, storage: GuestStorage = "nfs"): Promise<GuestSite> {
   const network = await Network.create();
   try {
     const terminal = await network.add("terminal", "10.77.0.8");
     joinNetwork(terminal.pid);
+    // Ceph's servers are too heavy for the guest. It finds their /etc/ceph, as every host does.
+    if (storage === "ceph") await cephStorage(network).start(await network.add("storage", ADDRESSES.storage));
     return { network, terminal, guest: await Guest.start(network, { kernel, memoryMb: MEMORY_MB }) };
   } catch (error) {
     await network.close();
@@ -52,7 +59,7 @@ export async function runInside(
  */
 export function describeInGuest(
   title: string,
-  options: { readonly file: string; readonly kernel: KernelKind; readonly programs?: Record<string, string> },
+  options: { readonly file: string; readonly kernel: KernelKind; readonly storage: GuestStorage },
   body: (this: Mocha.Suite) => void,
 ): void {
   if (IN_GUEST) return void describe(title, body);
@@ -62,12 +69,12 @@ export function describeInGuest(
     after(() => site?.network.close());
 
     it("passes in a guest", async function () {
-      const why = missingPrograms({ ...guestPrograms(options.kernel), ...options.programs });
+      const why = missingPrograms({ ...guestPrograms(options.kernel), ...STORAGE_PROGRAMS[options.storage] });
       if (why !== null) {
         console.log(`      SKIPPED: ${why}`);
         this.skip();
       }
-      site = await startGuestSite(options.kernel);
+      site = await startGuestSite(options.kernel, options.storage);
       const mocha = join(CHECKOUT, "node_modules", "mocha", "bin", "mocha.js");
       const flags = ["--no-config", "--exit", "--forbid-pending", "--fail-zero", "--fgrep", title];
       const code = await runInside(site, mocha, [...flags, relative(CHECKOUT, fileURLToPath(options.file))]);
