@@ -214,6 +214,19 @@ describe("a share whose files belong to other users, served by an unprivileged n
     assert.equal((await must({ list: { share, path } })).list?.entries?.length, 2);
   });
 
+  it("what the node may not read, write or delete is refused at the open", async () => {
+    const [secret, readable] = [file(directory(), 0o600), file(directory(), 0o644)];
+    await denied(opening(secret, access.readData));
+    await denied(opening(directory(0o700), access.readData));
+    await denied(opening(readable, access.genericWrite));
+    await denied(opening(file(directory(0o755)), access.delete, { deleteOnClose: true }));
+    await open(secret, access.readAttributes);
+    const handle = await open(readable, access.maximumAllowed);
+    await must({ read: { handle, length: 3 } });
+    const { error } = await send({ write: { handle, data: Buffer.from("x") } });
+    assert.doesNotMatch(error?.message ?? "EACCES", /EACCES/);
+  });
+
   it("a file with an attribute that the node cannot copy is written in place, and not fenced", async () => {
     const path = file(directory(), 0o664, SERVICE_ID);
     await attributes.set(at(path), NT_ACL, Buffer.from("acl"));

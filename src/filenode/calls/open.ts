@@ -9,6 +9,7 @@ import { perform } from "../effect-runs.js";
 import { descriptor, dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../handles.js";
 import type { OpenHandle, OwnedSession } from "../sessions.js";
 import { baseName, clientName, clientPath, refuseOtherSpelling } from "../paths.js";
+import { permittedOpen } from "../permissions.js";
 import { checkGuid } from "./attach.js";
 import { overtaken } from "./effect.js";
 import { type Call, findHandle, needLevel, type Reply, executeToEnd } from "./call.js";
@@ -54,7 +55,8 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(wish, stat)))) continue;
     try {
-      const command = openCommand(call, wish, path, handleId, observed(stat, revision));
+      const permitted = stat === null ? wish : await permittedOpen(vfs, path, stat, wish);
+      const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
       if (askedPath !== "" && command.openHandle) command.openHandle.askedPath = askedPath;
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
       if (stat === null || !CUTS.has(request.disposition ?? 0))
