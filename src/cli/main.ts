@@ -12,7 +12,7 @@ function failed(thrown: unknown, words: readonly string[]): number {
   const error = HoldfastError.from(thrown);
   const next = error.extras.next;
   const line = `${error.codeName}: ${error.message}${next === undefined ? "" : `. Next: ${next}`}`;
-  const shares = words.flatMap((word) => /^([\w.-]+):\//.exec(word)?.[1] ?? []);
+  const shares = words.flatMap((word) => /^([^:/]+):\//.exec(word)?.[1] ?? []);
   process.stderr.write(`holdfast: ${printable(typedPaths(line, new Set(shares)))}\n`);
   if (process.env["HOLDFAST_DEBUG"] !== undefined) process.stderr.write(`${error.stack ?? ""}\n`);
   return exitCodeOf(error);

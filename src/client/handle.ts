@@ -5,6 +5,7 @@ import { fromBigInt, type v1 } from "../wire/index.js";
 import type { AccessOption, DispositionOption } from "./access.js";
 import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
+import { shareKey } from "../wire/share-key.js";
 import { parsePath } from "./paths.js";
 
 /** A byte range; up to 2^64-1, so bigints are welcome. */
@@ -306,7 +307,7 @@ export class Handle {
 
   #sameShare(target: string): string {
     const parsed = parsePath(target);
-    if (parsed.share !== this.#state.share)
+    if (shareKey(parsed.share) !== shareKey(this.#state.share))
       throw new HoldfastError(
         ErrorCode.INVALID_PARAMETER,
         `${target} is in another share than ${this.path}`,

@@ -10,6 +10,7 @@ import { dispatch } from "./calls/dispatch.js";
 import { orphansOf } from "./calls/orphans.js";
 import { endPassing } from "./calls/passing.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
+import { withConfiguredShare } from "./calls/share-names.js";
 import type { NodeCore } from "./core.js";
 import { connectedSession } from "./load-session.js";
 import { sameBytes } from "../wire/same-bytes.js";
@@ -37,7 +38,8 @@ export class Channel implements SessionChannel {
     return this.owned?.record ?? null;
   }
 
-  async call(request: v1.IFileRequest): Promise<v1.IFileResponse> {
+  async call(asked: v1.IFileRequest): Promise<v1.IFileResponse> {
+    const request = withConfiguredShare(this.core, asked);
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {

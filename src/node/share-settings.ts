@@ -10,10 +10,15 @@ import type { NodeConfig } from "./config.js";
 type Share = NodeConfig["shares"][number];
 
 /** What the cluster grants on a share, by a node's configuration. */
-export function settingsOf({ name, leases, handleTimeoutMs }: Share): v1.IShareRecord {
+export function settingsOf({
+  name,
+  leases,
+  handleTimeoutMs,
+  continuouslyAvailable = true,
+}: Share): v1.IShareRecord {
   return {
     name,
-    continuouslyAvailable: true,
+    continuouslyAvailable,
     scaleOut: leases === "read",
     leaseMask: 7,
     handleTimeoutMs: handleTimeoutMs ?? 0,
@@ -62,7 +67,7 @@ export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" 
     .filter((share) => !isInForce(replica, settingsOf(share)))
     .map(
       ({ name }) =>
-        `share ${name}: leases or handleTimeoutMs are set otherwise at another node, which started later: ` +
+        `share ${name}: leases, continuouslyAvailable or handleTimeoutMs are set otherwise at another node, which started later: ` +
         "make the configurations the same and start the nodes again",
     );
 }

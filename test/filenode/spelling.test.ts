@@ -7,6 +7,12 @@ import { TestClient, World } from "./world.js";
 /** Counts how often a folder is read. */
 class Counting extends MemoryVfs {
   reads = 0;
+  stats = 0;
+
+  override stat(path: string): ReturnType<MemoryVfs["stat"]> {
+    this.stats += 1;
+    return super.stat(path);
+  }
 
   override async *names(path: string): AsyncGenerator<readonly string[]> {
     this.reads += 1;
@@ -62,6 +68,36 @@ describe("names in other letters", () => {
     const missing = alice.openRequest("nowhere/New.txt", ignoreCase);
     await alice.refused(ErrorCode.OBJECT_PATH_NOT_FOUND, missing);
     await alice.refused(ErrorCode.OBJECT_PATH_NOT_FOUND, alice.openRequest("docs/new.txt/x", ignoreCase));
+  });
+
+  it("are matched in each component by mkdir, put, fetch and remove, as is the name of the share", async () => {
+    await folder("Caf\u00e9");
+    const at = (path: string) => ({ share: "DEMO", path, ignoreCase: true });
+    await alice.must({ makeDirectory: at("CAFE\u0301/Sub") });
+    await alice.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: at("caf\u00e9/SUB") });
+    await alice.must({ put: { ...at("caf\u00e9/sub/File"), content: Buffer.from("old"), size: 3 } });
+    const staged = { ...at("caf\u00e9/SUB/FILE"), staged: new Uint8Array(16).fill(1) };
+    await alice.must({ stage: { ...staged, data: Buffer.from("new") } });
+    await alice.must({ put: { ...staged, size: 3 } });
+    assert.deepEqual(await names("Caf\u00e9/Sub"), ["File"]);
+    const { fetched } = await alice.must({ fetch: at("caf\u00e9/sub/file") });
+    assert.equal(Buffer.from(fetched?.content ?? []).toString(), "new");
+    const request = alice.requestId();
+    const remove = at("caf\u00e9/sub/file");
+    await alice.must({ remove }, { request });
+    await alice.must({ remove }, { request, replay: true });
+    await alice.must({ remove: { ...at("CAF\u00c9"), directory: true, tree: true } });
+    assert.deepEqual(await names(), []);
+    await alice.refused(ErrorCode.UNKNOWN_SHARE, { stat: { share: "demos", path: "" } });
+  });
+
+  it("cost a number of lookups that is linear in the depth", async () => {
+    const depth = 40;
+    for (let n = 1; n <= depth; n++) await folder(Array(n).fill("d").join("/"));
+    vfs.stats = 0;
+    await alice.must({ stat: { share: "demo", path: Array(depth).fill("D").join("/"), ignoreCase: true } });
+    assert.ok(vfs.stats <= 3 * depth + 1, `${vfs.stats} stats`);
+    assert.equal(vfs.reads, depth);
   });
 
   it("are renamed to other letters of themselves, and replace what has them", async () => {

@@ -8,4 +8,9 @@ describe("files in texts", () => {
     for (const text of ["demo:/a", "demo: is open", "user:anna at 127.0.0.1:7401", "the-demo:a", "axb:c"])
       assert.equal(typed(text), text);
   });
+
+  it("also in a share whose name has spaces and signs", () => {
+    for (const share of ["Büro (alt", "admin$", "a$&b"])
+      assert.equal(typedPaths(`${share}:a is open`, [share]), `${share}:/a is open`);
+  });
 });

@@ -5,9 +5,10 @@ import type { Vfs, VfsStat } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { fileInfo } from "../handles.js";
 import { KernelGate } from "../kernel-gate.js";
-import { clientName, refuseOtherSpelling } from "../paths.js";
+import { clientName } from "../paths.js";
 import type { Call, Reply } from "./call.js";
 import { shareFor } from "./rights.js";
+import { pathMeant } from "./spelling.js";
 
 /** Files of one call that are open at once. */
 const OPEN_AT_ONCE = 16;
@@ -21,8 +22,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   const share = request.share ?? "";
   const vfs = shareFor(core, call.session, share, "read");
   const fetch = async (name: string, room: number): Promise<v1.IFetchReply> => {
-    const path = clientName(name).join("/");
-    await refuseOtherSpelling(vfs, path);
+    const path = await pathMeant(core, vfs, request, clientName(name).join("/"));
     return fetchOne(core, vfs, { share, path, room });
   };
   const path = request.path ?? "";

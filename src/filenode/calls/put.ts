@@ -7,13 +7,14 @@ import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../handles.js";
-import { clientName, clientPath, refuseOtherSpelling } from "../paths.js";
+import { clientName, clientPath } from "../paths.js";
 import { type Call, handleOf, needAccess, onHandle, position, type Reply } from "./call.js";
 import { type EffectWish, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions.js";
 import { shareFor } from "./rights.js";
+import { pathMeant } from "./spelling.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
 /** Takes a piece of content that has no name yet. Nothing of it goes through the log. */
@@ -27,8 +28,7 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name);
     return { done: {} };
   }
-  const path = clientName(request.path ?? "").join("/");
-  await refuseOtherSpelling(vfs, path);
+  const path = await pathMeant(core, vfs, request, clientName(request.path ?? "").join("/"));
   if (request.files?.length || request.folder) {
     const wish = request.folder ?? {};
     checkTime(wish.modified);
@@ -97,8 +97,8 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   await needPuts(core);
   const share = request.share ?? "";
   const vfs = shareFor(core, call.session, share, "write");
-  const path = clientName(request.path ?? "").join("/");
-  await refuseOtherSpelling(vfs, path);
+  const asked = clientName(request.path ?? "").join("/");
+  const path = await pathMeant(core, vfs, request, asked);
   const length = position(request.size, "size");
   const content = request.staged?.length ? undefined : wholeContent(request.content, length);
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
@@ -111,6 +111,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     length,
     description: v1.PutRequest.encode({ ...request, ...own }).finish(),
     parentKey: request.parentLeaseKey ?? null,
+    ...(request.ignoreCase ? { asked: { path: asked } } : {}),
     ...(handle === undefined ? {} : { handle }),
     ...(content === undefined ? {} : { data: content, dataDigest: digestOf(content) }),
   };

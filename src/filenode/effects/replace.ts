@@ -1,4 +1,5 @@
 import { closing } from "../../runtime/closing.js";
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsFile, VfsStat } from "../api.js";
@@ -29,6 +30,13 @@ export async function openExpected(
  * shorter than the intent says was cut already: cutting again could lose what another handle wrote since.
  */
 export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): Promise<EffectOutcome> {
+  const done = { fileId: effect.fileId, directory: false, createAction: v1.CreateAction.OVERWRITTEN };
+  const setsAttributes = (effect.attributes & KEPT_ATTRIBUTES) !== 0;
+  if (setsAttributes && run !== "first") {
+    // Its last step was done, and the file cannot be opened for writing any more.
+    const stat = await vfs.stat(effect.path);
+    if (stat?.fileId === effect.fileId && stat.readOnly && stat.size === 0) return { ...done, size: 0 };
+  }
   return closing(await openExpected(vfs, effect.path, effect.fileId), async (file) => {
     const before = await file.stat();
     const uncut = effect.sizeBefore > 0 && before.size >= effect.sizeBefore;
@@ -36,8 +44,10 @@ export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): P
     crashPoint("overwrite.truncated");
     await file.sync();
     crashPoint("overwrite.synced");
-    const size = (await file.stat()).size;
-    return { fileId: effect.fileId, size, directory: false, createAction: v1.CreateAction.OVERWRITTEN };
+    // MS-FSA 2.1.5.1.2: an overwritten file gets the attributes of the create. That of another user may refuse them.
+    if (setsAttributes)
+      await unless(ErrorCode.ACCESS_DENIED, vfs.setAttributes(effect.path, attributesOf(effect.attributes)));
+    return { ...done, size: (await file.stat()).size };
   });
 }
 

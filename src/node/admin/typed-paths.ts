@@ -3,8 +3,8 @@ export function typedPaths(text: string, shares: Iterable<string>): string {
   let typed = text;
   for (const share of shares)
     if (typed.includes(`${share}:`)) {
-      const name = share.replaceAll(".", "\\.");
-      typed = typed.replaceAll(new RegExp(`(?<![\\w.-])${name}:(?=[^/\\s])`, "g"), `${share}:/`);
+      const name = share.replace(/[.$^(){}[\]|*+?\\]/g, "\\$&");
+      typed = typed.replaceAll(new RegExp(`(?<![\\w.-])${name}:(?=[^/\\s])`, "g"), () => `${share}:/`);
     }
   return typed;
 }

@@ -1,10 +1,28 @@
 import { z } from "zod";
 import { limits } from "../../wire/limits.js";
-import { name } from "./fields.js";
+
+/** MS-FSCC 2.1.6. The limit counts UTF-16 code units. */
+const NAME_LENGTH_MAX = 80;
+const ILLEGAL = /["\\/[\]:|<>+=;,*?\p{Cc}\p{Surrogate}]/u;
+
+const name = z
+  .string()
+  .normalize("NFC")
+  .refine(
+    (text) => text !== "" && text.length <= NAME_LENGTH_MAX && !ILLEGAL.test(text),
+    `1 to ${NAME_LENGTH_MAX} characters, without control characters and " \\ / [ ] : | < > + = ; , * ?`,
+  )
+  .refine(
+    (text) => text === text.trim() && !text.startsWith("."),
+    "no space at either end, no dot at the start",
+  )
+  .refine((text) => text.toUpperCase() !== "IPC$", "another name: SMB keeps IPC$ for itself");
 
 /** One entry of `shares`. */
 export const shareSchema = z.strictObject({
-  name: name.describe("What clients call it."),
+  name: name.describe(
+    "What clients call it, in any case and Unicode form. Up to 80 characters; spaces, `$` and accents are allowed.",
+  ),
   path: z
     .string()
     .min(1)
@@ -45,6 +63,13 @@ export const shareSchema = z.strictObject({
     .describe(
       "What clients may cache: reads, writes and open handles, or reads alone. The node that starts last decides for the cluster.",
     ),
+  continuouslyAvailable: z
+    .boolean()
+    .optional()
+    .describe(
+      "`false`, for people's documents: only WebDAV's locks are persistent handles, so a client that has vanished blocks nobody, " +
+        "and other open files end with their node. `true` without it. The node that starts last decides for the cluster.",
+    ),
   handleTimeoutMs: z
     .number()
     .int()
@@ -52,6 +77,6 @@ export const shareSchema = z.strictObject({
     .max(limits.handleTimeoutMsMax)
     .optional()
     .describe(
-      `How long a handle waits for its client when that does not say; ${limits.handleTimeoutMsDefault} without it.`,
+      `How long a handle waits for its client when that does not say; without it ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for a persistent handle of SMB.`,
     ),
 });

@@ -85,15 +85,15 @@ export class Opens {
 
 const LEFT_MAX = 1_000;
 
-type Left = Pick<Open, "position" | "keptTime" | "cursor">;
+type Left = Pick<Open, "position" | "keptTime">;
 
 /** What only this node knows of the opens that wait for their clients. */
 export class LeftOpens {
   private readonly byHandle = new Map<string, Left>();
 
-  keep({ id, position, keptTime, cursor }: Open): void {
-    if (position === 0n && keptTime === null && cursor === null) return;
-    this.byHandle.set(persistentOf(id).toString("latin1"), { position, keptTime, cursor });
+  keep({ id, position, keptTime }: Open): void {
+    if (position === 0n && keptTime === null) return;
+    this.byHandle.set(persistentOf(id).toString("latin1"), { position, keptTime });
     const [oldest] = this.byHandle.keys();
     if (this.byHandle.size > LEFT_MAX && oldest !== undefined) this.byHandle.delete(oldest);
   }

@@ -208,7 +208,7 @@ function find(tx: Tx, command: Decoded<v1.IReconnectHandle>): HandleRow | null {
       (handle) =>
         handle.isInPlace &&
         handle.kind === v1.HandleKind.PERSISTENT &&
-        tx.store.share(handle.share)?.continuouslyAvailable,
+        (handle.putsOnly || tx.store.share(handle.share)?.continuouslyAvailable),
     );
   return byGuid ?? null;
 }

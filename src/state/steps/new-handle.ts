@@ -29,7 +29,7 @@ export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpen
   handle.shareBits = shareBits(command.shareMode);
   handle.disposition = command.disposition;
   handle.state = v1.HandleState.HANDLE_PENDING;
-  handle.kind = kindFor(command, share);
+  handle.kind = kindFor(tx, command, share);
   handle.deleteInitial = command.deleteOnClose;
   handle.putsOnly = levelOf(store.cluster.r) >= 2 && command.putsOnly;
   handle.timeoutMs = timeoutFor(command, share, handle.kind);
@@ -55,8 +55,14 @@ function copyInstance(instance: v1.IAppInstance): v1.IAppInstance {
 }
 
 /** Persistence only on a continuously available share; what is less than that is decided when the lease is known. */
-function kindFor(command: Decoded<v1.IOpenHandle>, share: v1.IShareRecord | undefined): v1.HandleKind {
+function kindFor(
+  tx: Tx,
+  command: Decoded<v1.IOpenHandle>,
+  share: v1.IShareRecord | undefined,
+): v1.HandleKind {
   const asked = command.kind || v1.HandleKind.PLAIN;
+  // A WebDAV lock: it ends by its own timeout, and no client could ask for it again after a failover.
+  if (command.putsOnly && levelOf(tx.store.cluster.r) >= 4) return asked;
   return asked === v1.HandleKind.PERSISTENT && !share?.continuouslyAvailable ? v1.HandleKind.DURABLE : asked;
 }
 

@@ -2,6 +2,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Prng } from "../sim/prng.js";
 import { Violation } from "../sim/simulation.js";
+import { cachedAppends } from "./caching-scene.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterSettings } from "./cluster-settings.js";
 import type { ClusterWorld } from "./cluster-world.js";
@@ -71,7 +72,12 @@ export class Scenes implements Stage {
     while (!this.stopped) {
       // Last, and with chance of its own: the others go as they went before it was there.
       if (order.length === 0)
-        order = [() => contentsPut(this), () => directoryLeases(this), ...this.prng.shuffle(scenes)];
+        order = [
+          () => cachedAppends(this),
+          () => contentsPut(this),
+          () => directoryLeases(this),
+          ...this.prng.shuffle(scenes),
+        ];
       await this.allServe();
       await order.pop()?.();
     }

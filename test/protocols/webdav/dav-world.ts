@@ -36,6 +36,8 @@ export interface DavOptions
   extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs"> {
   /** In place of demo. */
   readonly shareName?: string;
+  /** True without it. */
+  readonly continuouslyAvailable?: boolean;
   /** Stands between each node and the directory. */
   readonly storage?: (vfs: Vfs) => Vfs;
 }
@@ -112,7 +114,12 @@ export class DavWorld {
         formatVersion: 1,
         members: [{ raftId: 1, name: "n1", incarnation: 1 }],
         shares: [
-          { name: world.shareName, continuouslyAvailable: true, handleTimeoutMs: 60_000, leaseMask: 7 },
+          {
+            name: world.shareName,
+            continuouslyAvailable: options.continuouslyAvailable ?? true,
+            handleTimeoutMs: 60_000,
+            leaseMask: 7,
+          },
         ],
       },
     });

@@ -36,6 +36,17 @@ describe("WebDAV when nodes go", () => {
     assert.equal(await status("PUT", node(2).url + at, { user: "ben", body: "ben's" }), 204);
   });
 
+  it("a lock holds on also on a share that is not continuously available", async () => {
+    await world.destroy();
+    world = await DavWorld.startWith({ continuouslyAvailable: false }, "n1", "n2");
+    const at = "/demo/plan.txt";
+    await ask("PUT", node(0).url + at, { body: "first" });
+    const headers = { if: `(<${await lock(node(0).url + at)}>)` };
+    world.kill(node(0));
+    assert.equal(await status("PUT", node(1).url + at, { user: "ben", body: "ben's" }), 423);
+    assert.equal(await status("PUT", node(1).url + at, { body: "second", headers }), 204);
+  });
+
   it("requests wait until a dead node's locks are taken over: none is refused", async () => {
     const at = `${node(1).url}/demo/plan.txt`;
     await ask("PUT", `${node(0).url}/demo/plan.txt`, { body: "first" });
