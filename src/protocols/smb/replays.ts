@@ -22,13 +22,17 @@ export async function replayedCreate(
   open: v1.IOpenRequest,
   error: unknown,
 ): Promise<Created> {
-  if (!request.replay) throw error;
+  // With a create guid the state has told already whether it is a replay.
+  if (!request.replay || open.createGuid) throw error;
   const { code } = HoldfastError.from(error);
   const path = open.path ?? "";
   if (code === ErrorCode.OBJECT_NAME_COLLISION) {
     if ((await lastChange(request, path))?.kind !== EFFECT_CREATE) throw error;
     const again = { ...open, disposition: v1.Disposition.OPEN };
-    const { open: reply } = await request.ask({ open: again }, { once: true, waits: true, replay: false });
+    // Refused, as by the share mode of a first handle that is still open, it stays the collision that it was.
+    const { open: reply } = await request
+      .ask({ open: again }, { once: true, waits: true, replay: false })
+      .catch(() => Promise.reject(error));
     return { reply: { ...reply, createAction: v1.CreateAction.CREATED }, gone: null };
   }
   // The rest of its compound says what the file was opened for.

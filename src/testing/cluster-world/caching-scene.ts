@@ -5,6 +5,8 @@ import type { Stage } from "./storage-scenes.js";
 
 const SHARE = "ca";
 const ROUNDS = 6;
+/** Keeps a run of nothing but this scene short. */
+const REST_US = 2_000_000;
 const RWH = 7;
 const WRITE_CACHING = 4;
 
@@ -95,4 +97,5 @@ export async function cachedAppends(stage: Stage): Promise<void> {
     [next, last] = [last, next];
   }
   for (const each of [next, last]) await each.close().then(() => each.client.end());
+  await world.pause(REST_US);
 }

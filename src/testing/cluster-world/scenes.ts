@@ -2,7 +2,6 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Prng } from "../sim/prng.js";
 import { Violation } from "../sim/simulation.js";
-import { cachedAppends } from "./caching-scene.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterSettings } from "./cluster-settings.js";
 import type { ClusterWorld } from "./cluster-world.js";
@@ -22,6 +21,9 @@ import { SceneClient } from "./scene-client.js";
 const SECOND_US = 1_000_000;
 const CALLS_AT_ONCE = 8;
 const D = v1.Disposition;
+
+/** Worlds that play one scene again and again, in place of all the others. */
+export const soloScenes = new WeakMap<ClusterWorld, (stage: Stage) => Promise<void>>();
 
 /** A cluster on which nothing goes wrong but what the scene does: what is late then is late for good. */
 export function calm(drawn: ClusterSettings): ClusterSettings {
@@ -72,14 +74,9 @@ export class Scenes implements Stage {
     while (!this.stopped) {
       // Last, and with chance of its own: the others go as they went before it was there.
       if (order.length === 0)
-        order = [
-          () => cachedAppends(this),
-          () => contentsPut(this),
-          () => directoryLeases(this),
-          ...this.prng.shuffle(scenes),
-        ];
+        order = [() => contentsPut(this), () => directoryLeases(this), ...this.prng.shuffle(scenes)];
       await this.allServe();
-      await order.pop()?.();
+      await (soloScenes.get(this.world)?.(this) ?? order.pop()?.());
     }
   }
 

@@ -81,7 +81,6 @@ export const SCENE_SITUATIONS: readonly string[] = [
   "scene: killed after its disk was full",
   "scene: newer application let in",
   "scene: older application refused",
-  "scene: opened while another client cached writes",
   "scene: owner killed while a file is edited",
   "scene: owner killed while it creates files",
   "scene: served by another while its owner was stopped",

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { Status } from "../../../src/protocols/smb/errors.js";
+import { persistentOf } from "../../../src/protocols/smb/opens.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
@@ -225,9 +226,33 @@ describe("SMB: what a client that is back must not lose or get", () => {
       assert.equal(await linux.reclaim(file), OK);
     });
 
+  for (const what of ["session", "handle"])
+    it(`reclaims its handle at its one address after an operator has moved the ${what}`, async () => {
+      const [file, other] = [await linux.open("f"), await linux.open("g")];
+      await linux.send(requests.lock(file.id));
+      const sessionId = Number(linux.smb.sessionId);
+      const handleId = what === "handle" ? persistentOf(file.id) : null;
+      const fence = { sessionId, epoch: 1, node: "n1", nodeIncarnation: 1 };
+      const items = [{ sessionId, handleId, from: "n1", to: "n2" }];
+      for (const command of [
+        { beginOperation: { operation: { id: "op", kind: "transfer", items } } },
+        { freezeSession: { fence, operationId: "op" } },
+      ])
+        assert.equal(world.coordinator.apply(command).error ?? null, null);
+      await quiet();
+      pass(1_000);
+      await quiet();
+      assert.ok(linux.smb.closed);
+      await linux.connect(n1);
+      assert.deepEqual([await linux.reclaim(file), await linux.reclaim(other)], [OK, OK]);
+      assert.equal(await linux.send(requests.unlock(file.id)), OK);
+    });
+
   it("can make a name again that it has deleted while another client cached a handle", async () => {
     const other = await new LinuxClient(world, 2).connect(n2);
     const cached = await other.open("f");
+    other.acknowledges();
+    await make("f");
     other.smb.onNotice = () => void other.smb.ask(requests.close(cached.id));
     assert.equal(await linux.send(...requests.unlink("f")), OK);
     assert.deepEqual(names(), []);
