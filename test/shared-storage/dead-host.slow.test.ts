@@ -114,13 +114,13 @@ class Pauses {
     });
     const told = figures.map(({ kind, p50, max }) => `${kind} p50 ${p50} ms, max ${max} ms`).join("; ");
     console.log(`      ${what}, ${this.runs.length} runs: ${told}`);
-    for (const { p50, max } of figures) assert.ok(p50 <= P50_MS && max <= MAX_MS, told);
     for (const { clients, recordedMs } of this.runs) {
       // A WebDAV client has no session whose return could be seen.
       const [least, most] = [Math.max(...clients.slice(0, 2)) - AGREE_MS, Math.max(...clients) + AGREE_MS];
       const text = `holdfast failovers says ${recordedMs} ms, the clients waited ${clients.join(", ")}`;
       assert.ok(recordedMs >= least && recordedMs <= most, text);
     }
+    for (const { p50, max } of figures) assert.ok(p50 <= P50_MS && max <= MAX_MS, told);
   }
 }
 

@@ -46,6 +46,7 @@ export class Fences {
   private readonly ended = new Set<string>();
   /** While set, each attempt to fence fails, and this hears who made it. */
   private failing: ((by: ClusterNode) => void) | null = null;
+  private onChange: (at: ClusterNode) => void = () => undefined;
 
   constructor(
     private readonly world: ClusterWorld,
@@ -80,6 +81,7 @@ export class Fences {
       interceptVfs(vfs, ({ kind, path }, run) => {
         if (kind !== "change" || path.startsWith(EFFECTS_FOLDER)) return run();
         changes.count++;
+        this.onChange(node);
         return run().finally(() => changes.count--);
       });
     return new Map([...shares].map(([name, vfs]) => [name, watched(vfs)]));
@@ -142,8 +144,18 @@ export class Fences {
     while (world.hostile) {
       await this.until(Infinity, () => world.nodes.every(({ lease }) => (lease?.leftMs() ?? 0) > 0));
       await world.pause(prng.between(SECOND_US, 2 * SECOND_US));
-      if (world.hostile) await prng.pick(faults).call(this, prng.pick(world.nodes));
+      const node = prng.chance(0.6) ? await this.nextChange() : prng.pick(world.nodes);
+      if (world.hostile) await prng.pick(faults).call(this, node);
     }
+  }
+
+  /** Resolves with a node right when it hands a change to its kernel; with any node if none does. */
+  private nextChange(): Promise<ClusterNode> {
+    const { world, prng } = this;
+    return new Promise((resolve) => {
+      this.onChange = resolve;
+      world.sim.after(2 * SECOND_US, () => resolve(prng.pick(world.nodes)));
+    });
   }
 
   /** The storage stalls for all, and their mounts recover one by one. */
@@ -207,10 +219,18 @@ export class Fences {
     await this.until(DEAD_WITHIN_US, () => attempts.length > 0);
     const [leader] = attempts;
     await world.pause(prng.between(1, 230_000));
+    // Its links time out meanwhile, so it does not find the news of its successor waiting.
+    const cutOff = (blocked: boolean): void => {
+      for (const { id } of world.nodes)
+        if (leader !== undefined && id !== leader.id) world.network.block(id, leader.id, blocked);
+    };
     if (world.hostile) leader?.pause(true);
+    cutOff(world.hostile);
     node.pause(false);
     await world.pause(prng.between(3 * SECOND_US, 6 * SECOND_US));
     leader?.pause(false);
+    await world.pause(SECOND_US / 2);
+    cutOff(false);
     await world.pause(SECOND_US);
     this.failing = null;
     if (leader !== undefined && world.hostile) world.sim.tally.situation("deposed leader woke up");
