@@ -147,8 +147,6 @@ export class Session {
     if (this.closed) return;
     this.closed = true;
     for (const open of this.opens) {
-      // The last page of a listing may not have reached the client.
-      open.cursor = null;
       this.connection.server.leftOpens.keep(open);
       this.opens.remove(open);
     }
