@@ -6,7 +6,7 @@ import { pipeline } from "node:stream";
 import { GLUSTER_VOLUME } from "../lab/gluster.js";
 import type { Lab, LabOptions } from "../lab/lab.js";
 import type { LabNode } from "../lab/node.js";
-import { WITHIN_MS } from "../lab/processes.js";
+import { isAlive, WITHIN_MS } from "../lab/processes.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
 
@@ -51,7 +51,10 @@ export function fenced(storage: FencedStorage): Required<Pick<LabOptions, "stora
 export async function mountAgain(node: LabNode): Promise<void> {
   // A GlusterFS mount that was rejected has unmounted itself.
   await node.unmount().catch(() => undefined);
-  // It is rejected until its node has told the leader that it has stopped.
-  await until(`${node.name} mounts again`, WITHIN_MS, () => node.mount().then(() => true));
-  await node.untilReady();
+  // So does each new one, also after a first success, until the leader has let the host in at all bricks.
+  await until(`${node.name} has mounted again and is ready`, WITHIN_MS, async () => {
+    if (!isAlive(node.mountProcess)) await node.remount().catch(() => node.mount());
+    await node.untilReady(1_000);
+    return true;
+  });
 }
