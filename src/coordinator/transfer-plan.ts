@@ -137,7 +137,7 @@ function selected(state: StateView, request: v1.ITransferRequest): SessionRecord
       throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${request.node} cannot be emptied into itself`, {
         next: "leave --to away, or name another node",
       });
-    return byId(state.sessionsOf(request.node));
+    return byId(state.sessionsOf(request.node)).filter(({ replacedBy }) => replacedBy === 0);
   }
   return inShare(state, request.share ?? "");
 }

@@ -240,8 +240,9 @@ export class Transfers {
 
   #verdict(operation: v1.IOperationRecord, item: v1.IOperationItem): Verdict {
     const session = this.#replica.state.session(item.sessionId ?? 0);
-    // What has ended needs no new home.
-    if (item.state === "moved" || session === undefined || session.owner === item.to) return { kind: "done" };
+    // What has ended needs no new home. Nor does a session that was replaced: its client reclaims the handles wherever it is.
+    if (item.state === "moved" || session === undefined || session.replacedBy) return { kind: "done" };
+    if (session.owner === item.to) return { kind: "done" };
     if (item.handleId?.length && !this.#isThere(item)) return { kind: "done" };
     const name = `session ${item.sessionId}`;
     const target = this.#replica.state.node(item.to ?? "");

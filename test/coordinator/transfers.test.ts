@@ -213,6 +213,25 @@ describe("coordinator: transfers", () => {
     assert.ok(Math.max(...freezes) <= 20, `longest freeze ${Math.max(...freezes)} ms`);
   });
 
+  it("drains a node past sessions that their clients have replaced, before or during the drain", async () => {
+    const { member, begin, ended, operation, deaf } = made();
+    const replace = (tag: number, previousSessionId: number) => {
+      const client = { clientGuid: new Uint8Array(16).fill(tag), principal: "user", timeoutMs: 60_000 };
+      const resumeToken = new Uint8Array(16).fill(100 + tag);
+      const openSession = { ...client, resumeToken, node: "n2", nodeIncarnation: 1, previousSessionId };
+      const { session } = member.apply({ openSession });
+      assert.equal(member.machine.session(previousSessionId)?.replacedBy, session?.id);
+    };
+    const [before, during] = [member.open("n1", 1), member.open("n1", 2)];
+    deaf.add("n1");
+    replace(1, before);
+    await begin({ node: "n1", drain: true, operationId: "op-1" });
+    replace(2, during);
+    await ended("op-1");
+    const { state, items } = operation("op-1");
+    assert.deepEqual([state, items?.map(({ sessionId }) => sessionId)], ["done", [during]]);
+  });
+
   it("gives an SMB session time to close its connection, and moves it all the same if it does not", async () => {
     const { world, member, begin, ended } = made();
     member.apply({ raiseLevel: { level: 2, clusterUid: "0".repeat(32) } });
