@@ -129,11 +129,15 @@ for (const storage of ["ceph", "gluster"] as const)
     this.timeout((RUNS + 2) * WITHIN_MS);
     const lab = useLab({ ...fenced(storage), virtualIp: true });
 
-    it("is checked at the start, as the service user", async () => {
+    it("is checked at the start and by check host, as the service user", async () => {
       for (const node of lab().nodes)
         await until(`${node.name} has checked it`, WITHIN_MS, () =>
           node.log(1_000).includes("the fence works"),
         );
+      const { host, configFile } = lab().nodes[0];
+      const command = [...lab().holdfast, "check", "host", "--config", configFile];
+      const { stdout } = await host.run(command, { unprivileged: true });
+      assert.match(stdout, new RegExp(`fence\\.${storage} +ok +can evict`));
     });
 
     it("evicts a dead host: clients go on in seconds, its late writes do not land, and it comes back", async () => {

@@ -4,6 +4,7 @@ import type { Runtime } from "../../runtime/index.js";
 import { sleep } from "../../runtime/wait.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { evictIfCrashed } from "./crashed-mount.js";
 import { labelOf, lastEviction } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
 
@@ -42,7 +43,9 @@ export class OwnMounts {
     const mount = await this.env.mountOf(path);
     try {
       const identity = await storage.identify(path, mount);
+      const isNew = !this.isCurrent(identity);
       this.current.set(label, { identity, point: mount?.point ?? path });
+      if (isNew && storage.kind === "ceph") this.watch(path, identity);
       // Descriptors on a mount that was replaced can still write.
       const all = new Set([...(labels[label]?.split(" ") ?? []), identity]);
       while ([...all].join(" ").length > limits.labelBytesMax) all.delete([...all][0] ?? "");
@@ -78,6 +81,18 @@ export class OwnMounts {
       `its mount was evicted (failover ${eviction?.id}); on ${node}: ${commands || "mount -a"}`,
       ...problems,
     ];
+  }
+
+  private isCurrent(identity: string): boolean {
+    return [...this.current.values()].some((mount) => mount.identity === identity);
+  }
+
+  private watch(path: string, identity: string): void {
+    const { storage, runtime } = this.env;
+    evictIfCrashed(storage, runtime, { path, identity, isCurrent: () => this.isCurrent(identity) }).catch(
+      (error: unknown) =>
+        runtime.log.warn({ identity, error: String(error) }, "this mount is not evicted should it crash"),
+    );
   }
 
   private async publish(label: string): Promise<void> {
