@@ -137,10 +137,11 @@ export class LabNode {
     const { storage, mountPoint } = this.setup;
     const server = (this.mountProcess = await storage.mount(host, mountPoint));
     const hasFailed = () => server !== undefined && !isAlive(server);
+    const isMounted = () => readFileSync(`/proc/${host.pid}/mounts`, "utf8").includes(` ${mountPoint} `);
     await until(`${this.name} has mounted`, WITHIN_MS, async () => {
       if (hasFailed()) return true;
-      if (!readFileSync(`/proc/${host.pid}/mounts`, "utf8").includes(` ${mountPoint} `)) return false;
-      return (await host.run(["ls", mountPoint])).code === 0;
+      // Before and after: a mount that the storage rejects removes itself, and the bare directory can be listed too.
+      return isMounted() && (await host.run(["ls", mountPoint])).code === 0 && isMounted();
     });
     if (hasFailed()) throw new Error(`${this.name} cannot mount:\n${tail(host.logFile("mount"), 20)}`);
   }

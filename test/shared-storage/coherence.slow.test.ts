@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { connect, type Session } from "../../src/client/index.js";
+import { chownSync, mkdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, ErrorCode, type Session } from "../../src/client/index.js";
 import type { Lab } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
@@ -90,7 +91,15 @@ function onAnyStorage(lab: () => Lab): void {
 
 describe("CephFS with ceph-fuse's default options", function () {
   this.timeout(2 * WITHIN_MS);
-  const lab = useLab({ storage: "ceph" }, { setfattr: "attr" });
+  /** On storage that does not hang with the first share. */
+  const other = { name: "other", path: "" };
+  const prepare = ({ directory }: Lab) => {
+    other.path = join(directory, "other");
+    mkdirSync(other.path);
+    chownSync(other.path, SERVICE_ID, SERVICE_ID);
+  };
+  const shares = [{ name: "demo" }, other];
+  const lab = useLab({ storage: "ceph", shares, prepare }, { setfattr: "attr" });
 
   onAnyStorage(lab);
 
@@ -127,6 +136,59 @@ describe("CephFS with ceph-fuse's default options", function () {
       await assert.rejects(contentOf(session, "demo:/.snap/before/deleted"));
       await lab().nodes[0].host.must(["rmdir", `${lab().mountPoint}/demo/.snap/before`]);
     }));
+
+  it("serves another share at every node while this one hangs under more calls than there are threads", async () => {
+    const sessions = await Promise.all(
+      lab().endpoints.map((node) => connect({ nodes: [node], deadlineMs: WITHIN_MS })),
+    );
+    const owners = () => sessions.map(({ owner, epoch }) => `${owner}/${epoch}`);
+    const before = owners();
+    const crowd = await Promise.all(
+      Array.from({ length: 10 }, () => connect({ nodes: [lab().nodes[0].grpc], deadlineMs: WITHIN_MS })),
+    );
+    lab().hangStorage();
+    const hung = crowd.flatMap((session, i) =>
+      Array.from({ length: 20 }, (_, n) =>
+        assert.rejects(session.stat(`demo:/absent-${i}-${n}`), { code: ErrorCode.OBJECT_NAME_NOT_FOUND }),
+      ),
+    );
+    try {
+      await until("status tells of it", WITHIN_MS, async () =>
+        (await shareErrors(lab())).every((error) =>
+          error.includes("its storage hangs; no other node does better"),
+        ),
+      );
+      for (let round = 0; round < 30; round++)
+        for (const [i, session] of sessions.entries()) {
+          await session.writeFile("other:/file", `${round} ${i}`);
+          assert.equal(
+            String(await contentOf(sessions.at(i - 1) as Session, "other:/file")),
+            `${round} ${i}`,
+          );
+        }
+      assert.deepEqual(owners(), before);
+    } finally {
+      lab().resumeStorage();
+    }
+    await Promise.all(hung);
+    await Promise.all([...sessions, ...crowd].map((session) => session.close()));
+  });
+
+  it("lets a node join the log while its mount hangs", async () => {
+    const node = lab().node("n3");
+    await node.stop();
+    node.mountProcess?.kill("SIGSTOP");
+    try {
+      node.start();
+      await until("it reads from the log", WITHIN_MS, async () => {
+        const checks = await (await fetch(`http://${node.http}/readyz?verbose`)).text();
+        return /linearizable-read revision \d+/.test(checks);
+      });
+    } finally {
+      node.mountProcess?.kill("SIGCONT");
+    }
+    await lab().untilReady();
+  });
 
   // Last, since nothing evicts the dead host here.
   it("serves other files and commits while the files of a dead host hang", async () => {

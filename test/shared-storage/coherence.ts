@@ -94,7 +94,7 @@ export function coherenceCases(nodes: () => readonly string[]): void {
       await inTurns(await both("turns"), (handle, n) => handle.append(Buffer.from(lines[n] as string)));
       assert.equal(await read(a, "turns"), lines.join(""));
       const handles = await both("together");
-      await Promise.all(lines.map((line, n) => handles[n % 2]?.append(Buffer.from(line))));
+      await Promise.all(lines.map((line, n) => (handles[n % 2] as Handle).append(Buffer.from(line))));
       for (const handle of handles) await handle.close();
       assert.deepEqual((await read(b, "together")).split(/(?<=\n)/).sort(), lines.toSorted());
     });

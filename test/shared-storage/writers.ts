@@ -37,7 +37,7 @@ export async function libraryClient(name: string, node: string): Promise<Client>
   await handle.lock({ offset: 2 ** 30, length: 1 });
   return {
     name,
-    write: async (offset, data) => void (await handle.write(offset, data)),
+    write: (offset, data) => handle.write(offset, data),
     close: () => session.close(),
   };
 }
