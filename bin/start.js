@@ -1,12 +1,12 @@
 const { existsSync } = require("node:fs");
-const { join } = require("node:path");
+const path = require("node:path");
 const { pathToFileURL } = require("node:url");
 
 /** Runs a compiled program. Says in one line what to do where there is none, or where this Node cannot run it. */
 async function start(program) {
   const { engines } = require("../package.json");
-  const main = join(__dirname, "..", "dist", "src", program);
-  const isCheckout = existsSync(join(__dirname, "..", "Makefile"));
+  const main = path.join(__dirname, "..", "dist", "src", program);
+  const isCheckout = existsSync(path.join(__dirname, "..", "Makefile"));
   if (isOlder(process.versions.node, engines.node))
     refuse(`needs Node.js ${engines.node}, this is ${process.versions.node}. Next: install a newer one`);
   else if (existsSync(main)) await import(pathToFileURL(main).href);

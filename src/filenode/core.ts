@@ -60,9 +60,7 @@ export class NodeCore {
   readonly staging = new Staging(this);
   readonly holds = new FolderHolds(this);
   readonly pageCache = new PageCache(this);
-  readonly writeGate: KernelGate;
   private readonly writeGates = new Map<string, KernelGate>();
-  readonly readGate: KernelGate;
   /** Bytes of all writes that wait or run. */
   queuedWriteBytes = 0;
   /** Handles whose descriptor is open, in order of use. */
@@ -84,8 +82,6 @@ export class NodeCore {
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
     this.listings = new Listings(runtime);
     this.spellings = new Spellings(runtime);
-    this.writeGate = new KernelGate(this.limits.writesInKernelMax);
-    this.readGate = new KernelGate(this.limits.readsInKernelMax);
   }
 
   get node(): string {
@@ -120,7 +116,7 @@ export class NodeCore {
 
   /** Writes and syncs that are in the kernel, of all shares. */
   get writesInKernel(): number {
-    return [this.writeGate, ...this.writeGates.values()].reduce((sum, gate) => sum + gate.busy, 0);
+    return [...this.writeGates.values()].reduce((sum, gate) => sum + gate.busy, 0);
   }
 
   rightOf(principal: string, share: string): ShareRight {

@@ -6,8 +6,6 @@ export const filenodeLimits = {
   writeOverdueMs: 1000,
   /** Small writes that follow each other in a file are one of these, up to so many bytes: a copy costs less than a thread. */
   joinedWriteBytesMax: 256 * 1024,
-  /** Reads in the kernel at once: a hung share must leave threads for the node's own disk. */
-  readsInKernelMax: 8,
   /** Bytes of writes that wait at one node before further ones are refused with OVERLOADED. */
   queuedWriteBytesMax: 64 * 1024 * 1024,
   /** Writes of one handle that one sync may cover. */

@@ -101,7 +101,7 @@ export const configSchema = z.strictObject({
     .describe(
       "The file of the people who use the shares over SMB and WebDAV. `holdfast users` writes it; the same on every node.",
     ),
-  smb: smbSchema.optional().describe("Serves the shares over SMB 3 too, to the people in `users`."),
+  smb: smbSchema.optional().describe("Serves the shares over SMB too, to the people in `users`."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too, to the people in `users`."),
   console: consoleSchema
     .optional()

@@ -21,7 +21,9 @@ const client = await TestClient.make(1).open(await world.start("n1", { vfs }));
 
 async function respond(question: Question): Promise<v1.IFileResponse> {
   if ("request" in question)
-    return client.ask({ ...v1.FileRequest.decode(question.request) }, { request: client.requestId() });
+    return client.ask(Object.assign({}, v1.FileRequest.decode(question.request)), {
+      request: client.requestId(),
+    });
   const fileId = (await vfs.stat(question.fence))?.fileId ?? "";
   return performEffect(vfs, { id: 999, kind: v1.EffectKind.EFFECT_FENCE, path: question.fence, fileId }).then(
     () => ({}),

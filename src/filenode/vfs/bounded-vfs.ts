@@ -13,7 +13,7 @@ export interface Bounds {
   readonly share: string;
   readonly budget: ThreadBudget;
   /** The group whose threads it uses at present. */
-  group(): string;
+  readonly group: () => string;
   /** Null: its changes need no lease, being of the node's own files. */
   readonly lease: Pick<NodeLease, "leftMs" | "incarnation"> | null;
 }

@@ -220,7 +220,8 @@ export class Connection {
     } catch (thrown) {
       if (thrown instanceof MalformedMessage) throw thrown;
       request.status = statusOf(thrown);
-      if (request.status === Status.INTERNAL_ERROR)
+      // A session that has left this node ends the connection first: no client sees that status.
+      if (request.status === Status.INTERNAL_ERROR && !this.ended)
         this.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
       if (request.header.command === Command.CREATE) request.chain.refused = request.status;
       return errorResponse(this, thrown instanceof SmbError ? thrown.data : undefined);

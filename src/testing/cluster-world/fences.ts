@@ -140,12 +140,12 @@ export class Fences {
 
   private async play(): Promise<void> {
     const { world, prng } = this;
-    const faults = [this.sharedStall, this.sharedStall, this.hungMount, this.deadHost, this.staleLeader];
+    const faults = ["sharedStall", "sharedStall", "hungMount", "deadHost", "staleLeader"] as const;
     while (world.hostile) {
       await this.until(Infinity, () => world.nodes.every(({ lease }) => (lease?.leftMs() ?? 0) > 0));
       await world.pause(prng.between(SECOND_US, 2 * SECOND_US));
       const node = prng.chance(0.6) ? await this.nextChange() : prng.pick(world.nodes);
-      if (world.hostile) await prng.pick(faults).call(this, node);
+      if (world.hostile) await this[prng.pick(faults)](node);
     }
   }
 

@@ -125,7 +125,7 @@ describe("what other programs keep in a share", () => {
     const client = await TestClient.make(1).open(await world.start("n1", { vfs }));
     // As over the wire.
     const must = async (request: v1.IFileRequest) => {
-      const sent = { ...v1.FileRequest.decode(v1.FileRequest.encode(request).finish()) };
+      const sent = Object.assign({}, v1.FileRequest.decode(v1.FileRequest.encode(request).finish()));
       const response = await client.must(sent, { request: client.requestId() });
       return v1.FileResponse.decode(v1.FileResponse.encode(response).finish());
     };
