@@ -1,3 +1,5 @@
+import { subscribe } from "node:diagnostics_channel";
+import type { Socket } from "node:net";
 import { logVerbosity, setLogVerbosity } from "@grpc/grpc-js";
 import { CommanderError } from "commander";
 import { HoldfastError } from "../wire/errors.js";
@@ -28,9 +30,18 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   process.exit(EXIT.failure);
 });
 
+// grpc-js cannot abort a TCP connect. One to a dead host would keep the process for two minutes after its command has ended.
+const connecting = new Set<Socket>();
+subscribe("net.client.socket", (message) => {
+  const { socket } = message as { socket: Socket };
+  const settled = () => connecting.delete(socket);
+  connecting.add(socket.once("connect", settled).once("close", settled));
+});
+
 const words = process.argv.slice(2);
 await buildProgram()
   .parseAsync(words, { from: "user" })
   .catch((thrown: unknown) => {
     process.exitCode = failed(thrown, words);
   });
+for (const socket of connecting) socket.destroy();
