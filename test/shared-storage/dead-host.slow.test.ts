@@ -135,9 +135,10 @@ for (const storage of ["ceph", "gluster"] as const)
           node.log(1_000).includes("the fence works"),
         );
       const { host, configFile } = lab().nodes[0];
-      const command = [...lab().holdfast, "check", "host", "--config", configFile];
+      const command = [...lab().holdfast, "check", "host", "--config", configFile, "-o", "json"];
       const { stdout } = await host.run(command, { unprivileged: true });
-      assert.match(stdout, new RegExp(`fence\\.${storage} +ok +can evict`));
+      const { items } = JSON.parse(stdout) as { items: { check: string; result: string }[] };
+      assert.equal(items.find(({ check }) => check === `fence.${storage}`)?.result, "ok", stdout);
     });
 
     it("evicts a dead host: clients go on in seconds, its late writes do not land, and it comes back", async () => {
@@ -154,7 +155,9 @@ for (const storage of ["ceph", "gluster"] as const)
         await victim.die();
         await allWrite(writers);
         await stop(writers);
+        const askedMs = performance.now();
         pauses.add(writers, await measured(lab(), before, victim));
+        assert.ok(performance.now() - askedMs < 30_000, "the CLI exits while a host is dead");
         await assertStands(writers, other, "an acknowledged write is lost");
         await Promise.all(writers.map((writer) => writer.overwrite()));
         await victim.thaw();

@@ -72,9 +72,16 @@ export async function smbClient(name: string): Promise<Client> {
       next.end();
     }
   };
+  let opening: Promise<void> | null = null;
+  const connected = async (): Promise<void> => {
+    if (opening === null && talker?.closed !== false) opening = open().finally(() => (opening = null));
+    await opening;
+  };
+  // Also while it has nothing to write, as real clients do: a handle that awaits its client keeps others from the file.
+  const watch = setInterval(() => void connected().catch(() => undefined), KEEPALIVE_MS).unref();
   const call = async (command: Command, body: (file: Buffer) => Buffer): Promise<void> => {
     for (const untilMs = performance.now() + WITHIN_MS; performance.now() < untilMs; await sleep(RETRY_MS)) {
-      if (talker?.closed !== false) await open();
+      await connected();
       if (talker?.closed !== false || file === undefined) continue;
       const { status } = await talker.one(command, body(file));
       if (status === 0) return;
@@ -89,6 +96,7 @@ export async function smbClient(name: string): Promise<Client> {
         Buffer.concat([fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: id }), data]),
       ),
     async close() {
+      clearInterval(watch);
       await call(Command.CLOSE, (id) => fixed(24, { b_8: id }));
       await talker?.one(Command.LOGOFF, fixed(4));
       talker?.socket.destroy();

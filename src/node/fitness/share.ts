@@ -7,7 +7,7 @@ import { watchOthers } from "../../filenode/shares/watch-others.js";
 import { sambaAclRefusal } from "../../filenode/shares/samba-acls.js";
 import { tryStorage } from "../../filenode/shares/trial.js";
 import { PosixVfs } from "../../filenode/vfs/posix-vfs.js";
-import { realScheduler } from "../../runtime/index.js";
+import { liveScheduler } from "../../runtime/live-scheduler.js";
 import type { NodeConfig } from "../config.js";
 import { checkContent } from "./share-content.js";
 
@@ -89,8 +89,8 @@ async function coherence(
 
 /** A cache that expires just as a count changes passes one watch. */
 async function watchTwice(vfs: PosixVfs, names: readonly string[]): ReturnType<typeof watchOthers> {
-  const first = await watchOthers(vfs, names, realScheduler);
-  return first.late.length > 0 ? first : watchOthers(vfs, first.timely, realScheduler);
+  const first = await watchOthers(vfs, names, liveScheduler);
+  return first.late.length > 0 ? first : watchOthers(vfs, first.timely, liveScheduler);
 }
 
 async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {
