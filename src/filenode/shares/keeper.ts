@@ -165,7 +165,10 @@ export class ShareKeeper {
   }
 
   private othersServing(): string[] {
-    return this.env.serving().filter((name) => name !== this.env.node);
+    return this.env
+      .serving()
+      .filter((name) => name !== this.env.node)
+      .sort();
   }
 
   private get probeGroup(): string {
@@ -232,7 +235,9 @@ export class ShareKeeper {
       // Before anything is written: it may be another cluster's.
       const stranger = await this.env.belonging.check(found, { held, agreed });
       if (stranger !== "") return stranger;
-      const others = agreed ? this.sight.othersSeeBirths() : undefined;
+      // A node that serves and has not been met may be told birth times, and have an open with one under way.
+      const metAll = this.othersServing().every((name) => this.sight.present().includes(name));
+      const others = agreed && (metAll || this.waited) ? this.sight.othersSeeBirths() : undefined;
       const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
       if (unlike !== "") return unlike;
       if (held && this.tried) return "";
