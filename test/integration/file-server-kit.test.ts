@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import {
@@ -77,7 +77,7 @@ class Subject implements FileServerUnderTest {
   readonly #folder: string;
   readonly #tag: string;
   readonly #servers: Supervised[] = [];
-  readonly #files: string[] = [];
+  readonly #copies: string;
   #starts = 0;
 
   constructor(cluster: TestCluster, tag: string, source: string) {
@@ -86,14 +86,20 @@ class Subject implements FileServerUnderTest {
     this.#tag = tag;
     this.#folder = join(cluster.folder, tag);
     mkdirSync(this.#folder);
+    // The edited copies stand outside the checkout, which the service user cannot write to.
+    this.#copies = join(cluster.folder, `${tag}-copies`);
+    mkdirSync(this.#copies);
+    symlinkSync(
+      fileURLToPath(new URL("../../../node_modules", import.meta.url)),
+      join(this.#copies, "node_modules"),
+    );
   }
 
   async start(name: string, incarnation: number, stopAt: StopPoint | null): Promise<RunningServer> {
     const edits = stopAt === null ? [] : [STOPS[stopAt], ...ANSWERS];
     const source = edits.reduce((text, edit) => edited(text, ...edit), this.#source);
-    const file = compiled.replace(/\.js$/, `-${process.pid}-${this.#tag}-${this.#starts++}.js`);
+    const file = join(this.#copies, `server-${this.#starts++}.mjs`);
     writeFileSync(file, source);
-    this.#files.push(file);
     const [port] = (await freePorts(1)) as [number];
     const me = `${this.#tag}-${name}`;
     const where = [String(port), this.#folder, this.#cluster.endpoints];
@@ -109,7 +115,6 @@ class Subject implements FileServerUnderTest {
 
   async close(): Promise<void> {
     for (const server of this.#servers) await server.kill();
-    for (const file of this.#files) rmSync(file, { force: true });
   }
 }
 
