@@ -285,8 +285,9 @@ function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterV
   if (error instanceof DavError) return error;
   if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
   if (!(error instanceof NoAnswer)) return new DavError(500, "this request failed by a fault of the server");
-  if (!(error instanceof Unavailable || view.isDown()) || FINDER.test(headers["user-agent"] ?? ""))
-    return null;
+  // A cordoned node forwards the repeat to another node, so there it is no outage.
+  const isOutage = view.isDown() || (error instanceof Unavailable && view.takesSessions());
+  if (!isOutage || FINDER.test(headers["user-agent"] ?? "")) return null;
   return new DavError(503, error.message, null, { "retry-after": String(RETRY_AFTER_SECONDS) });
 }
 
