@@ -11,6 +11,7 @@ export const GLUSTER_VOLUME = "lab";
 /** As `mount -t glusterfs -o` takes them. The page cache stays on. */
 export const GLUSTER_MOUNT_OPTIONS = ["attribute-timeout=0", "entry-timeout=0", "negative-timeout=0"];
 export const GLUSTER_VOLUME_OPTIONS: Readonly<Record<string, string>> = {
+  "cluster.eager-lock": "off",
   "performance.stat-prefetch": "off",
   "performance.quick-read": "off",
   "performance.open-behind": "off",
