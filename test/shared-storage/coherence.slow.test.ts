@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { chownSync, mkdirSync, readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, ErrorCode, type Session } from "../../src/client/index.js";
 import type { Lab } from "../lab/lab.js";
@@ -93,13 +94,12 @@ describe("CephFS with ceph-fuse's default options", function () {
   this.timeout(2 * WITHIN_MS);
   /** On storage that does not hang with the first share. */
   const other = { name: "other", path: "" };
-  const prepare = ({ directory }: Lab) => {
-    other.path = join(directory, "other");
-    mkdirSync(other.path);
-    chownSync(other.path, SERVICE_ID, SERVICE_ID);
-  };
+  before(() => {
+    other.path = mkdtempSync(join(tmpdir(), "holdfast-other-"));
+  });
   const shares = [{ name: "demo" }, other];
-  const lab = useLab({ storage: "ceph", shares, prepare }, { setfattr: "attr" });
+  const lab = useLab({ storage: "ceph", shares }, { setfattr: "attr" });
+  after(() => rmSync(other.path, { recursive: true }));
 
   onAnyStorage(lab);
 
