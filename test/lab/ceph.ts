@@ -12,7 +12,7 @@ const MONITOR = `[v2:${ADDRESSES.storage}:3300,v1:${ADDRESSES.storage}:6789]`;
 const OSD_MEMORY_BYTES = 4 * 2 ** 30;
 
 /** What `ceph fs authorize lab client.NAME / rwp` grants. */
-const MOUNT_CAPS = { mon: "allow r", mds: "allow rwp", osd: `allow rw tag cephfs data=${CEPH_FS}` };
+const MOUNT_CAPS = { mon: "allow r", mds: "allow rwps", osd: `allow rw tag cephfs data=${CEPH_FS}` };
 const CAPS: Record<string, Record<string, string>> = {
   "mon.": { mon: "allow *" },
   "client.admin": { mon: "allow *", mds: "allow *", osd: "allow *", mgr: "allow *" },

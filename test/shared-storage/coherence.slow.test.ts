@@ -133,7 +133,11 @@ describe("CephFS with ceph-fuse's default options", function () {
       await session.writeFile("demo:/deleted", "secret");
       await lab().nodes[0].host.must(["mkdir", `${lab().mountPoint}/demo/.snap/before`]);
       await session.remove("demo:/deleted");
-      await assert.rejects(contentOf(session, "demo:/.snap/before/deleted"));
+      const kept = await lab().nodes[0].host.must(["cat", `${lab().mountPoint}/demo/.snap/before/deleted`]);
+      assert.equal(kept, "secret");
+      await assert.rejects(contentOf(session, "demo:/.snap/before/deleted"), {
+        code: ErrorCode.ACCESS_DENIED,
+      });
       await lab().nodes[0].host.must(["rmdir", `${lab().mountPoint}/demo/.snap/before`]);
     }));
 
