@@ -32,6 +32,8 @@ export class Unavailable extends NoAnswer {}
 
 /** What a transient error of the file node means for a request that cannot go on waiting. */
 export function givenUp({ code, message }: HoldfastError): NoAnswer {
+  // A burst, as of logins, is over by the time its client has connected again.
+  if (code === ErrorCode.OVERLOADED) return new NoAnswer(message);
   const waited = ASK_AGAIN.has(code) || code === ErrorCode.FILE_NOT_AVAILABLE;
   return waited ? new Unavailable(message) : new NoAnswer(message);
 }
