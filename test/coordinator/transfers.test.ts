@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { planTransfer } from "../../src/coordinator/transfer-plan.js";
 import { Transfers } from "../../src/coordinator/transfers.js";
 import { ErrorCode, type HoldfastError } from "../../src/wire/errors.js";
-import type { v1 } from "../../src/wire/index.js";
+import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { World } from "../client/world.js";
 import { OneMember } from "./one-member.js";
@@ -222,7 +222,27 @@ describe("coordinator: transfers", () => {
       const { session } = member.apply({ openSession });
       assert.equal(member.machine.session(previousSessionId)?.replacedBy, session?.id);
     };
-    const [before, during] = [member.open("n1", 1), member.open("n1", 2)];
+    // Without a handle, a session that is replaced ends at once.
+    const withHandle = (tag: number) => {
+      const sessionId = member.open("n1", tag);
+      const id = new Uint8Array(16).fill(tag);
+      const { error } = member.apply({
+        openHandle: {
+          fence: { sessionId, epoch: 1, node: "n1", nodeIncarnation: 1 },
+          ...{
+            handleId: id,
+            createGuid: id,
+            kind: v1.HandleKind.PERSISTENT,
+            disposition: v1.Disposition.OPEN,
+          },
+          ...{ share: "demo", path: `f${tag}`, desiredAccess: 1, maximalAccess: 1 },
+          observed: { exists: true, fileId: `${tag}-0` },
+        },
+      });
+      assert.equal(error ?? null, null);
+      return sessionId;
+    };
+    const [before, during] = [withHandle(1), withHandle(2)];
     deaf.add("n1");
     replace(1, before);
     await begin({ node: "n1", drain: true, operationId: "op-1" });
