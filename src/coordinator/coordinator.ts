@@ -38,7 +38,7 @@ export class Coordinator {
   readonly promises: LeasePromises;
   readonly detector: FailureDetector;
   readonly fencing: Fencing;
-  /** True when none of these shares is known to answer on this host. Set by whoever runs a file node beside it. */
+  /** True when none of these shares is known to answer on this host. Set by the file node beside it. */
   stalledToo: (shares: readonly string[]) => boolean = () => false;
   private readonly departures: Departures;
   private readonly replica: Replica;

@@ -28,7 +28,7 @@ export async function permittedOpen(
   stat: OwnedStat,
   request: v1.IOpenRequest,
 ): Promise<v1.IOpenRequest> {
-  // That is a name collision, whoever owns the file.
+  // That is a name collision, whichever user owns the file.
   if (request.disposition === v1.Disposition.CREATE) return request;
   if (request.deleteOnClose) await checkDeletable(vfs, path, stat);
   // The read-only attribute is judged by the state.
