@@ -93,6 +93,12 @@ export const configSchema = z.strictObject({
     .string()
     .min(1)
     .describe("A folder of this node alone, on its own disk. Relative to the configuration file."),
+  store: z
+    .enum(["journal", "rocksdb"])
+    .optional()
+    .describe(
+      "The store of a new data directory; default: `journal`. With `rocksdb`, a RocksDB directory is not migrated to the journal.",
+    ),
   shares: z.array(shareSchema).default([]).describe("What file nodes serve. The same on all nodes."),
   users: z
     .string()
@@ -113,6 +119,10 @@ export const configSchema = z.strictObject({
     .default({})
     .describe("Free words about this node, shown by `holdfast nodes`."),
   logLevel: z.enum(["debug", "info", "warn", "error"]).default("info").describe("What goes to the log file."),
+  audit: z
+    .strictObject({ file: z.string().min(1).describe("Where it is appended, on this node's own disk.") })
+    .optional()
+    .describe("Writes an audit log: one JSON line for each access, refusal and operator action."),
   fence: fenceSchema
     .prefault({})
     .describe("What is done about a node that was taken for dead, beyond waiting for its lease to end."),

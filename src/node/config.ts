@@ -118,6 +118,8 @@ function settablePaths(): string[] {
   return [
     "name",
     "data",
+    "store",
+    "audit.file",
     "insecure",
     "logLevel",
     "users",
@@ -216,7 +218,8 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   };
   config.data = absolute(config.data, "data");
   for (const share of config.shares) share.path = absolute(share.path, `path of share ${share.name}`);
-  const { users, dav, tls } = config;
+  const { users, dav, tls, audit } = config;
+  if (audit !== undefined) audit.file = absolute(audit.file, "audit.file");
   if (users !== undefined) config.users = absolute(users, "users");
   if (dav?.certificate !== undefined) dav.certificate = absolute(dav.certificate, "dav.certificate");
   if (dav?.key !== undefined) dav.key = absolute(dav.key, "dav.key");
