@@ -65,6 +65,10 @@ export function clusterView(
       }
       return undefined;
     },
+    isServed: (address) =>
+      [...state.nodes()].some(
+        ({ status, labels }) => status === v1.NodeStatus.NODE_UP && labels?.[LABEL] === address,
+      ),
     isDown: () => state.node(name)?.status === v1.NodeStatus.NODE_DOWN,
     takesSessions() {
       const own = state.node(name);

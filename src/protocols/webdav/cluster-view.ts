@@ -14,6 +14,8 @@ export interface ClusterView {
   ownSessions(): Iterable<v1.ISessionRecord>;
   /** Where WebDAV is served by a node that is up and takes sessions; without a name, by any other than this one. */
   addressOf(node?: string): string | undefined;
+  /** Whether a node that is up serves WebDAV there. */
+  isServed(address: string): boolean;
   /** True once the cluster has declared this node down, as after its lease has lapsed. */
   isDown(): boolean;
   /** False while this node is being emptied, or is to get nothing new. */

@@ -70,6 +70,12 @@ export class Exchange {
     throw new DavError(400, `Depth: ${text} is not for ${this.method} here`);
   }
 
+  /** True if the request replaces whatever file it finds, also one that was created after it had looked. */
+  get overwrites(): boolean {
+    if (this.header("if-none-match") !== undefined || this.ifLists.length > 0) return false;
+    return this.method === "PUT" || this.header("overwrite")?.trim().toUpperCase() !== "F";
+  }
+
   /** Where COPY and MOVE go to. */
   destination(): Place {
     const text = this.header("destination");

@@ -29,9 +29,11 @@ export interface Target {
   readonly address: string;
   /** Null: it listens without TLS. `name`: the one that clients know all nodes by; `certificate`: this node's own. */
   readonly tls: { readonly name: string; readonly certificate: Buffer } | null;
+  /** Aborted when the node is declared down. */
+  readonly signal: AbortSignal;
 }
 
-/** No process listens there: nothing of the request was sent. */
+/** No connection was made: nothing of the request was sent. */
 export class NotReached extends NoAnswer {}
 
 function connected(passed: ClientRequest, address: string): Promise<void> {
@@ -43,12 +45,12 @@ function connected(passed: ClientRequest, address: string): Promise<void> {
 
 /**
  * Has another node answer a request, body and all. The user's own login goes along, so that node trusts the user alone.
- * Throws NotReached when no process listens there, and NoAnswer when it breaks off.
+ * Throws NotReached when no connection is made, and NoAnswer when it breaks off.
  */
 export async function passOn(
   request: IncomingMessage,
   response: ServerResponse,
-  { address, tls }: Target,
+  { address, tls, signal }: Target,
   from: string,
   origin: Origin,
 ): Promise<void> {
@@ -60,7 +62,7 @@ export async function passOn(
   delete headers["x-forwarded-host"];
   if (request.headers["transfer-encoding"] !== undefined) headers["transfer-encoding"] = "chunked";
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-  const to = { host, port, method: request.method, path: request.url, headers, agent: false };
+  const to = { host, port, method: request.method, path: request.url, headers, agent: false, signal };
   const passed =
     tls === null
       ? httpRequest(to)

@@ -1,4 +1,5 @@
 import { closing } from "../../runtime/closing.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";
@@ -108,10 +109,18 @@ async function putPart(exchange: Exchange, place: Place, info: Info | null, rang
   if (info !== null && locksAt(exchange.server.view, place).some((lock) => lock.exclusive))
     await putWithin(exchange, place, info, from, last + 1, body);
   else {
-    if (info === null) await new Upload(exchange, place).finish(null);
+    if (info === null) await createEmpty(exchange, place);
     await writePart(exchange, place, from, last + 1, body);
   }
   await stored(exchange, place, info === null ? 201 : 204);
+}
+
+/** Another request may have been quicker, as the first attempt of this one at a node that has died. */
+async function createEmpty(exchange: Exchange, place: Place): Promise<void> {
+  await new Upload(exchange, place).create().catch((error: unknown) => {
+    const exists = error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_COLLISION;
+    if (!exists || !exchange.overwrites) throw error;
+  });
 }
 
 async function writePart(

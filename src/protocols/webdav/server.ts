@@ -8,6 +8,7 @@ import { createServer as createTlsServer } from "node:https";
 import type { Socket } from "node:net";
 import type { FileNode, Vfs } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import { every } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { shareKey } from "../../wire/share-key.js";
@@ -66,6 +67,8 @@ const KEPT_MS = 75_000;
 const DRAIN_MS = 5_000;
 /** What a refused client still sends is read for so long, or it would see a broken connection in place of the answer. */
 const READ_ON_MS = 2_000;
+/** How often a forwarded request checks that its target is up. */
+const TARGET_LOOK_MS = 100;
 const RETRY_AFTER_SECONDS = 5;
 /** Finder takes 503 for "the file is gone", but sends a request again whose connection was closed. */
 const FINDER = /^WebDAVFS\//;
@@ -221,9 +224,8 @@ class WebDav {
   }
 
   private async run(exchange: Exchange, handler: Handler): Promise<void> {
-    const { request, response, place, files, urls } = exchange;
+    const { request, response, place, files } = exchange;
     const { view } = this.server;
-    const tls = this.parts.certificate?.identity() ?? null;
     for (;;) {
       const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
       if (elsewhere === null)
@@ -231,13 +233,28 @@ class WebDav {
           throw withHolder(view, place, error);
         });
       try {
-        return await passOn(request, response, { address: elsewhere, tls }, view.node, urls.origin);
+        return await this.forward(exchange, elsewhere);
       } catch (error) {
         // Its node has died, and another one takes the lock over.
         if (!(error instanceof NotReached)) throw error;
         await files.pause(error);
+        // A client that has given up may have repeated the request and sent later ones.
+        if (response.headersSent || request.socket.destroyed) throw error;
       }
     }
+  }
+
+  /** A dead host sends no reset, so only the cluster can tell that no response will come. */
+  private async forward({ request, response, urls }: Exchange, address: string): Promise<void> {
+    const { view, runtime } = this.server;
+    const tls = this.parts.certificate?.identity() ?? null;
+    const down = new AbortController();
+    const stop = every(runtime.scheduler, TARGET_LOOK_MS, () => {
+      if (!view.isServed(address)) down.abort();
+    });
+    await passOn(request, response, { address, tls, signal: down.signal }, view.node, urls.origin).finally(
+      stop,
+    );
   }
 
   private refuse(

@@ -102,8 +102,9 @@ async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly 
     const failures = there !== null && folder ? await removeTree(exchange, to, there) : [];
     if (failures.length > 0) return failures;
     const replaced = folder ? null : there;
+    const replace = replaced !== null || (!folder && exchange.overwrites);
     try {
-      await files.change({ rename: { ...from, targetPath: to.path, replace: replaced !== null } });
+      await files.change({ rename: { ...from, targetPath: to.path, replace } });
     } catch (error) {
       // As between two directories with a quota on CephFS. Nothing was renamed.
       if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;

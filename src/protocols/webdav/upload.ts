@@ -94,17 +94,28 @@ export class Upload {
   }
 
   /** Puts it in the place of `before`. */
-  async finish(before: Info | null, modifiedMs = this.modifiedMs): Promise<void> {
-    if (this.session === null) await this.stage(0, EMPTY);
+  finish(before: Info | null, modifiedMs = this.modifiedMs): Promise<void> {
     const isConditional = this.exchange.method === "PUT" && this.exchange.header("if-match") !== undefined;
+    return this.put(modifiedMs, {
+      onlyNew: before === null && !this.exchange.overwrites,
+      // What the client expects there was judged before its content came.
+      insteadOf: isConditional ? (before?.fileId ?? "") : "",
+    });
+  }
+
+  /** Creates the file, and never replaces one. */
+  create(): Promise<void> {
+    return this.put(this.modifiedMs, { onlyNew: true });
+  }
+
+  private async put(modifiedMs: number | null, condition: v1.IPutRequest): Promise<void> {
+    if (this.session === null) await this.stage(0, EMPTY);
     const put: v1.IPutRequest = {
       ...this.place,
       staged: this.staged,
       size: this.size,
       ...(modifiedMs === null ? {} : timeOf(modifiedMs)),
-      onlyNew: before === null,
-      // What the client expects there was judged before its content came.
-      insteadOf: isConditional ? (before?.fileId ?? "") : "",
+      ...condition,
       handle: this.handle,
     };
     await this.exchange.files.change({ put }, this.session ?? undefined);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import { v1 } from "../../../src/wire/index.js";
 import { until } from "../../until.js";
@@ -77,6 +78,28 @@ describe("WebDAV when nodes go", () => {
     // Passed on already: answered where it is.
     const passed = { ...headers, "holdfast-passed-on": "n3" };
     assert.notEqual(await status("PUT", node(0).url + at, { user: "ben", body, headers: passed }), 204);
+  });
+
+  it("a request that was forwarded to a host that died in silence ends when that is declared down", async () => {
+    const at = "/demo/plan.txt";
+    await ask("PUT", node(0).url + at, { body: "first" });
+    const headers = { if: `(<${await lock(node(0).url + at)}>)` };
+    const ignored: Socket[] = [];
+    node(0).listener.removeAllListeners("connection");
+    node(0).listener.on("connection", (socket) => ignored.push(socket));
+    let outcome: unknown;
+    void status("PUT", node(1).url + at, { body: "second", headers }).then(
+      (code) => (outcome = code),
+      () => (outcome = "closed"),
+    );
+    try {
+      await until("the request is forwarded", 10_000, () => ignored.length > 0);
+      world.kill(node(0));
+      await until("the client may repeat it", 10_000, () => outcome === "closed");
+    } finally {
+      for (const socket of ignored) socket.destroy();
+    }
+    assert.equal(await status("PUT", node(1).url + at, { body: "second", headers }), 204);
   });
 
   it("an upload whose node dies leaves the old content, and works when it is repeated elsewhere", async () => {
