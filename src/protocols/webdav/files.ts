@@ -47,6 +47,7 @@ export interface OpenFile {
 export class Files {
   /** Since when nothing has been answered; null: something has. */
   private waitingMs: number | null = null;
+  private mustStay = false;
 
   constructor(
     private readonly sessions: Sessions,
@@ -54,11 +55,21 @@ export class Files {
     private readonly runtime: Runtime,
     /** True once the request must not get another session. */
     private readonly isAbandoned: () => boolean = () => false,
+    /** True while this node takes no new sessions and forwards requests to another. */
+    private readonly isForwarding: () => boolean = () => false,
   ) {}
+
+  /** No other node can serve this request, so it gets a session even at a cordoned one. */
+  stayHere(): void {
+    this.mustStay = true;
+  }
 
   /** The same in the name of another user. */
   as(principal: string): Files {
-    return new Files(this.sessions, { ...this.client, principal }, this.runtime, this.isAbandoned);
+    const client = { ...this.client, principal };
+    const files = new Files(this.sessions, client, this.runtime, this.isAbandoned, this.isForwarding);
+    files.mustStay = this.mustStay;
+    return files;
   }
 
   /** The names of all shares. */
@@ -171,11 +182,14 @@ export class Files {
   async session(): Promise<DavSession> {
     for (;;) {
       try {
-        const session = await this.sessions.of(this.client);
+        const session = await this.sessions.of(this.client, this.mustStay);
         if (this.isAbandoned()) throw new Unavailable("the node has lost its sessions");
         session.usedMs = this.runtime.clock.monotonicMs();
         return session;
       } catch (thrown) {
+        // No wait would help, and its repeat is forwarded.
+        if (this.isForwarding() && PASSING.has(HoldfastError.from(thrown).code))
+          throw new NoAnswer("this node takes no new sessions");
         await this.passing(thrown);
       }
     }

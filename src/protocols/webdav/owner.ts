@@ -14,8 +14,7 @@ const NO_LOCK = "DAV:no-lock";
 export async function ownerElsewhere(exchange: Exchange): Promise<string | null> {
   const { files, server } = exchange;
   const { view } = server;
-  const tokens = new Set([...exchange.tokens, lockTokenOf(exchange.header("lock-token")) ?? NO_LOCK]);
-  tokens.delete(NO_LOCK);
+  const tokens = tokensOf(exchange);
   if (tokens.size > 0) {
     for (let known = false; ; known = true) {
       const lock = lockOf(exchange, tokens);
@@ -35,6 +34,18 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
   }
   if (view.takesSessions() || server.sessions.has(exchange.user.principal)) return null;
   return view.addressOf() ?? null;
+}
+
+/** True when the request hands in the token of a lock whose session is served here. */
+export function hasLockHere(exchange: Exchange): boolean {
+  const lock = lockOf(exchange, tokensOf(exchange));
+  return exchange.server.sessions.at(lock?.handle.sessionId ?? 0) !== undefined;
+}
+
+function tokensOf(exchange: Exchange): ReadonlySet<string> {
+  const tokens = new Set([...exchange.tokens, lockTokenOf(exchange.header("lock-token")) ?? NO_LOCK]);
+  tokens.delete(NO_LOCK);
+  return tokens;
 }
 
 /** The lock of one of these tokens, wherever the request may mean it. */

@@ -27,7 +27,7 @@ import { lock, unlock } from "./lock-requests.js";
 import { withHolder } from "./locks.js";
 import { Login } from "./login.js";
 import { Origins, type ProxySettings } from "./origin.js";
-import { ownerElsewhere } from "./owner.js";
+import { hasLockHere, ownerElsewhere } from "./owner.js";
 import { NotReached, PASSED_ON, passOn } from "./pass-on.js";
 import { propfind } from "./propfind.js";
 import { PropertyStore } from "./property-store.js";
@@ -205,8 +205,13 @@ class WebDav {
       const handler = handlerOf(method);
       urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
       const client = { principal: user.principal, address: origin.address };
-      const files = new Files(this.server.sessions, client, this.parts.runtime, () =>
-        this.abandoned.has(socket),
+      const { sessions, runtime, view } = this.server;
+      const files = new Files(
+        sessions,
+        client,
+        runtime,
+        () => this.abandoned.has(socket),
+        () => !view.takesSessions() && view.addressOf() !== undefined,
       );
       await this.run(new Exchange(this.server, request, response, user, urls, files), handler);
     } catch (thrown) {
@@ -228,10 +233,12 @@ class WebDav {
     const { view } = this.server;
     for (;;) {
       const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
-      if (elsewhere === null)
+      if (elsewhere === null) {
+        if (!view.takesSessions() && hasLockHere(exchange)) files.stayHere();
         return handler(exchange).catch((error: unknown) => {
           throw withHolder(view, place, error);
         });
+      }
       try {
         return await this.forward(exchange, elsewhere);
       } catch (error) {

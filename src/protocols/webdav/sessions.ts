@@ -43,11 +43,11 @@ export class Sessions {
   ) {}
 
   /** The session for what a person does here; opened at the first request. Throws what the file node says. */
-  async of(client: Client): Promise<DavSession> {
+  async of(client: Client, evenIfCordoned = false): Promise<DavSession> {
     const { principal } = client;
     const known = this.working.get(principal) ?? this.opening.get(principal);
     if (known !== undefined) return known;
-    const opening = this.openFor(client).finally(() => this.opening.delete(principal));
+    const opening = this.openFor(client, evenIfCordoned).finally(() => this.opening.delete(principal));
     this.opening.set(principal, opening);
     return opening;
   }
@@ -106,7 +106,7 @@ export class Sessions {
     for (const session of [...this.open.values()]) this.lose(session);
   }
 
-  private async openFor(client: Client): Promise<DavSession> {
+  private async openFor(client: Client, oneAddress: boolean): Promise<DavSession> {
     const session = await this.attach(client, {
       open: {
         clientGuid: this.runtime.random.bytes(limits.guidBytes),
@@ -114,6 +114,7 @@ export class Sessions {
         // Its locks shall outlast whatever keeps nodes from taking them up.
         timeoutMs: limits.sessionTimeoutMsMax,
         protocolVersion: FILE_PROTOCOL_VERSION,
+        oneAddress,
       },
     });
     if (this.open.has(session.id)) this.working.set(client.principal, session);
