@@ -9,6 +9,7 @@ import { idKey } from "./ids.js";
 import { baseName, parentOf } from "./paths.js";
 import { OpenHandle, type OwnedSession } from "./sessions.js";
 import { WritePipe } from "./write-pipe.js";
+import { interceptFile } from "./vfs/intercept.js";
 
 /**
  * Takes in the handle that an answer has brought, or brings the one that is there up to date. An answer on record from
@@ -97,24 +98,45 @@ export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile>
   core.descriptors.delete(handle);
   core.descriptors.add(handle);
   if (handle.file !== null) return handle.file;
-  const file: Promise<VfsFile> = openExpected(handle, () => {
-    // The call that met it is told to come again, and finds the file opened anew.
-    if (handle.file === file) handle.file = null;
-    void handle.running.drained().then(async () => (await file).close());
-  });
+  return holdDescriptor(core, handle, (onStale) => openExpected(handle, onStale));
+}
+
+/** The same for a file that is open already. */
+export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile): void {
+  core.descriptors.add(handle);
+  void holdDescriptor(core, handle, async () => syncingName(handle, file));
+}
+
+/** The call that meets a stale descriptor is told to come again, and finds the file opened anew. */
+function holdDescriptor(
+  core: NodeCore,
+  handle: OpenHandle,
+  open: (onStale: () => void) => Promise<VfsFile>,
+): Promise<VfsFile> {
+  const onStale = () => {
+    if (handle.file !== file) return;
+    handle.file = null;
+    void handle.running.drained().then(() => file.then((stale) => stale.close()).catch(() => {}));
+  };
+  const file: Promise<VfsFile> = open(onStale).then((opened) =>
+    interceptFile(opened, async (kind, run) => {
+      try {
+        return await run();
+      } catch (error) {
+        if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
+        onStale();
+        // Its unsynced writes may be lost, which a repeat on a new descriptor would hide.
+        if (kind === "sync" && handle.record.kind === v1.HandleKind.PLAIN) throw error;
+        throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error });
+      }
+    }),
+  );
   handle.file = file;
   file.catch(() => {
     handle.file = null;
   });
   evict(core);
   return file;
-}
-
-/** The same for a file that is open already. */
-export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile): void {
-  core.descriptors.add(handle);
-  handle.file = Promise.resolve(syncingName(handle, file));
-  evict(core);
 }
 
 async function openExpected(handle: OpenHandle, onStale: () => void): Promise<VfsFile> {

@@ -51,7 +51,7 @@ export function interceptVfs(vfs: Vfs, around: Interceptor): Vfs {
   };
 }
 
-function interceptFile(
+export function interceptFile(
   file: VfsFile,
   around: <T>(kind: VfsCall["kind"], run: () => Promise<T>) => Promise<T>,
 ): VfsFile {

@@ -44,7 +44,7 @@ describe("a file whose storage was mounted anew", () => {
     vfs.mount = 2;
     vfs.closed = 0;
     const read = { read: { handle: open.handle ?? null, offset: 0, length: 100 } };
-    await client.refused(ErrorCode.FILE_NOT_AVAILABLE, read);
+    await client.refused(ErrorCode.SHARE_UNAVAILABLE, read);
     assert.equal(vfs.closed, 1);
     assert.equal(await client.read(open), "before");
     await client.write(open, 6, " and after");

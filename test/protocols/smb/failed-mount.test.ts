@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { Status } from "../../../src/protocols/smb/errors.js";
 import { Command } from "../../../src/protocols/smb/header.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { type Asked, createBody, fixed } from "./client.js";
@@ -50,4 +51,33 @@ describe("SMB: an error of a failed mount never reaches the client", () => {
       }
     });
   }
+});
+
+describe("SMB: one descriptor is stale, on a mount that works", () => {
+  async function stale(operation: string) {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { file } = await anna.create("file");
+    await send(anna, writeRequest(file, "text"));
+    let isStale = true;
+    world.faults = (what, _path, phase) => {
+      if (what === "open") isStale = false;
+      if (phase === "before" && what === operation && isStale)
+        throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, "ESTALE");
+    };
+    return (requestOf: (file: Buffer, root: Buffer) => Asked) =>
+      world.until(send(anna, requestOf(file, file)));
+  }
+
+  for (const operation of ["read", "write"])
+    it(`a ${operation} succeeds on a new one`, async () => {
+      const ask = await stale(operation);
+      assert.equal((await ask(REQUESTS[operation] ?? assert.fail())).status, 0);
+    });
+
+  it("a flush fails, since the writes before it may be lost", async () => {
+    const ask = await stale("sync");
+    const { status } = await ask((file) => ({ command: Command.FLUSH, body: fixed(24, { b_8: file }) }));
+    assert.equal(status, Status.FILE_NOT_AVAILABLE);
+  });
 });
