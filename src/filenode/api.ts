@@ -168,6 +168,8 @@ export interface PeerInfo {
   readonly address: string;
   /** The principal is one person, who has proved it: a new session may replace a previous one that another client of theirs had. */
   readonly previousOfPrincipal?: boolean;
+  /** Of a client with a password or token: what its session keeps of that, so that it ends when that is revoked. */
+  readonly login?: (resumeToken: Uint8Array) => string;
   /** It has no stream, and hears of the death of its node only with its next call. */
   readonly singleCalls?: boolean;
 }

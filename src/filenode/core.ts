@@ -34,8 +34,8 @@ export interface FileNodeOptions {
    * late writes of the old owner land in a file without a name. Default "none".
    */
   readonly fence?: "none" | "copy-on-takeover";
-  /** Who may do what with a share; without it everybody may write. */
-  readonly rights?: (principal: string, share: string) => ShareRight;
+  /** Who may do what with a share; without it everybody may write. Read at each use. */
+  readonly rights?: ((principal: string, share: string) => ShareRight) | undefined;
 }
 
 /** Between two looks whether the kernel is done with what was begun. */

@@ -4,7 +4,7 @@ import type { v1 } from "../wire/index.js";
 import type { NodeCore } from "./core.js";
 import { fateOf } from "./effects/outcome.js";
 import { idKey } from "./ids.js";
-import type { OpenHandle } from "./sessions.js";
+import type { OpenHandle, OwnedSession } from "./sessions.js";
 
 const RETRY_MS = 100;
 
@@ -35,6 +35,25 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
     nodeIncarnation: record.ownerIncarnation ?? 0,
   };
   await insist(core, { disconnectSession: { fence, connection } });
+}
+
+/**
+ * A session's login was revoked. Its client is cut off at once. Its handles close once nothing of it runs: a write that landed
+ * later would land in the file of whoever has it next. Throws if the log does not take that now.
+ */
+export async function endRevoked(core: NodeCore, session: OwnedSession): Promise<void> {
+  session.ending += 1;
+  try {
+    const channels = [...session.channels];
+    session.channels.clear();
+    for (const channel of channels) channel.notify({ id: 0, notice: { closing: "its login was revoked" } });
+    for (const handle of session.handles.values()) handle.openFile.tail.changed();
+    await session.running.drained();
+    await core.holds.giveAllBack(session);
+    await core.execute({ closeSession: { fence: session.fence() } });
+  } finally {
+    session.ending -= 1;
+  }
 }
 
 /** An operator wants a handle closed: nothing begins on it any more, and when nothing runs this node closes it. */

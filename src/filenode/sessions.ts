@@ -123,6 +123,8 @@ export class OwnedSession {
   ending = 0;
   /** Operation that is about to move the session away; empty: none. New calls are refused meanwhile. */
   frozenBy = "";
+  /** Of the client that opened it here. Below cluster level 4 the record has none. */
+  login = "";
   /** It has sent content ahead of a name here. */
   staged = false;
   /** Set when this node is not the owner any more. */

@@ -17,7 +17,7 @@ const BARRIER_MS = 5_000;
 /** WebDAV for file managers, office programs and phones, where it is configured. */
 export function webdav(parts: ProtocolParts): readonly Protocol[] {
   const { config, runtime, replica, fileNode, users, shares } = parts;
-  if (config.dav === undefined || users === null) return [];
+  if (config.dav === undefined) return [];
   const { listen, certificate, key, ...settings } = config.dav;
   const dav = {
     ...settings,

@@ -19,8 +19,8 @@ export interface ProtocolParts {
   readonly grpc: GrpcServer;
   /** For connections to other nodes. */
   readonly security: ChannelSecurity;
-  /** People with names and passwords; null without a users file. */
-  readonly users: Users | null;
+  /** People with names and passwords. */
+  readonly users: Users;
 }
 
 /** Where clients of a protocol connect, as the configuration says. */

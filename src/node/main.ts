@@ -37,7 +37,7 @@ export async function runNode(sources: ConfigSources): Promise<number> {
       node?.flushLog();
       process.exit(error.exitCode);
     };
-    node = await startNode(config, fatal, say);
+    node = await startNode(config, fatal, say, sources);
     say(`${name} listens: gRPC ${listen.grpc}, HTTP ${listen.http}; pid ${process.pid}`);
     // To a parent that asks the ports: from here on it is this process that answers there.
     process.send?.("listening");
@@ -68,7 +68,7 @@ export function checkNode(sources: ConfigSources): number {
 
 /**
  * Signals that would end a process, or open a debugger's port, and mean neither here: a closed terminal, a tool that rotates
- * logs, a slip of the finger. SIGHUP opens the log anew, and reads the certificates.
+ * logs, a slip of the finger. SIGHUP opens the log anew, and reads certificates, users and rights.
  */
 function ignoreSignals(node: () => RunningNode | undefined): void {
   process.on("SIGHUP", () => node()?.reload());

@@ -3,13 +3,14 @@ import { DISK_LOW, NO_LEADER } from "../replica/health.js";
 import { levelOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
 import { memberName } from "./admin/members.js";
-import { rightsDigest } from "./share-settings.js";
 import type { Users } from "../protocols/users/users.js";
 import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
 import type { Companionship } from "./companion/of-node.js";
 import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
+import { ignoredUsers } from "./open-users.js";
+import type { Rights } from "./rights.js";
 import type { Roles } from "./start-roles.js";
 import { build, version } from "./version.js";
 
@@ -21,8 +22,8 @@ export interface NodeView extends Pick<Roles, "incarnation" | "leaseLeftMs" | "w
   /** Null without TLS. */
   readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
   readonly companion: Pick<Companionship, "problem">;
-  /** Null without a users file. */
-  readonly users: Pick<Users, "digest" | "problem"> | null;
+  readonly users: Pick<Users, "digest" | "problem">;
+  readonly rights: Pick<Rights, "digest" | "problem">;
   stopping(): boolean;
 }
 
@@ -77,8 +78,8 @@ export function nodeState(view: NodeView): v1.INodeState {
     level: NEWEST_LEVEL,
     clusterLevel: levelOf(replica.state.cluster()),
     clusterUid: replica.state.cluster().uid,
-    usersDigest: view.users?.digest ?? "",
-    rightsDigest: rightsDigest(config.shares),
+    usersDigest: view.users.digest,
+    rightsDigest: view.rights.digest,
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     pause: replica.state.cluster().pause ?? null,
   };
@@ -95,7 +96,8 @@ function ownProblems(view: NodeView): string[] {
   const companion = view.companion.problem();
   if (companion !== "") problems.push(companion);
   problems.push(...view.shareDoubts());
-  if (view.users?.problem) problems.push(view.users.problem);
+  const ofAccess = [view.users.problem, view.rights.problem, ignoredUsers(config, view.replica.state)];
+  problems.push(...ofAccess.filter((problem) => problem !== ""));
   const loopP99Ms = loopDelay.percentileMs(99);
   if (loopP99Ms > config.options.loopDelayDegradedMs)
     problems.push(`the event loop runs ${Math.round(loopP99Ms)} ms late`);

@@ -7,7 +7,7 @@ import { EventRing } from "./admin/event-ring.js";
 import { companionship } from "./companion/of-node.js";
 import { Certificates } from "./certificates.js";
 import { startConsole } from "./console.js";
-import type { NodeConfig } from "./config.js";
+import type { ConfigSources, NodeConfig } from "./config.js";
 import { prepareDataFolder, writePidFile } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 import { GrpcServer } from "./grpc-server.js";
@@ -18,11 +18,12 @@ import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "./admin/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { openNodeStorage } from "./open-storage.js";
-import { openUsers } from "./open-users.js";
+import { followUsers, openUsers, unguardedAddress } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { isCrashArmed } from "../filenode/crash-points.js";
 import { rehearseTakeover } from "./rehearsal.js";
+import { Rights } from "./rights.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
 import { version } from "./version.js";
@@ -51,7 +52,7 @@ export interface RunningNode {
   stop(why: string): Promise<void>;
   /** Writes out the log; for the end of the process. */
   flushLog(): void;
-  /** Goes on in a new log file where the old one was moved away, and reads certificates and users anew. */
+  /** Goes on in a new log file where the old one was moved away, and reads certificates, users and rights anew. */
   reload(): void;
 }
 
@@ -84,12 +85,14 @@ class Undo {
 
 /**
  * Starts a node: folder, log, HTTP, database, replica, roles, gRPC. Rejects with NodeExitError, everything undone. `fatal`
- * is called when a running node cannot go on, `tell` with a line for the terminal.
+ * is called when a running node cannot go on, `tell` with a line for the terminal. With `sources`, where the configuration
+ * came from, the node follows the rights in its file.
  */
 export async function startNode(
   config: NodeConfig,
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void = () => undefined,
+  sources?: ConfigSources,
 ): Promise<RunningNode> {
   prepareDataFolder(config.data);
   const log = openLog({
@@ -100,7 +103,7 @@ export async function startNode(
   });
   const undo = new Undo();
   try {
-    return await assemble(config, log, undo, fatal, tell);
+    return await assemble(config, new Rights(config, log, sources), log, undo, fatal, tell);
   } catch (error) {
     log.error({ error: String(error) }, "the start failed");
     await undo.all(log);
@@ -111,6 +114,7 @@ export async function startNode(
 
 async function assemble(
   config: NodeConfig,
+  rights: Rights,
   log: ProcessLog,
   undo: Undo,
   fatal: (error: NodeExitError) => void,
@@ -123,7 +127,8 @@ async function assemble(
   const runtime: Runtime = { clock: realClock, random: realRandom, scheduler: realScheduler, log, meter };
   const loopDelay = new LoopDelay(meter);
   const users = await openUsers(config, runtime);
-  undo.add("watching the users file", () => users?.close());
+  undo.add("watching the users file", () => users.close());
+  undo.add("watching the configuration file", rights.watch(realScheduler));
   const health = new HealthChecks();
   let started = false;
   health.add("ready", "started", () => ({
@@ -176,6 +181,7 @@ async function assemble(
   });
   replica.onEvents((fresh) => events.push(fresh));
   replica.onResync(() => events.clear());
+  if (unguardedAddress(config) === undefined) followUsers(users, replica);
   const leaders = new LeaderLog(replica);
 
   grpc.add({ name: "Peer", definition: services.Peer, handlers: part.peerHandlers });
@@ -187,6 +193,7 @@ async function assemble(
       replica,
       companionship: companion,
       users,
+      rights,
       security,
       nextIncarnation: (above) => storage.nextFileNodeIncarnation(above),
       fatal,
@@ -202,6 +209,7 @@ async function assemble(
     certificates,
     companion,
     users,
+    rights,
     stopping: () => stopping,
   };
   const notes = noteChanges(view, events, () => space.full);
@@ -260,7 +268,8 @@ async function assemble(
         );
       }
       void certificates?.look();
-      void users?.reload();
+      void users.reload();
+      void rights.reload();
       roles.reload();
     },
     async stop(why) {

@@ -1,16 +1,50 @@
 import { Users } from "../protocols/users/users.js";
+import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/api.js";
+import { EventKind } from "../state/index.js";
+import { isLoopback } from "../wire/address.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 
-/** The users file that the configuration names; null without one. Throws NodeExitError when it cannot be used. */
-export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<Users | null> {
-  if (config.users === undefined) return null;
+/** The users, with those of the file that the configuration names. Throws NodeExitError when that cannot be used. */
+export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<Users> {
   try {
     return await Users.open(config.users, runtime);
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
     throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "mend it", error);
   }
+}
+
+/**
+ * The gRPC address at which other hosts reach this cluster without TLS; undefined: there is none. Whoever reaches it can read the
+ * state and write the log, as an operator or as a member, so such a cluster can neither keep hashes nor believe them.
+ */
+export function unguardedAddress({
+  tls,
+  listen,
+  cluster,
+}: Pick<NodeConfig, "tls" | "listen" | "cluster">): string | undefined {
+  if (tls !== undefined) return undefined;
+  return [listen.grpc, ...cluster.members.map(({ grpc }) => grpc)].find((address) => !isLoopback(address));
+}
+
+/** Lets the users in the replicated state log in, as they are at each moment. */
+export function followUsers(users: Users, replica: Pick<Replica, "state" | "onEvents" | "onResync">): void {
+  const changed = () =>
+    users.ofCluster({ user: (key) => replica.state.user(key), users: () => replica.state.users() });
+  replica.onEvents((events) => {
+    if (events.some(({ kind }) => kind === EventKind.user)) changed();
+  });
+  replica.onResync(changed);
+  changed();
+}
+
+/** Why the users that the cluster has cannot log in here; empty when nothing is wrong. */
+export function ignoredUsers(config: NodeConfig, state: Pick<Replica["state"], "users">): string {
+  const address = unguardedAddress(config);
+  const [some] = state.users();
+  if (address === undefined || some === undefined) return "";
+  return `the cluster's users cannot log in: without tls anybody who reaches ${address} can read their hashes. Set tls and give them new passwords, or remove them`;
 }

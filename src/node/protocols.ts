@@ -14,7 +14,7 @@ export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
 
 /** For Windows, macOS and Linux, where it is configured. */
 function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): readonly Protocol[] {
-  if (config.smb === undefined || users === null) return [];
+  if (config.smb === undefined) return [];
   const { listen, encrypt, minDialect, multichannel } = config.smb;
   const names = new Set(config.shares.map((share) => share.name));
   const parts = {

@@ -29,7 +29,9 @@ import type { Companionship } from "./companion/of-node.js";
 import type { GrpcServer } from "./grpc-server.js";
 import { shareKeepers, startShares } from "./open-shares.js";
 import { protocolsOf } from "./protocols.js";
-import { rightsOf, settingDoubts } from "./share-settings.js";
+import { Revocation } from "./revocation.js";
+import type { Rights } from "./rights.js";
+import { settingDoubts } from "./share-settings.js";
 
 /** What the roles stand on. */
 export interface RoleParts {
@@ -37,8 +39,8 @@ export interface RoleParts {
   readonly runtime: Runtime;
   readonly replica: Replica;
   readonly companionship: Companionship;
-  /** Null: there is no users file. */
-  readonly users: Users | null;
+  readonly users: Users;
+  readonly rights: Rights;
   /** For connections to other nodes. */
   readonly security: ChannelSecurity;
   /** The file node's next incarnation, durable before it is answered. */
@@ -208,7 +210,7 @@ async function startFileNode(
       },
       "fence by copies: files that several sessions have open, and files with several hard links, are not covered",
     );
-  const rights = rightsOf(config.shares);
+  const { replica, security, users, rights } = parts;
   const fileNode = createFileNode({
     node: config.name,
     runtime,
@@ -216,9 +218,11 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
-    ...(rights === undefined ? {} : { rights }),
+    get rights() {
+      return rights.ofShares;
+    },
   });
-  const { replica, security, users } = parts;
+  const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
   const protocols = protocolsOf({ config, runtime, replica, fileNode, shares, grpc, security, users });
   if (fence !== null) lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
   return {
@@ -278,6 +282,7 @@ async function startFileNode(
           parts.companionship.leave();
         }
       } else log.warn({}, "calls still run: the sessions are not given away, the lease runs out instead");
+      revocation.stop();
       fileNode.close();
       for (const keeper of keepers) keeper.stop();
       for (const protocol of protocols) protocol.close();

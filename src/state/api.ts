@@ -8,6 +8,7 @@ import type {
   MemberRecord,
   NodeRecord,
   OperationRecord,
+  UserRecord,
 } from "./tables/records.js";
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
@@ -25,6 +26,7 @@ export type {
   NodeRecord,
   OperationRecord,
   SessionRecord,
+  UserRecord,
 };
 
 /** Where a command stands: its log index is the revision of everything that it changes. */

@@ -28,6 +28,7 @@ import {
   expireSession,
   openSession,
 } from "./commands/sessions.js";
+import { setUser } from "./commands/users.js";
 import { breakDirectories } from "./steps/breaks.js";
 import { fail, type Tx } from "./tx.js";
 
@@ -52,6 +53,7 @@ const HANDLERS: Handlers = {
   raiseLevel,
   beginAnew,
   pauseTakeovers,
+  setUser,
   openSession,
   connectSession,
   disconnectSession,

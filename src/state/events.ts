@@ -7,6 +7,8 @@ export const EventKind = {
   cluster: "cluster",
   share: "share",
   member: "member",
+  /** A user was made, changed or removed. It has a text alone. Since cluster level 4. */
+  user: "user",
   /** A file node registered (`node_record`). */
   nodeUp: "node-up",
   /** An incarnation of a file node was declared down; its sessions have moved (`node_record`). */

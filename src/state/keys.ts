@@ -3,6 +3,7 @@ export const Kind = {
   cluster: 0x01,
   member: 0x02,
   node: 0x03,
+  user: 0x04,
   session: 0x10,
   slot: 0x11,
   handle: 0x20,

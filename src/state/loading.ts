@@ -26,6 +26,8 @@ import {
   operationRecord,
   PendingRow,
   pendingRecord,
+  userRecord,
+  UserRow,
 } from "./tables/records.js";
 import { KeyRow } from "./tables/resume-keys.js";
 import { sessionRecord, SessionRow, SlotRow } from "./tables/sessions.js";
@@ -143,6 +145,11 @@ const TAKERS: Record<Kind, Taker> = {
     const row = new NodeRow(nodeRecord(v1.NodeRecord.decode(value)));
     store.nodes.set(row.r.name, row);
     if (row.r.takeoverId !== 0) store.takeovers.add(row);
+    return row;
+  },
+  [Kind.user]: (store, value) => {
+    const row = new UserRow(userRecord(v1.UserRecord.decode(value)));
+    store.users.set(row.r.key, row);
     return row;
   },
   [Kind.session]: loadSession,

@@ -13,6 +13,7 @@ import {
   type MemberRow,
   type NodeRow,
   type OperationRow,
+  type UserRow,
 } from "./tables/records.js";
 import { KeyTable, type KeyRow } from "./tables/resume-keys.js";
 import { type SessionRow, SessionTable } from "./tables/sessions.js";
@@ -32,6 +33,7 @@ export class Store {
   readonly nodes = new Map<string, NodeRow>();
   /** Dead nodes of whose sessions some still wait for their new owner. */
   readonly takeovers = new Set<NodeRow>();
+  readonly users = new Map<string, UserRow>();
   readonly sessions = new SessionTable();
   readonly handles = new HandleTable();
   readonly leases = new LeaseTable();

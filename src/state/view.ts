@@ -13,6 +13,7 @@ import type {
   NodeRecord,
   OperationRecord,
   PendingRecord,
+  UserRecord,
 } from "./tables/records.js";
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
@@ -39,6 +40,15 @@ export class View {
 
   *nodes(): Iterable<NodeRecord> {
     for (const row of this.store.nodes.values()) yield row.r;
+  }
+
+  /** With the hashes: for logins, never for an answer. */
+  user(key: string): UserRecord | undefined {
+    return this.store.users.get(key)?.r;
+  }
+
+  *users(): Iterable<UserRecord> {
+    for (const row of this.store.users.values()) yield row.r;
   }
 
   session(id: number): SessionRecord | undefined {

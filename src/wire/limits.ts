@@ -119,4 +119,9 @@ export const limits = {
   davOwnerBytesMax: 8 * 1024,
   /** The users file: some 30,000 people. */
   usersFileBytesMax: 8 * 1024 * 1024,
+  /** Users in the cluster, and the tokens of each. */
+  usersMax: 100_000,
+  tokensPerUserMax: 100,
+  /** What a session keeps of its login: a user's name and a MAC. */
+  loginBytesMax: 512,
 } as const;

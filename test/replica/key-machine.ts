@@ -131,6 +131,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     },
     cluster: () => clusterRecord(cluster),
     members: () => [...members.values()].map(memberRecord),
+    user: () => undefined,
+    users: () => [],
     node: (name) => [...nodes.values()].map(nodeRecord).find((node) => node.name === name),
     nodes: () => [...nodes.values()].map(nodeRecord),
     nextOwner: () => undefined,

@@ -29,6 +29,7 @@ export async function openSession(
   checkTakesSessions(core);
   if (request.sessionId) await needLevel(core, 2, "session ids of the caller's choice");
   const resumeToken = core.options.runtime.random.bytes(limits.guidBytes);
+  const login = peer.login?.(resumeToken) ?? "";
   const result = await replacing(core, {
     clientGuid: checkGuid(request.clientGuid, "client guid"),
     principal: peer.principal,
@@ -42,9 +43,12 @@ export async function openSession(
     ...(peer.singleCalls && (await core.hasLevel(2)) ? { singleCalls: true } : {}),
     ...(request.oneAddress && (await core.hasLevel(4)) ? { oneAddress: true } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
+    ...(login !== "" && (await core.hasLevel(4)) ? { login } : {}),
     resumeToken,
   });
-  return connectedSession(core, result.session?.id ?? 0, result.session?.connection ?? 0);
+  const session = connectedSession(core, result.session?.id ?? 0, result.session?.connection ?? 0);
+  session.login = login;
+  return session;
 }
 
 /**

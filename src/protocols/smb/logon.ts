@@ -1,5 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { byNtlm } from "../users/logins.js";
 import {
   type Authentication,
   type Exchange,
@@ -181,7 +182,7 @@ async function finish(
 function prove({ connection }: Request, claim: Authentication) {
   const user = connection.server.users.find(claim.user);
   const key = user?.ntHash ? claim.keyOf(user.ntHash) : null;
-  return user && key ? { user, key } : null;
+  return user?.ntHash && key ? { user: byNtlm(user, user.ntHash), key } : null;
 }
 
 /** For the log alone: the client gets one status for all of these. */

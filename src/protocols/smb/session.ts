@@ -2,6 +2,7 @@ import type { FileChannel } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
+import { type LoggedIn, sealLogin } from "../users/logins.js";
 import type { User } from "../users/users.js";
 import { onLeaseBreak } from "./breaks.js";
 import type { Client } from "./clients.js";
@@ -67,10 +68,11 @@ export class Session {
   }
 
   /** Opens this user's session at the file node. Rejects with its HoldfastError. */
-  async open(user: User, workstation: string, previousSessionId: number): Promise<void> {
+  async open(user: LoggedIn, workstation: string, previousSessionId: number): Promise<void> {
     const { server, address, terms } = this.connection;
+    const login = (resumeToken: Uint8Array) => sealLogin(user, resumeToken);
     // After its logon a client may name any session of its own.
-    const peer = { principal: user.principal, address, previousOfPrincipal: true };
+    const peer = { principal: user.principal, address, previousOfPrincipal: true, login };
     this.channel = server.node.connect(peer, ({ notice }) => {
       if (notice) this.onNotice(notice);
     });
@@ -106,7 +108,7 @@ export class Session {
     if (notice.moveTo || notice.handleMoved) this.hangUp();
   }
 
-  // Another one has taken its place, or an operator has ended it: the client is told at its next request. Where the node
+  // Another one has taken its place, or its login was revoked: the client is told at its next request. Where the node
   // cannot serve anybody it has to go elsewhere.
   private async closing(): Promise<void> {
     const { server, address } = this.connection;

@@ -14,7 +14,7 @@ export interface Tree {
   readonly id: number;
   /** As the cluster has it; null: the pipes. */
   readonly share: v1.IShareRecord | null;
-  /** The most that its user may. */
+  /** The most that its user may now. */
   readonly access: number;
 }
 
@@ -47,8 +47,13 @@ export function treeConnect(request: Request): Body {
   const right = share === null ? "write" : rightOf(session, share);
   if (right === "none") throw new SmbError(Status.ACCESS_DENIED);
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(Status.INSUFFICIENT_RESOURCES);
-  const access = right === "write" ? ALL_ACCESS : READ_ACCESS;
-  const tree: Tree = { id: ++session.lastTree, share, access };
+  const tree: Tree = {
+    id: ++session.lastTree,
+    share,
+    get access() {
+      return share === null || rightOf(session, share) === "write" ? ALL_ACCESS : READ_ACCESS;
+    },
+  };
   session.trees.set(tree.id, tree);
   request.chain.tree = tree;
   const { keepsHandles } = connection.terms;
@@ -56,7 +61,7 @@ export function treeConnect(request: Request): Body {
     type: share === null ? PIPES : DISK,
     flags: NO_OFFLINE_FILES,
     capabilities: share?.continuouslyAvailable && keepsHandles ? CONTINUOUSLY_AVAILABLE : 0,
-    access,
+    access: tree.access,
   });
 }
 

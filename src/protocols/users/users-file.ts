@@ -13,6 +13,8 @@ export interface User {
   /** Null: no password opens WebDAV. */
   readonly password: PasswordHash | null;
   readonly tokens: readonly Token[];
+  /** Absent: of a users file. */
+  readonly inCluster?: true;
 }
 
 /** Random text that lets a program or a phone in, and can be withdrawn alone. */

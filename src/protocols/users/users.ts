@@ -1,17 +1,22 @@
 import { createHmac } from "node:crypto";
 import type { Runtime } from "../../runtime/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
+import { Subscribers } from "../../runtime/subscribers.js";
 import { every } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { GuessGuard } from "./guess-guard.js";
+import { byPassword, byToken, type LoggedIn, loginsOf, parseSeal, sealLogin } from "./logins.js";
 import { isPassword, parseHash, tokenDigest } from "./passwords.js";
 import { type ReadUsers, readUsersFile } from "./read-file.js";
+import { NO_RECORDS, userOf, type UserRecords } from "./records.js";
 import { RefusalLog } from "./refusal-log.js";
+import { LOOK_EVERY_MS, Settling } from "./settled.js";
 import { plainName, type User } from "./users-file.js";
 
+export type { LoggedIn } from "./logins.js";
 export type { User } from "./users-file.js";
 
-const LOOK_EVERY_MS = 2_000;
+const NO_FILE: ReadUsers = { users: new Map(), digest: "", mark: "", latin1: false };
 /** A password comes with each request of WebDAV, and is too dear to be hashed each time. */
 const REMEMBER_MS = 5 * 60_000;
 const REMEMBERED_MAX = 10_000;
@@ -21,7 +26,7 @@ const LONGEST_PASSWORD = 1024;
 /** Some hash: an unknown name takes as long to refuse as a known one. */
 const NOBODY = parseHash(`$scrypt$ln=14,r=8,p=1$${"A".repeat(22)}$${"A".repeat(43)}`);
 
-/** The people who may use the shares, for all protocols that know them by a name and a password. */
+/** The people who may use the shares, of the cluster and of a file, for all protocols that know them by a name and a password. */
 export class Users {
   /** One for all protocols, so that guessing passwords through several of them gives no more tries. */
   readonly guard: GuessGuard;
@@ -29,36 +34,54 @@ export class Users {
   private readonly key: Uint8Array;
   private readonly remembered = new Map<
     string,
-    { readonly user: Promise<User | null>; readonly until: number }
+    { readonly user: Promise<LoggedIn | null>; readonly until: number }
   >();
   /** Ends the looks at the file. */
   readonly close: () => void;
   private hashing = 0;
   private readonly waiting: (() => void)[] = [];
   private trouble = "";
+  private records = NO_RECORDS;
+  private readonly settling = new Settling();
+  private readonly subscribers = new Subscribers();
 
   private constructor(
-    private readonly file: string,
+    private readonly file: string | undefined,
     private readonly runtime: Runtime,
     private read: ReadUsers,
   ) {
     this.guard = new GuessGuard(runtime);
     this.refusals = new RefusalLog(runtime);
     this.key = runtime.random.bytes(32);
-    this.close = every(runtime.scheduler, LOOK_EVERY_MS, () => this.look());
+    this.close = file === undefined ? () => {} : every(runtime.scheduler, LOOK_EVERY_MS, () => this.look());
   }
 
-  /** Reads the file, and again whenever it changes. Throws HoldfastError when it cannot be used. */
-  static async open(file: string, runtime: Runtime): Promise<Users> {
-    return new Users(file, runtime, (await readUsersFile(file)) as ReadUsers);
+  /** Reads the file, if there is one, and again whenever it changes. Throws HoldfastError when it cannot be used. */
+  static async open(file: string | undefined, runtime: Runtime): Promise<Users> {
+    return new Users(
+      file,
+      runtime,
+      file === undefined ? NO_FILE : ((await readUsersFile(file)) as ReadUsers),
+    );
+  }
+
+  /** The cluster's users, at the start and after each change of them. Each hides a user of the same name in the file. */
+  ofCluster(records: UserRecords): void {
+    this.records = records;
+    this.changed();
+  }
+
+  /** Calls the listener after each change; the returned function ends that. */
+  onChange(listener: () => void): () => void {
+    return this.subscribers.add(listener);
   }
 
   /** Reads the file now, also where it seems unchanged. Never rejects. */
   reload(): Promise<void> {
-    return this.look("");
+    return this.look(true);
   }
 
-  /** The same at nodes with the same file. */
+  /** The same at nodes with the same file; empty without one. */
   get digest(): string {
     return this.read.digest;
   }
@@ -68,13 +91,34 @@ export class Users {
     return this.trouble;
   }
 
+  /** By `plainName`, hidden or not. */
+  get inFile(): ReadonlyMap<string, User> {
+    return this.read.users;
+  }
+
   /** The person that a name means in any spelling: `DOMAIN\name`, `name@domain`, in any case. */
   find(spelling: string): User | null {
-    return this.read.users.get(plainName(spelling)) ?? null;
+    const key = plainName(spelling);
+    const record = this.records.user(key);
+    return record === undefined ? (this.read.users.get(key) ?? null) : userOf(record);
+  }
+
+  /** True as long as the user is there, with the same principal, and has the credential. */
+  honours({ name, principal, credential }: LoggedIn): boolean {
+    const user = this.find(name);
+    return user?.principal === principal && loginsOf(user).some((each) => each.credential === credential);
+  }
+
+  /** The same of a login that a session has on record. A node without a file cannot tell what became of a file's user. */
+  honoursSealed(seal: string, resumeToken: Uint8Array): boolean {
+    const { ofFile, name, mac } = parseSeal(seal);
+    const user = this.find(name);
+    if (user === null) return ofFile && this.file === undefined;
+    return loginsOf(user).some((login) => parseSeal(sealLogin(login, resumeToken)).mac === mac);
   }
 
   /** The person whose password, or one of whose tokens, this is. Ask through the `guard`. */
-  login(spelling: string, password: string): Promise<User | null> {
+  login(spelling: string, password: string): Promise<LoggedIn | null> {
     if (password.length > LONGEST_PASSWORD) return Promise.resolve(null);
     const { clock } = this.runtime;
     const key = createHmac("sha256", this.key)
@@ -91,21 +135,25 @@ export class Users {
   }
 
   /** The person to whom a token was given. */
-  byToken(token: string): User | null {
+  byToken(token: string): LoggedIn | null {
     const digest = tokenDigest(token);
-    for (const user of this.read.users.values())
-      if (user.tokens.some((each) => each.digest === digest)) return user;
+    for (const users of [this.records.users(), this.read.users.values()])
+      for (const { name, tokens } of users)
+        if (tokens?.some((each) => each.digest === digest)) return withToken(this.find(name ?? ""), digest);
     return null;
   }
 
-  private async judge(spelling: string, password: string): Promise<User | null> {
+  private async judge(spelling: string, password: string): Promise<LoggedIn | null> {
     const user = this.find(spelling);
-    const digest = tokenDigest(password);
-    if (user?.tokens.some((token) => token.digest === digest)) return user;
+    const holder = withToken(user, tokenDigest(password));
+    if (holder !== null) return holder;
     const kept = user?.password ?? NOBODY;
     if (kept === null) return null;
     const right = await this.oneOfFew(() => isPassword(password, kept));
-    return right && user?.password ? user : null;
+    if (!right || !user?.password) return null;
+    const login = byPassword(user, user.password);
+    // It may have been revoked while the hash was computed.
+    return this.honours(login) ? login : null;
   }
 
   private async oneOfFew<T>(run: () => Promise<T>): Promise<T> {
@@ -120,13 +168,20 @@ export class Users {
     }
   }
 
-  private async look(mark = this.read.mark): Promise<void> {
+  private changed(): void {
+    this.remembered.clear();
+    this.subscribers.tell();
+  }
+
+  private async look(atOnce = false): Promise<void> {
+    if (this.file === undefined) return;
     const { log } = this.runtime;
     try {
-      const fresh = await readUsersFile(this.file, mark);
+      const fresh = await readUsersFile(this.file, atOnce ? "" : this.read.mark);
       if (fresh !== undefined) {
+        if (!atOnce && !this.settling.isAtRest(fresh.mark)) return;
         this.read = fresh;
-        this.remembered.clear();
+        this.changed();
         log.info({ users: fresh.users.size }, "the users file was read again");
       }
       this.trouble = "";
@@ -137,4 +192,9 @@ export class Users {
       this.trouble = trouble;
     }
   }
+}
+
+function withToken(user: User | null, digest: string): LoggedIn | null {
+  const token = user?.tokens.find((each) => each.digest === digest);
+  return user && token ? byToken(user, token) : null;
 }

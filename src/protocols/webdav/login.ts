@@ -2,16 +2,13 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { utf8OrLatin1 } from "../legacy-text.js";
 import { GuessGuard } from "../users/guess-guard.js";
-import type { User, Users } from "../users/users.js";
+import type { LoggedIn, User, Users } from "../users/users.js";
 import { DavError } from "./errors.js";
 
 /** Finds out who a request is from. */
 export class Login {
-  /** By connection: what was right stays right until the users change, and is not held up by guesses from this address. */
-  private readonly known = new WeakMap<
-    Socket,
-    { readonly header: string; readonly users: string; readonly user: User }
-  >();
+  /** By connection: what was right stays right until it is revoked, and is not held up by guesses from this address. */
+  private readonly known = new WeakMap<Socket, { readonly header: string; readonly user: LoggedIn }>();
 
   /** `protocol` names the listener in the log. */
   constructor(
@@ -21,19 +18,19 @@ export class Login {
   ) {}
 
   /** Throws 401 with what to send. `address` is the client's, where that is not the connection's peer. */
-  async of(request: IncomingMessage, address = request.socket.remoteAddress ?? ""): Promise<User> {
+  async of(request: IncomingMessage, address = request.socket.remoteAddress ?? ""): Promise<LoggedIn> {
     const header = request.headers.authorization;
     if (header === undefined) throw refusal("log in with a name and a password");
     const { socket } = request;
     const known = this.known.get(socket);
-    if (known?.header === header && known.users === this.users.digest) return known.user;
+    if (known?.header === header && this.users.honours(known.user)) return known.user;
     const user = await this.guard.judge(address, () => this.judge(header, address));
     if (user === null) throw refusal("name or password is wrong");
-    this.known.set(socket, { header, users: this.users.digest, user });
+    this.known.set(socket, { header, user });
     return user;
   }
 
-  private async judge(header: string, address: string): Promise<User | null> {
+  private async judge(header: string, address: string): Promise<LoggedIn | null> {
     const { users, protocol } = this;
     const refused = (reason: string, user = ""): null => {
       users.refusals.note({ protocol, address, user, reason });

@@ -15,7 +15,7 @@ import { sessionResult } from "../steps/reply.js";
 import { moveIfWaiting } from "../steps/takeover.js";
 import { sessionRecord, SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { firstProblem, guidProblem, labelProblem } from "../validate.js";
+import { bytesProblem, firstProblem, guidProblem, labelProblem } from "../validate.js";
 
 /**
  * A client opens a session at a node. The same guid and resume token again get the same session: the answer of the first
@@ -28,6 +28,7 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
     guidProblem("resume token", command.resumeToken),
     labelProblem("principal", command.principal, true),
     labelProblem("client name", command.clientName, true),
+    bytesProblem("login", Buffer.from(loginOf(tx, command)), limits.loginBytesMax),
   );
   if (problem !== null) return problem;
   const node = command.node;
@@ -75,6 +76,10 @@ function proposedId(tx: Tx, command: Decoded<v1.IOpenSession>): number {
   return levelOf(tx.store.cluster.r) >= 2 ? command.sessionId : 0;
 }
 
+function loginOf(tx: Tx, command: Decoded<v1.IOpenSession>): string {
+  return levelOf(tx.store.cluster.r) >= 4 ? command.login : "";
+}
+
 function idProblem(tx: Tx, id: number): v1.ICommandResult | null {
   if (id === 0) return null;
   if (id < limits.proposedSessionIdMin)
@@ -99,6 +104,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
       connection: 1,
       createdMs: tx.nowMs,
       resumeToken: command.resumeToken,
+      login: loginOf(tx, command),
       singleCalls: levelOf(tx.store.cluster.r) >= 2 && command.singleCalls === true,
     }),
   );

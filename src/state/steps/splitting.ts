@@ -61,6 +61,7 @@ function derive(tx: Tx, from: SessionRow, to: NodeRow): SessionRow {
       channelSequence: r.channelSequence,
       createdMs: tx.nowMs,
       resumeToken: r.resumeToken,
+      login: r.login,
       derivedFrom: r.id,
     }),
   );

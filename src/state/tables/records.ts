@@ -12,6 +12,8 @@ export type ClusterRecord = Full<v1.IClusterRecord>;
 export type MemberRecord = Full<v1.IMemberRecord>;
 /** The record of a file node, every field present. */
 export type NodeRecord = Full<v1.INodeRecord>;
+/** The record of a user, every field present. */
+export type UserRecord = Full<v1.IUserRecord>;
 /** The record of an announced effect, every field present. */
 export type EffectRecord = Full<v1.IEffectRecord>;
 /** The record of a parked call, every field present. */
@@ -29,6 +31,8 @@ export const clusterRecord = maker<v1.IClusterRecord>(v1.ClusterRecord);
 export const memberRecord = maker<v1.IMemberRecord>(v1.MemberRecord);
 /** Makes the record of a file node from some of its fields. */
 export const nodeRecord = maker<v1.INodeRecord>(v1.NodeRecord);
+/** Makes the record of a user from some of its fields. */
+export const userRecord = maker<v1.IUserRecord>(v1.UserRecord);
 /** Makes the record of an announced effect from some of its fields. */
 export const effectRecord = maker<v1.IEffectRecord>(v1.EffectRecord);
 /** Makes the record of a parked call from some of its fields. */
@@ -82,6 +86,19 @@ export class NodeRow extends Row {
   }
   encode(): Uint8Array {
     return v1.NodeRecord.encode(this.r).finish();
+  }
+}
+
+/** A user. */
+export class UserRow extends Row {
+  constructor(readonly r: UserRecord) {
+    super();
+  }
+  diskKey(): Uint8Array {
+    return textKey(Kind.user, this.r.key);
+  }
+  encode(): Uint8Array {
+    return v1.UserRecord.encode(this.r).finish();
   }
 }
 

@@ -1,0 +1,140 @@
+import { useOf } from "../filenode/calls/rights.js";
+import type { NodeCore } from "../filenode/core.js";
+import { endRevoked } from "../filenode/endings.js";
+import type { Users } from "../protocols/users/users.js";
+import type { Replica } from "../replica/api.js";
+import type { Runtime } from "../runtime/api.js";
+import { every, sleep } from "../runtime/wait.js";
+import { EventKind, type HandleRecord, type SessionRecord } from "../state/index.js";
+import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import type { Rights } from "./rights.js";
+
+/** What revocation stands on. */
+export interface RevocationParts {
+  readonly runtime: Runtime;
+  readonly replica: Pick<Replica, "state" | "propose" | "onEvents" | "onResync">;
+  readonly core: NodeCore;
+  readonly users: Pick<Users, "honoursSealed" | "onChange">;
+  readonly rights: Pick<Rights, "rightOf" | "onChange">;
+}
+
+const LOOK_EVERY_MS = 250;
+/** Then other work has its turn. */
+const SLICE_MS = 5;
+
+/**
+ * Ends the sessions of this node whose login is revoked, and closes the handles that their principal could not open any more,
+ * connected or not. It looks at all sessions after a change of users or rights, and at each one that comes here.
+ */
+export class Revocation {
+  /** Sessions to be looked at. One stays until nothing is found, so what the log refuses is tried again. */
+  private suspects = new Set<number>();
+  private allSuspect = true;
+  private readonly busy = new Set<number>();
+  private readonly ends: (() => void)[];
+
+  constructor(private readonly parts: RevocationParts) {
+    const { runtime, replica, users, rights } = parts;
+    const suspectAll = () => void (this.allSuspect = true);
+    this.ends = [
+      users.onChange(suspectAll),
+      rights.onChange(suspectAll),
+      replica.onResync(suspectAll),
+      replica.onEvents((events) => events.forEach((event) => this.heard(event))),
+      every(runtime.scheduler, LOOK_EVERY_MS, () => this.look()),
+    ];
+  }
+
+  stop(): void {
+    for (const end of this.ends) end();
+  }
+
+  // A logon or an open may have been judged before a change, and reach the log after it.
+  private heard({ kind, session, handle }: v1.IEvent): void {
+    const arrives = kind === EventKind.sessionOpened || kind === EventKind.sessionMoved;
+    if (arrives && session?.owner === this.parts.core.node) this.suspects.add(session.id ?? 0);
+    if (kind === EventKind.handleOpened && handle && !this.mayHave(handle))
+      this.suspects.add(handle.sessionId ?? 0);
+  }
+
+  private async look(): Promise<void> {
+    const { runtime, replica, core } = this.parts;
+    // Without its lease a node serves nobody, and its sessions may be another's.
+    if (core.options.lease.leftMs() <= 0) return;
+    if (this.allSuspect) for (const { id } of replica.state.sessionsOf(core.node)) this.suspects.add(id);
+    this.allSuspect = false;
+    const suspects = this.suspects;
+    this.suspects = new Set();
+    let sinceMs = runtime.clock.monotonicMs();
+    for (const id of suspects) {
+      const session = replica.state.session(id);
+      if (this.busy.has(id)) this.suspects.add(id);
+      else if (session?.owner === core.node) void this.judge(session);
+      if (runtime.clock.monotonicMs() - sinceMs < SLICE_MS) continue;
+      await sleep(runtime.scheduler, 0);
+      sinceMs = runtime.clock.monotonicMs();
+    }
+  }
+
+  // Each session by itself: one may wait for storage that hangs.
+  private async judge(session: SessionRecord): Promise<void> {
+    const { id, principal } = session;
+    this.busy.add(id);
+    try {
+      if (await this.revoke(session)) this.suspects.add(id);
+    } catch (error) {
+      this.parts.runtime.log.debug({ session: id, principal, error: String(error) }, "not revoked yet");
+      this.suspects.add(id);
+    } finally {
+      this.busy.delete(id);
+    }
+  }
+
+  /** False: nothing was left to revoke. */
+  private async revoke({ id, principal, login, resumeToken }: SessionRecord): Promise<boolean> {
+    const { runtime, core, users, rights } = this.parts;
+    const owned = core.sessions.get(id);
+    const seal = login || owned?.login;
+    if (seal && !users.honoursSealed(seal, resumeToken)) {
+      // One that another has replaced is not served, and has only handles that wait for their client.
+      if (owned === undefined) return this.close(id, () => true, "its login was revoked");
+      await endRevoked(core, owned);
+      runtime.log.info({ session: id, principal }, "a session was ended: its login was revoked");
+      return true;
+    }
+    if ([...core.options.shares.keys()].every((share) => rights.rightOf(principal, share) === "write"))
+      return false;
+    // New files in a held directory are not on record until it is given back.
+    if (owned && [...owned.handles.values()].some(({ isHeld, record }) => isHeld && !this.mayHave(record)))
+      await core.holds.giveAllBack(owned);
+    return this.close(id, (handle) => !this.mayHave(handle), "the right to its share was revoked");
+  }
+
+  /** Closes handles as an operator would: what runs on them ends first. False: there were none. */
+  private async close(
+    session: number,
+    which: (handle: HandleRecord) => boolean,
+    reason: string,
+  ): Promise<boolean> {
+    const { replica } = this.parts;
+    const commands: v1.ICommand[] = [];
+    for (const handle of replica.state.handlesOfSession(session))
+      if (LIVE.has(handle.state) && which(handle))
+        commands.push({ forceClose: { handleId: handle.id, reason, whenIdle: true } });
+    for (let from = 0; from < commands.length; from += limits.batchCommandsMax)
+      await replica.propose({ batch: { commands: commands.slice(from, from + limits.batchCommandsMax) } });
+    return commands.length > 0;
+  }
+
+  private mayHave({ principal, share, grantedAccess }: v1.IHandleRecord): boolean {
+    const right = this.parts.rights.rightOf(principal ?? "", share ?? "");
+    if (right === "write") return true;
+    return right === useOf({ desiredAccess: grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
+  }
+}
+
+const LIVE: ReadonlySet<v1.HandleState> = new Set([
+  v1.HandleState.HANDLE_OPEN,
+  v1.HandleState.HANDLE_PENDING,
+]);

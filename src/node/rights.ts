@@ -1,0 +1,128 @@
+import { statSync } from "node:fs";
+import { stat } from "node:fs/promises";
+import type { ShareRight } from "../filenode/api.js";
+import { LOOK_EVERY_MS, Settling } from "../protocols/users/settled.js";
+import type { Log, Scheduler } from "../runtime/api.js";
+import { Subscribers } from "../runtime/subscribers.js";
+import { every } from "../runtime/wait.js";
+import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { rightsDigest, rightsOf } from "./share-settings.js";
+
+/** The part of a configuration that says who may do what. */
+interface Rules {
+  readonly shares: NodeConfig["shares"];
+  readonly operators: readonly string[] | undefined;
+  readonly consoleOperators: readonly string[];
+}
+
+/**
+ * Who may do what, as the configuration file says now: `users` and `writers` of the shares, `tls.operators`, `console.operators`.
+ * Ask at each use, and keep no copy.
+ */
+export class Rights {
+  private rules: Rules;
+  private judge: ReturnType<typeof rightsOf>;
+  private readonly subscribers = new Subscribers();
+  private readonly settling = new Settling();
+  /** Of the file as it was last read. Empty at first: it may have changed since the start read it. */
+  private mark = "";
+  private trouble = "";
+  private readonly hasTls: boolean;
+  /** Null: there is no file that could be read twice. */
+  private readonly sources: (ConfigSources & { readonly file: string }) | null;
+
+  constructor(
+    config: NodeConfig,
+    private readonly log: Log,
+    sources?: ConfigSources,
+  ) {
+    const { shares, tls, console } = config;
+    this.hasTls = tls !== undefined;
+    this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
+    this.judge = rightsOf(shares);
+    const file = sources?.file;
+    const isFile = file !== undefined && statSync(file, { throwIfNoEntry: false })?.isFile();
+    this.sources = sources && isFile ? { ...sources, file } : null;
+  }
+
+  rightOf(principal: string, share: string): ShareRight {
+    return this.judge?.(principal, share) ?? "write";
+  }
+
+  /** The same as a function; undefined while everybody may do everything. */
+  get ofShares(): ReturnType<typeof rightsOf> {
+    return this.judge;
+  }
+
+  /** `tls.operators`; undefined: everybody who is let in. */
+  get operators(): readonly string[] | undefined {
+    return this.rules.operators;
+  }
+
+  get consoleOperators(): readonly string[] {
+    return this.rules.consoleOperators;
+  }
+
+  /** The same at nodes whose shares have the same rights. */
+  get digest(): string {
+    return rightsDigest(this.rules.shares);
+  }
+
+  /** Why the file as it is now is not in force; empty when nothing is wrong. */
+  get problem(): string {
+    return this.trouble;
+  }
+
+  /** Calls the listener after each change; the returned function ends that. */
+  onChange(listener: () => void): () => void {
+    return this.subscribers.add(listener);
+  }
+
+  /** Follows the file until the returned function is called. */
+  watch(scheduler: Scheduler): () => void {
+    return this.sources === null ? () => {} : every(scheduler, LOOK_EVERY_MS, () => this.look(false));
+  }
+
+  /** Reads the file now, also where it seems unchanged. Never rejects. */
+  reload(): Promise<void> {
+    return this.look(true);
+  }
+
+  private async look(atOnce: boolean): Promise<void> {
+    if (this.sources === null) return;
+    const mark = await stat(this.sources.file).then(
+      ({ ino, size, mtimeMs, ctimeMs }) => `${ino}:${size}:${mtimeMs}:${ctimeMs}`,
+      String,
+    );
+    if (!atOnce && (mark === this.mark || !this.settling.isAtRest(mark))) return;
+    this.mark = mark;
+    let fresh: NodeConfig;
+    try {
+      fresh = loadConfig(this.sources);
+    } catch (error) {
+      this.trouble = `${(error as Error).message}; the rights from before stay`;
+      return this.log.warn({ next: `holdfast node --config ${this.sources.file} --check` }, this.trouble);
+    }
+    this.trouble = "";
+    this.take(fresh);
+  }
+
+  // A share, `tls` or `console` that has left the file is served until the next start, and must not be open to all meanwhile.
+  private take({ shares, tls, console }: NodeConfig): void {
+    const before = this.rules;
+    const rules: Rules = {
+      shares: before.shares.map((share) => shares.find(({ name }) => name === share.name) ?? share),
+      operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
+      consoleOperators: console?.operators ?? before.consoleOperators,
+    };
+    if (textOf(rules) === textOf(before)) return;
+    this.rules = rules;
+    this.judge = rightsOf(rules.shares);
+    this.log.info({}, "the rights in the configuration file have changed, and are in force");
+    this.subscribers.tell();
+  }
+}
+
+function textOf({ shares, operators, consoleOperators }: Rules): string {
+  return JSON.stringify([rightsDigest(shares), operators, consoleOperators]);
+}

@@ -1,0 +1,27 @@
+import type { v1 } from "../../wire/index.js";
+import { formatHash, parseHash } from "./passwords.js";
+import { plainName, type User } from "./users-file.js";
+
+/** The users in a node's copy of the replicated state. */
+export interface UserRecords {
+  user(key: string): v1.IUserRecord | undefined;
+  users(): Iterable<v1.IUserRecord>;
+}
+
+export const NO_RECORDS: UserRecords = { user: () => undefined, users: () => [] };
+
+export function userOf({ name, principal, ntHash, passwordHash, tokens }: v1.IUserRecord): User {
+  return {
+    name: name ?? "",
+    principal: principal ?? "",
+    ntHash: ntHash?.length ? Buffer.from(ntHash) : null,
+    password: parseHash(passwordHash ?? ""),
+    tokens: (tokens ?? []).map(({ label, digest }) => ({ label: label ?? "", digest: digest ?? "" })),
+    inCluster: true,
+  };
+}
+
+export function recordOf({ name, principal, ntHash, password, tokens }: User): v1.IUserRecord {
+  const passwordHash = password === null ? "" : formatHash(password);
+  return { key: plainName(name), name, principal, ntHash, passwordHash, tokens: [...tokens] };
+}

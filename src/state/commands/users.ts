@@ -1,0 +1,63 @@
+import { type Decoded, orEmpty } from "../../wire/decoded.js";
+import { ErrorCode } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import { EventKind } from "../events.js";
+import { levelOf } from "../level.js";
+import { type UserRecord, userRecord, UserRow } from "../tables/records.js";
+import { fail, type Tx } from "../tx.js";
+import { firstProblem, labelProblem, optionalGuidProblem, type Problem } from "../validate.js";
+
+/**
+ * Makes, replaces or removes a user. The command names the record that its proposer saw, so of two changes at once neither
+ * undoes the other: a new token must not bring an old password back.
+ */
+export function setUser(tx: Tx, command: Decoded<v1.ISetUser>): v1.ICommandResult {
+  const { store } = tx;
+  if (levelOf(store.cluster.r) < 4)
+    return fail(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
+      next: "holdfast status -o wide shows which; upgrade it, or use a users file",
+    });
+  const user = userRecord({ ...orEmpty(command.user, v1.UserRecord), changedRevision: tx.revision });
+  const problem = firstProblem(
+    userProblem(user),
+    labelProblem("what", command.what),
+    labelProblem("requested by", command.requestedBy, true),
+  );
+  if (problem !== null) return problem;
+  const there = store.users.get(user.key);
+  if ((there?.r.changedRevision ?? 0) !== command.ifRevision)
+    return fail(ErrorCode.PRECONDITION_FAILED, `user ${user.name} was changed meanwhile`, {
+      next: "run the command again",
+    });
+  if (command.removed) {
+    if (there === undefined) return fail(ErrorCode.NO_CHANGE, `there is no user ${user.name}`);
+    store.users.delete(user.key);
+    store.drop(there);
+  } else {
+    if (there === undefined && store.users.size >= limits.usersMax)
+      return fail(ErrorCode.LIMIT_EXCEEDED, `the cluster has ${limits.usersMax} users, which is the limit`);
+    const row = there ?? new UserRow(user);
+    Object.assign(row.r, user);
+    store.users.set(user.key, row);
+    store.touch(row);
+  }
+  const by = command.requestedBy ? `, by ${command.requestedBy}` : "";
+  tx.emit(EventKind.user, "", `user ${user.name} ${command.what}${by}`);
+  return {};
+}
+
+function userProblem({ key, name, principal, ntHash, passwordHash, tokens }: UserRecord): Problem {
+  if (tokens.length > limits.tokensPerUserMax)
+    return fail(ErrorCode.LIMIT_EXCEEDED, `a user has at most ${limits.tokensPerUserMax} tokens`, {
+      next: `withdraw one of ${name}: holdfast users token NAME LABEL --remove`,
+    });
+  return firstProblem(
+    labelProblem("user key", key),
+    labelProblem("user name", name),
+    labelProblem("principal", principal),
+    optionalGuidProblem("NT hash", ntHash),
+    labelProblem("password hash", passwordHash, true),
+    ...tokens.map(({ label, digest }) => labelProblem("token label", label) ?? labelProblem("token", digest)),
+  );
+}
