@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Runtime } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
-import type { User } from "../users/users.js";
+import type { LoggedIn } from "../users/users.js";
 import type { ClusterView } from "./cluster-view.js";
 import { checkConditions, currentOf, etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";
@@ -26,6 +26,8 @@ export interface Server {
   readonly properties: PropertyStore;
   /** The file node holds its calls to it by itself; properties are kept past it. */
   readonly mayWrite: (principal: string, share: string) => boolean;
+  /** The shares that a principal may use now. */
+  readonly sharesOf: (principal: string) => readonly string[];
 }
 
 /** One request of a user who has logged in, and its answer. */
@@ -38,7 +40,7 @@ export class Exchange {
     readonly server: Server,
     readonly request: IncomingMessage,
     readonly response: ServerResponse,
-    readonly user: User,
+    readonly user: LoggedIn,
     readonly urls: Urls,
     readonly files: Files,
   ) {

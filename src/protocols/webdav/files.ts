@@ -64,19 +64,6 @@ export class Files {
     this.mustStay = true;
   }
 
-  /** The same in the name of another user. */
-  as(principal: string): Files {
-    const client = { ...this.client, principal };
-    const files = new Files(this.sessions, client, this.runtime, this.isAbandoned, this.isForwarding);
-    files.mustStay = this.mustStay;
-    return files;
-  }
-
-  /** The names of all shares. */
-  async shares(): Promise<readonly string[]> {
-    return (await this.session()).shares;
-  }
-
   /** Null: nothing is there. */
   async stat({ share, path }: Place): Promise<Info | null> {
     try {

@@ -58,9 +58,15 @@ export class LockKeeper {
     return Math.max(1, Math.ceil((deadline - this.runtime.clock.monotonicMs()) / 1000));
   }
 
-  /** Takes a lock: in the user's session here. Answers whether its file had to be made for it. */
-  async take(files: Files, place: Place, note: LockNote, what: "file" | "folder" | "new"): Promise<boolean> {
-    const session = await files.session();
+  /** Takes a lock: in the user's session here, or `at`. Answers whether its file had to be made for it. */
+  async take(
+    files: Files,
+    place: Place,
+    note: LockNote,
+    what: "file" | "folder" | "new",
+    at?: DavSession,
+  ): Promise<boolean> {
+    const session = at ?? (await files.session());
     const open: v1.IOpenRequest = {
       ...place,
       desiredAccess: access.readData | access.writeData,
@@ -96,10 +102,12 @@ export class LockKeeper {
     return { session, handle: { persistent: id ?? null, volatile: volatileId ?? 0 } };
   }
 
-  async release(lock: Lock, files: Files): Promise<void> {
+  /** Answers the session that had it. */
+  async release(lock: Lock, files: Files): Promise<DavSession> {
     const { session, handle } = await this.holderOf(lock, files);
     await files.change({ close: { handle } }, session);
     this.deadlines.delete(keyOf(lock));
+    return session;
   }
 
   /** Gives a lock that has run out back to its client; false when its file has changed, or another client has it. */

@@ -32,7 +32,7 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       }
     }
   }
-  if (view.takesSessions() || server.sessions.has(exchange.user.principal)) return null;
+  if (view.takesSessions() || server.sessions.has(exchange.user)) return null;
   return view.addressOf() ?? null;
 }
 

@@ -65,9 +65,9 @@ function unique(names: readonly PropertyName[]): PropertyName[] {
 async function* members(exchange: Exchange, question: Question, place: Place): AsyncGenerator<string> {
   const { files, server } = exchange;
   if (place.share === "") {
-    const shares = (await files.shares()).map((share) =>
-      shareResponse(exchange, question, { share, path: "" }),
-    );
+    const shares = server
+      .sharesOf(exchange.user.principal)
+      .map((share) => shareResponse(exchange, question, { share, path: "" }));
     return yield (await Promise.all(shares)).join("");
   }
   // Most folders have nothing kept beside their files: then it is not looked for file by file.

@@ -15,7 +15,7 @@ import { shareKey } from "../../wire/share-key.js";
 import type { Door, Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
 import type { GuessGuard } from "../users/guess-guard.js";
-import type { Users } from "../users/users.js";
+import type { LoggedIn, Users } from "../users/users.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
@@ -119,6 +119,9 @@ class WebDav {
   private readonly sockets = new Set<Socket>();
   /** By connection: the response that is being worked on. */
   private readonly pending = new Map<Socket, ServerResponse>();
+  /** By connection: whose request that is. */
+  private readonly logins = new Map<Socket, LoggedIn>();
+  private endRevoking = (): void => {};
   private running = 0;
   private quiet = (): void => {};
   private draining = false;
@@ -130,7 +133,9 @@ class WebDav {
     const properties = new PropertyStore(parts.shares, runtime.random);
     const locks = new LockKeeper(runtime, view, sessions, properties);
     const mayWrite = (principal: string, share: string) => node.rightOf(principal, share) === "write";
-    this.server = { runtime, view, sessions, locks, properties, mayWrite };
+    const sharesOf = (principal: string) =>
+      [...parts.shares.keys()].filter((share) => node.rightOf(principal, share) !== "none");
+    this.server = { runtime, view, sessions, locks, properties, mayWrite, sharesOf };
     this.login = new Login(parts.users, parts.guard, "webdav");
     this.origins = new Origins(parts);
     this.shareNames = new Map([...parts.shares.keys()].map((name) => [shareKey(name), name]));
@@ -148,6 +153,7 @@ class WebDav {
   begin(): void {
     enforceHeaderTimeout(this.http, this.parts.silenceMs ?? SILENCE_MS);
     this.server.locks.begin();
+    this.endRevoking = this.parts.users.onChange(() => this.cutRevoked());
   }
 
   take(socket: Socket): void {
@@ -175,11 +181,21 @@ class WebDav {
   }
 
   close(): void {
+    this.endRevoking();
     this.server.locks.stop();
     for (const socket of this.sockets) socket.destroy();
     this.http.close();
     this.server.sessions.close();
     this.parts.certificate?.stop();
+  }
+
+  /** An upload, a download or a copy of a tree may go on for hours. */
+  private cutRevoked(): void {
+    for (const [socket, user] of this.logins) {
+      if (this.parts.users.honours(user)) continue;
+      this.abandoned.add(socket);
+      socket.destroy();
+    }
   }
 
   /** A call into storage that hangs never returns, so its client is answered from here. */
@@ -202,9 +218,10 @@ class WebDav {
       if (method === "OPTIONS") return options(response);
       const origin = this.origins.of(request);
       const user = await this.login.of(request, origin.address);
+      this.logins.set(socket, user);
       const handler = handlerOf(method);
       urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
-      const client = { principal: user.principal, address: origin.address };
+      const client = { principal: user.principal, address: origin.address, user };
       const { sessions, runtime, view } = this.server;
       const files = new Files(
         sessions,
@@ -218,7 +235,10 @@ class WebDav {
       this.refuse(request, response, thrown, urls);
     } finally {
       this.running -= 1;
-      if (this.pending.get(socket) === response) this.pending.delete(socket);
+      if (this.pending.get(socket) === response) {
+        this.pending.delete(socket);
+        this.logins.delete(socket);
+      }
       if (this.running === 0) this.quiet();
       const status = response.headersSent ? String(response.statusCode) : "none";
       this.parts.runtime.meter.count("webdav_requests", 1, {

@@ -5,14 +5,15 @@ import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
+import { type LoggedIn, sealLogin } from "../users/logins.js";
 
 /** A session of this adapter at the file node. */
 export interface DavSession {
   readonly id: number;
-  readonly principal: string;
+  /** Of the login whose work it does. */
+  readonly key: string;
   readonly caller: Caller;
   readonly channel: FileChannel;
-  readonly shares: readonly string[];
   /** On the monotonic clock. */
   usedMs: number;
 }
@@ -21,6 +22,13 @@ export interface DavSession {
 export interface Client {
   readonly principal: string;
   readonly address: string;
+  /** Absent: the node itself acts for the user. */
+  readonly user?: LoggedIn;
+}
+
+/** Each password and token has its own session, so that its locks end with it and no others. */
+function keyOf({ principal, user }: Omit<Client, "address">): string {
+  return `${user?.name ?? ""}:${user?.credential ?? ""}:${principal}`;
 }
 
 /** How the client name of each session of this adapter begins. Locks on record are recognised by it. */
@@ -31,7 +39,7 @@ const CALLS_MAX = 2 ** 32;
 /** Handles that come with their session; more are taken up one by one. */
 const HANDLES_AT_ONCE = 64;
 
-/** One session for each person with work here, and those that hold locks and were inherited from other nodes. */
+/** One session for each login with work here, and those that hold locks and were inherited from other nodes. */
 export class Sessions {
   private readonly working = new Map<string, DavSession>();
   private readonly opening = new Map<string, Promise<DavSession>>();
@@ -44,11 +52,11 @@ export class Sessions {
 
   /** The session for what a person does here; opened at the first request. Throws what the file node says. */
   async of(client: Client, evenIfCordoned = false): Promise<DavSession> {
-    const { principal } = client;
-    const known = this.working.get(principal) ?? this.opening.get(principal);
+    const key = keyOf(client);
+    const known = this.working.get(key) ?? this.opening.get(key);
     if (known !== undefined) return known;
-    const opening = this.openFor(client, evenIfCordoned).finally(() => this.opening.delete(principal));
-    this.opening.set(principal, opening);
+    const opening = this.openFor(client, evenIfCordoned).finally(() => this.opening.delete(key));
+    this.opening.set(key, opening);
     return opening;
   }
 
@@ -57,8 +65,8 @@ export class Sessions {
     return this.open.get(id);
   }
 
-  has(principal: string): boolean {
-    return this.working.has(principal);
+  has(user: LoggedIn): boolean {
+    return this.working.has(keyOf({ principal: user.principal, user }));
   }
 
   all(): Iterable<DavSession> {
@@ -117,7 +125,7 @@ export class Sessions {
         oneAddress,
       },
     });
-    if (this.open.has(session.id)) this.working.set(client.principal, session);
+    if (this.open.has(session.id)) this.working.set(session.key, session);
     return session;
   }
 
@@ -128,7 +136,9 @@ export class Sessions {
   ): Promise<DavSession> {
     let session: DavSession | null = null;
     let over = false;
-    const channel = this.node.connect(client, ({ notice }) => {
+    const { principal, address, user } = client;
+    const login = user && { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) };
+    const channel = this.node.connect({ principal, address, ...login }, ({ notice }) => {
       if (!notice?.closing && !notice?.moveTo) return;
       over = true;
       if (session !== null) this.lose(session);
@@ -144,10 +154,9 @@ export class Sessions {
     const { runtime } = this;
     const opened: DavSession = {
       id: info.sessionId ?? 0,
-      principal: client.principal,
+      key: keyOf(client),
       channel,
       caller: new Caller(channel, runtime, () => this.lose(opened), (info.connection ?? 0) * CALLS_MAX),
-      shares: info.shares ?? [],
       usedMs: runtime.clock.monotonicMs(),
     };
     session = opened;
@@ -162,6 +171,6 @@ export class Sessions {
 
   private forget(session: DavSession): void {
     this.open.delete(session.id);
-    if (this.working.get(session.principal) === session) this.working.delete(session.principal);
+    if (this.working.get(session.key) === session) this.working.delete(session.key);
   }
 }

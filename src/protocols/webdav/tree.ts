@@ -8,6 +8,7 @@ import { type Failure, failuresXml } from "./multistatus.js";
 import { childOf, isBelow, nameOf, parentOf, type Place, samePlace } from "./places.js";
 import { Upload } from "./upload.js";
 import { bytesOf, Changed, reading, versionOf } from "./version.js";
+import type { DavSession } from "./sessions.js";
 
 /** Files of a folder that are worked on at a time. */
 const AT_ONCE = 16;
@@ -237,13 +238,12 @@ async function withoutLocks(
   // Only the node that holds a lock can end it.
   const foreign = locks.find((lock) => lock.principal !== user.principal && elsewhere(lock));
   if (foreign !== undefined) throw lockedBy([foreign], "no-conflicting-lock");
-  const released: Lock[] = [];
+  const released: (Lock & { readonly session: DavSession })[] = [];
   let done = false;
   try {
     for (const lock of locks) {
       const seconds = Math.max(lock.seconds, server.locks.secondsLeft(lock));
-      await server.locks.release(lock, files);
-      released.push({ ...lock, seconds });
+      released.push({ ...lock, seconds, session: await server.locks.release(lock, files) });
     }
     const failures = await run();
     done = failures.length === 0;
@@ -251,9 +251,7 @@ async function withoutLocks(
   } finally {
     for (const lock of done ? [] : released) {
       const what = lock.handle.directory ? "folder" : "file";
-      await server.locks
-        .take(files.as(lock.principal), lock.place, noteOf(lock), what)
-        .catch(() => undefined);
+      await server.locks.take(files, lock.place, noteOf(lock), what, lock.session).catch(() => undefined);
     }
   }
 }
