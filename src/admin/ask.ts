@@ -158,7 +158,7 @@ export function askAny<M extends keyof AdminCalls>(
 }
 
 /** Lists that come in pages. */
-type Paged = "ListSessions" | "ListHandles" | "ListLocks";
+type Paged = "ListSessions" | "ListHandles" | "ListLocks" | "ListUsers";
 
 /** The pages of a list, one after the other. */
 export async function* pages<M extends Paged>(
@@ -237,6 +237,8 @@ const LOOK: Partial<Record<keyof AdminCalls, string>> = {
   ScheduleNode: "holdfast nodes",
   MoveLeader: "holdfast status",
   ChangeMembers: "holdfast members",
+  ChangeUser: "holdfast events",
+  ImportUsers: "holdfast users list",
 };
 
 function unknownOutcome(method: keyof AdminCalls, address: string): HoldfastError {

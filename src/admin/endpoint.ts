@@ -29,6 +29,9 @@ export interface AdminCalls {
   ChangeMembers: [v1.IChangeMembersRequest, Decoded<v1.IListMembersReply>];
   CloseHandle: [v1.IForceClose, Decoded<v1.ICommandResult>];
   Explain: [v1.IExplainRequest, Decoded<v1.IExplainReply>];
+  ListUsers: [v1.IListRecordsRequest, Decoded<v1.IListUsersReply>];
+  ChangeUser: [v1.IChangeUserRequest, Decoded<v1.IChangeUserReply>];
+  ImportUsers: [v1.IImportUsersRequest, Decoded<v1.IImportUsersReply>];
 }
 
 /** Those that are answered by a stream. */

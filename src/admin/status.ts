@@ -49,6 +49,8 @@ function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
     clusterUid: state.clusterUid ?? "",
     /** Tells whether nodes have the same users file; empty without one. */
     usersDigest: state.usersDigest ?? "",
+    /** In the cluster, or in its users file. */
+    hasUsers: state.hasUsers === true || !!state.usersDigest,
     /** The same of who may use the shares; empty: everybody. */
     rightsDigest: state.rightsDigest ?? "",
     /** Until its certificate ends; null without TLS. */

@@ -68,11 +68,12 @@ function readFiles({ dav, users }: NodeConfig): ReadUsers | null {
   }
 }
 
-/** Entries of permissions that nobody can log in as. The names of certificates cannot be known here. */
+/** Entries of permissions that nobody can log in as. The names of certificates and the users in the cluster cannot be known here. */
 function unknownUsers({ shares, console, tls }: NodeConfig, read: ReadUsers | null): string[] {
   const users = read?.users ?? new Map<string, never>();
   const principals = new Set([...users.values()].map(({ principal }) => principal));
   const warnings: string[] = [];
+  const missing = (who: string) => read !== null && warnings.push(`${who} is not in the users file`);
   for (const share of shares) {
     const entries = [...(share.users ?? []), ...(share.writers ?? [])];
     const seen = new Set(entries.filter((entry) => principals.has(entry)).map(plainPrincipal));
@@ -83,19 +84,19 @@ function unknownUsers({ shares, console, tls }: NodeConfig, read: ReadUsers | nu
       const begins = `share ${share.name}: ${entry}`;
       if (meant !== undefined)
         warnings.push(`${begins} does not mean the user ${meant.name}: write ${meant.principal}`);
-      else if (entry.startsWith("user:")) warnings.push(`${begins} is not in the users file`);
+      else if (entry.startsWith("user:")) missing(begins);
       else if (tls === undefined && entry !== ANONYMOUS)
         warnings.push(`${begins} can only be the name of a certificate, and tls is not set`);
     }
   }
   for (const name of console?.operators ?? [])
-    if (!users.has(plainName(name))) warnings.push(`console.operators: ${name} is not in the users file`);
+    if (!users.has(plainName(name))) missing(`console.operators: ${name}`);
   return warnings;
 }
 
 /** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. */
-function openToAnybody({ users, tls, shares, listen }: NodeConfig): string[] {
-  if (users === undefined || tls !== undefined) return [];
+function openToAnybody({ users, smb, dav, console, tls, shares, listen }: NodeConfig): string[] {
+  if ((users ?? smb ?? dav ?? console) === undefined || tls !== undefined) return [];
   const open = shares.filter((share) => share.users?.includes(ANONYMOUS) ?? true).map(({ name }) => name);
   const files =
     open.length === 0 ? "" : ` and use ${open.length === 1 ? "share" : "shares"} ${open.join(", ")}`;

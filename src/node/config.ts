@@ -174,11 +174,6 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
       `configuration: ${crossed.path}: ${crossed.message}`,
       "change one of the two options, or remove those that you have set",
     );
-  if (config.smb !== undefined && config.users === undefined)
-    refuse(
-      "configuration: smb is set without users: nobody could log on",
-      "name the users file: users: FILE",
-    );
   checkDav(config);
   checkConsole(config);
   checkMembers(config);
@@ -210,6 +205,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
       }
     }
   }
+  checkLogins({ ...config, listen });
   const absolute = (path: string, field: string) => {
     const found = findPath(path, folder);
     return "path" in found
@@ -232,13 +228,30 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   return { ...config, listen, advertise, member };
 }
 
-function checkDav({ dav, users, insecure }: ParsedConfig): void {
+/**
+ * The gRPC address at which other hosts reach this cluster without TLS; undefined: there is none. Whoever reaches it can read the
+ * state and write the log, as an operator or as a member, so such a cluster can neither keep hashes nor believe them.
+ */
+export function unguardedAddress({
+  tls,
+  listen,
+  cluster,
+}: Pick<NodeConfig, "tls" | "listen" | "cluster">): string | undefined {
+  if (tls !== undefined) return undefined;
+  return [listen.grpc, ...cluster.members.map(({ grpc }) => grpc)].find((address) => !isLoopback(address));
+}
+
+function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
+  const door = (["smb", "dav", "console"] as const).find((field) => config[field] !== undefined);
+  if (door === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
+  refuse(
+    `configuration: ${door} is set without users or tls: nobody could log in, since only a cluster with tls keeps users beyond loopback`,
+    "set tls.cert, tls.key and tls.ca, or name a users file: users: FILE",
+  );
+}
+
+function checkDav({ dav, insecure }: ParsedConfig): void {
   if (dav === undefined) return;
-  if (users === undefined)
-    refuse(
-      "configuration: dav is set without users: nobody could log in",
-      "name the users file: users: FILE",
-    );
   if ((dav.certificate === undefined) !== (dav.key === undefined))
     refuse("configuration: dav has one of certificate and key", "set both, or none on loopback");
   if (dav.certificate === undefined && !insecure && !isLoopback(dav.listen))
@@ -248,13 +261,8 @@ function checkDav({ dav, users, insecure }: ParsedConfig): void {
     );
 }
 
-function checkConsole({ console, users, tls, insecure }: ParsedConfig): void {
+function checkConsole({ console, tls, insecure }: ParsedConfig): void {
   if (console === undefined) return;
-  if (users === undefined)
-    refuse(
-      "configuration: console is set without users: nobody could sign in",
-      "name the users file: users: FILE",
-    );
   if (tls === undefined && !insecure && !isLoopback(console.listen))
     refuse(
       `configuration: console.listen is ${console.listen}, beyond loopback, without tls: passwords could be read on the way`,

@@ -22,7 +22,7 @@ export interface NodeView extends Pick<Roles, "incarnation" | "leaseLeftMs" | "w
   /** Null without TLS. */
   readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
   readonly companion: Pick<Companionship, "problem">;
-  readonly users: Pick<Users, "digest" | "problem">;
+  readonly users: Pick<Users, "digest" | "problem" | "inFile">;
   readonly rights: Pick<Rights, "digest" | "problem">;
   stopping(): boolean;
 }
@@ -79,6 +79,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     clusterLevel: levelOf(replica.state.cluster()),
     clusterUid: replica.state.cluster().uid,
     usersDigest: view.users.digest,
+    hasUsers: view.users.inFile.size > 0 || replica.state.users()[Symbol.iterator]().next().done !== true,
     rightsDigest: view.rights.digest,
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     pause: replica.state.cluster().pause ?? null,

@@ -7,7 +7,7 @@ import { EventRing } from "./admin/event-ring.js";
 import { companionship } from "./companion/of-node.js";
 import { Certificates } from "./certificates.js";
 import { startConsole } from "./console.js";
-import type { ConfigSources, NodeConfig } from "./config.js";
+import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
 import { prepareDataFolder, writePidFile } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 import { GrpcServer } from "./grpc-server.js";
@@ -18,7 +18,7 @@ import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "./admin/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { openNodeStorage } from "./open-storage.js";
-import { followUsers, openUsers, unguardedAddress } from "./open-users.js";
+import { followUsers, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { isCrashArmed } from "../filenode/crash-points.js";
@@ -26,6 +26,7 @@ import { rehearseTakeover } from "./rehearsal.js";
 import { Rights } from "./rights.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
+import { userHandlers } from "./users-admin.js";
 import { version } from "./version.js";
 import { tellWaiting } from "./waiting.js";
 import {
@@ -181,7 +182,8 @@ async function assemble(
   });
   replica.onEvents((fresh) => events.push(fresh));
   replica.onResync(() => events.clear());
-  if (unguardedAddress(config) === undefined) followUsers(users, replica);
+  const unguarded = unguardedAddress(config);
+  if (unguarded === undefined) followUsers(users, replica);
   const leaders = new LeaderLog(replica);
 
   grpc.add({ name: "Peer", definition: services.Peer, handlers: part.peerHandlers });
@@ -231,7 +233,11 @@ async function assemble(
     usedNumbers: () => storage.metPeers(),
     refusedOpens: () => roles.refusedOpens(),
   };
-  grpc.add({ name: "Admin", definition: services.Admin, handlers: adminHandlers(admin) });
+  const handlers = {
+    ...adminHandlers(admin),
+    ...userHandlers({ ...admin, users, unguarded }, admin.operatorGate),
+  };
+  grpc.add({ name: "Admin", definition: services.Admin, handlers });
   metrics = metricsText(meter, view, () => log.droppedLines());
   addHealthChecks(health, view);
   const grpcPort = await grpc.listen();

@@ -2,9 +2,8 @@ import { Users } from "../protocols/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { EventKind } from "../state/index.js";
-import { isLoopback } from "../wire/address.js";
 import { HoldfastError } from "../wire/errors.js";
-import type { NodeConfig } from "./config.js";
+import { type NodeConfig, unguardedAddress } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 
 /** The users, with those of the file that the configuration names. Throws NodeExitError when that cannot be used. */
@@ -15,19 +14,6 @@ export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<U
     const error = HoldfastError.from(thrown);
     throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "mend it", error);
   }
-}
-
-/**
- * The gRPC address at which other hosts reach this cluster without TLS; undefined: there is none. Whoever reaches it can read the
- * state and write the log, as an operator or as a member, so such a cluster can neither keep hashes nor believe them.
- */
-export function unguardedAddress({
-  tls,
-  listen,
-  cluster,
-}: Pick<NodeConfig, "tls" | "listen" | "cluster">): string | undefined {
-  if (tls !== undefined) return undefined;
-  return [listen.grpc, ...cluster.members.map(({ grpc }) => grpc)].find((address) => !isLoopback(address));
 }
 
 /** Lets the users in the replicated state log in, as they are at each moment. */

@@ -120,8 +120,10 @@ export const limits = {
   /** The users file: some 30,000 people. */
   usersFileBytesMax: 8 * 1024 * 1024,
   /** Users in the cluster, and the tokens of each. */
-  usersMax: 100_000,
+  usersMax: 30_000,
   tokensPerUserMax: 100,
+  /** Users in one call of an import: with all their tokens they fit one log entry. */
+  usersPerImportMax: 64,
   /** What a session keeps of its login: a user's name and a MAC. */
   loginBytesMax: 512,
 } as const;

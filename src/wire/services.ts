@@ -98,5 +98,8 @@ export const services = {
     Explain: [v1.ExplainRequest, v1.ExplainReply],
     PauseTakeovers: [v1.PauseTakeovers, v1.CommandResult],
     SaveSnapshot: [v1.SaveSnapshotRequest, v1.SnapshotPiece, "server"],
+    ListUsers: [v1.ListRecordsRequest, v1.ListUsersReply],
+    ChangeUser: [v1.ChangeUserRequest, v1.ChangeUserReply],
+    ImportUsers: [v1.ImportUsersRequest, v1.ImportUsersReply],
   }),
 } as const;

@@ -82,6 +82,8 @@ export async function status(context: CliContext): Promise<number> {
   const mixed = upgradeUnderWay(rows, level ?? 1);
   if (mixed !== null) context.say(mixed);
   if (differing !== null) context.say(differing);
+  const open = openToAnybody(rows);
+  if (open !== null) context.say(open);
   if (nowhere.length > 0)
     context.say(
       `nobody answers at ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
@@ -124,7 +126,15 @@ export function usersDiffer(rows: readonly StatusRow[]): string | null {
     return `the users files of the nodes differ (${files}): people may be refused after a failover. Next: copy one file to every node`;
   const rights = groupsBy(rows, "rightsDigest");
   if (rights === null) return null;
-  return `users and writers of shares differ between nodes (${rights}): each judges by its own. Next: make the configurations the same and start the nodes again`;
+  return `users and writers of shares differ between nodes (${rights}): each judges by its own. Next: make the configurations the same`;
+}
+
+/** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. Null: it does, or nobody has a password. */
+export function openToAnybody(rows: readonly StatusRow[]): string | null {
+  const open = rows.filter((row) => row.error === null && row.certificateDaysLeft === null);
+  if (open.length === 0 || !rows.some((row) => row.hasUsers)) return null;
+  const nodes = open.map((row) => row.node).join(", ");
+  return `warning: gRPC asks for no password: anybody who reaches ${nodes} can administer the cluster and use the shares without \`users\`. Next: set tls`;
 }
 
 /** Nodes by what they say of something that should be the same everywhere; null when it is. */

@@ -1,26 +1,21 @@
 import { randomBytes } from "node:crypto";
+import { askInTurn } from "../../admin/ask.js";
 import { hashPassword, ntHash, tokenDigest } from "../../protocols/users/passwords.js";
-import { readUsersFile } from "../../protocols/users/read-file.js";
-import {
-  checkLabel,
-  checkName,
-  parseUsers,
-  plainName,
-  type User,
-  withAccount,
-  withoutToken,
-  withoutUser,
-  withToken,
-} from "../../protocols/users/users-file.js";
-import { usageError, type CliContext } from "../context.js";
+import { readUsersFileSync } from "../../protocols/users/read-file.js";
+import { recordOf } from "../../protocols/users/records.js";
+import { checkLabel, checkName } from "../../protocols/users/users-file.js";
+import { limits } from "../../wire/limits.js";
+import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { printListing, type Column } from "../output.js";
+import { type Column, printAnswer, printListing } from "../output.js";
+import { requestedBy } from "./schedule.js";
 import { newPassword } from "./users-password.js";
-import { editUsersFile } from "./users-edit.js";
+import { type UserRow, userStore } from "./users-store.js";
 
 /** Options of `holdfast users passwd`. */
 export interface PasswordOptions {
-  readonly users: string;
+  /** Absent: the cluster's users. */
+  readonly users?: string;
   readonly principal?: string;
   readonly disable?: boolean;
 }
@@ -32,27 +27,15 @@ export async function setPassword(
   options: PasswordOptions,
 ): Promise<number> {
   checkName(name);
-  const principal = options.principal === undefined ? {} : { principal: options.principal };
+  const store = userStore(context, options.users);
+  const user = { name, ...(options.principal === undefined ? {} : { principal: options.principal }) };
   if (options.disable === true) {
-    editUsersFile(options.users, (text) =>
-      withAccount(withoutToken(known(text, name, options.users), name), {
-        name,
-        ntHash: null,
-        password: null,
-        ...principal,
-      }),
-    );
+    await store.disable(user);
     return EXIT.ok;
   }
   const text = await newPassword(name);
-  const account = {
-    name,
-    ntHash: ntHash(text),
-    password: await hashPassword(text, randomBytes(16)),
-    ...principal,
-  };
-  editUsersFile(options.users, (before) => withAccount(before, account), { mayMake: true });
-  context.say(`${name} has a new password in ${options.users}`);
+  await store.setPassword(user, ntHash(text), await hashPassword(text, randomBytes(16)));
+  context.say(`${name} has a new password in ${options.users ?? "the cluster"}`);
   return EXIT.ok;
 }
 
@@ -61,68 +44,68 @@ export async function addToken(
   context: CliContext,
   name: string,
   label: string,
-  options: { readonly users: string; readonly remove?: boolean },
+  options: { readonly users?: string; readonly remove?: boolean },
 ): Promise<number> {
   checkLabel(label);
+  const store = userStore(context, options.users);
   if (options.remove === true) {
-    editUsersFile(options.users, (text) => {
-      const { tokens } = parseUsers(known(text, name, options.users)).get(plainName(name)) as User;
-      if (!tokens.some((token) => token.label === label))
-        throw usageError(
-          `${name} has no token ${label}`,
-          tokens.length === 0
-            ? `holdfast users list --users ${options.users}`
-            : `name one of ${tokens.map((token) => token.label).join(", ")}`,
-        );
-      return withoutToken(text, name, label);
-    });
+    await store.removeToken(name, label);
     return EXIT.ok;
   }
   const token = `hf_${randomBytes(24).toString("base64url")}`;
-  editUsersFile(options.users, (text) =>
-    withToken(known(text, name, options.users), name, { label, digest: tokenDigest(token) }),
-  );
+  await store.addToken(name, { label, digest: tokenDigest(token) });
   context.out(token);
   return EXIT.ok;
 }
 
 /** `holdfast users remove NAME`. */
-export async function removeUser(_context: CliContext, name: string, users: string): Promise<number> {
-  editUsersFile(users, (text) => withoutUser(known(text, name, users), name));
+export async function removeUser(context: CliContext, name: string, file?: string): Promise<number> {
+  await userStore(context, file).remove(name);
   return EXIT.ok;
 }
 
-interface Row {
-  readonly name: string;
-  readonly principal: string;
-  readonly smb: boolean;
-  readonly webdav: boolean;
-  readonly tokens: readonly string[];
+/** `holdfast users import FILE`. Run again, it goes on where it was stopped. */
+export async function importUsers(context: CliContext, file: string, replace: boolean): Promise<number> {
+  const all = [...readUsersFileSync(file).users.values()].map(recordOf);
+  const kept: string[] = [];
+  for (let from = 0; from < all.length; from += limits.usersPerImportMax) {
+    const users = all.slice(from, from + limits.usersPerImportMax);
+    kept.push(
+      ...(await askInTurn(context, "ImportUsers", { users, replace, requestedBy: requestedBy() })).kept,
+    );
+  }
+  const imported = all.length - kept.length;
+  const rest = kept.length === 0 ? "" : "; the cluster has the others already, and --replace overwrites them";
+  printAnswer(
+    context,
+    { kind: "UserImport", file, imported, kept },
+    `${imported} of ${all.length} users imported${rest}`,
+  );
+  context.say(
+    "Changes to these users in the file count no more. Next: remove `users` from the configuration of the nodes",
+  );
+  return EXIT.ok;
 }
 
-const COLUMNS: readonly Column<Row>[] = [
+const COLUMNS: readonly Column<UserRow>[] = [
   { title: "NAME", show: (row) => row.name },
   { title: "PRINCIPAL", show: (row) => row.principal },
   { title: "SMB", show: (row) => row.smb },
   { title: "WEBDAV", show: (row) => row.webdav },
   { title: "TOKENS", show: (row) => row.tokens.join(", ") },
 ];
+const SOURCE: Column<UserRow> = { title: "SOURCE", show: (row) => row.source ?? "" };
 
 /** `holdfast users list`. */
-export async function listUsers(context: CliContext, file: string): Promise<number> {
-  const read = await readUsersFile(file);
-  const rows = [...(read?.users.values() ?? [])].map((user) => ({
-    name: user.name,
-    principal: user.principal,
-    smb: user.ntHash !== null,
-    webdav: user.password !== null || user.tokens.length > 0,
-    tokens: user.tokens.map((token) => token.label),
-  }));
-  printListing(context, { kind: "UserList", columns: COLUMNS, rows, extra: { file }, empty: "nobody yet" });
+export async function listUsers(context: CliContext, file?: string): Promise<number> {
+  const rows = await userStore(context, file).list();
+  const columns = file === undefined ? [...COLUMNS, SOURCE] : COLUMNS;
+  printListing(context, {
+    kind: "UserList",
+    columns,
+    rows,
+    extra: { file: file ?? null },
+    empty: "nobody yet",
+  });
   return EXIT.ok;
-}
-
-function known(text: string, name: string, file: string): string {
-  if (parseUsers(text).has(plainName(name))) return text;
-  throw usageError(`${file} has no user ${name}`, `holdfast users list --users ${file}`);
 }

@@ -4,18 +4,15 @@ import { action } from "./action.js";
 const commands = () => import("../commands/users.js");
 
 interface FileOption {
-  readonly users: string;
+  readonly users?: string;
 }
 
-const file = () =>
-  new Option(
-    "--users <file>",
-    "the users file, as `users` in the nodes' configuration",
-  ).makeOptionMandatory();
+const file = () => new Option("--users <file>", "a users file, in place of the cluster's users");
 
 const AFTER = `
-The same file belongs on every node, readable by the node's user alone. Nodes
-read it again when it changes.`;
+Users are kept in the cluster, and a change is in force at every node. With
+--users the commands work on a file, which belongs on every node. A user of the
+cluster hides one of the same name in the file.`;
 
 /** `users`: who may use the shares over SMB and WebDAV. */
 export function addUsers(program: Command): void {
@@ -50,8 +47,17 @@ export function addUsers(program: Command): void {
     .addOption(file())
     .action(action<[FileOption]>(async (context, o) => (await commands()).listUsers(context, o.users)));
   users
+    .command("import <file>")
+    .description("copy the users of a users file or an smbpasswd file into the cluster")
+    .option("--replace", "also those that the cluster has already")
+    .action(
+      action<[string, { replace?: boolean }]>(async (context, from, o) =>
+        (await commands()).importUsers(context, from, o.replace ?? false),
+      ),
+    );
+  users
     .command("remove <name>")
-    .description("take somebody out of the file")
+    .description("remove somebody, and end what they have open")
     .addOption(file())
     .action(
       action<[string, FileOption]>(async (context, name, o) =>

@@ -1,3 +1,4 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { formatHash, parseHash } from "./passwords.js";
 import { plainName, type User } from "./users-file.js";
@@ -24,4 +25,15 @@ export function userOf({ name, principal, ntHash, passwordHash, tokens }: v1.IUs
 export function recordOf({ name, principal, ntHash, password, tokens }: User): v1.IUserRecord {
   const passwordHash = password === null ? "" : formatHash(password);
   return { key: plainName(name), name, principal, ntHash, passwordHash, tokens: [...tokens] };
+}
+
+/** Why a user is not removed from the cluster: the one in a file would count again, with the password that it has there. */
+export function stillInFile(name: string, node: string): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.PRECONDITION_FAILED,
+    `${name} is in the users file of ${node}, and would stay`,
+    {
+      next: `take the user out of each node's file first (--users FILE), or lock it out everywhere: holdfast users passwd ${name} --disable`,
+    },
+  );
 }

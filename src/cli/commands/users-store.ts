@@ -1,0 +1,125 @@
+import { askAllNodes, askInTurn, askOne, pages } from "../../admin/ask.js";
+import { formatHash, type PasswordHash } from "../../protocols/users/passwords.js";
+import { readUsersFileSync } from "../../protocols/users/read-file.js";
+import { stillInFile } from "../../protocols/users/records.js";
+import {
+  parseUsers,
+  plainName,
+  type Token,
+  type User,
+  withAccount,
+  withoutToken,
+  withoutUser,
+  withToken,
+} from "../../protocols/users/users-file.js";
+import type { v1 } from "../../wire/index.js";
+import { type CliContext, usageError } from "../context.js";
+import { requestedBy } from "./schedule.js";
+import { editUsersFile } from "./users-edit.js";
+
+/** A user as `holdfast users list` shows it. */
+export interface UserRow {
+  readonly name: string;
+  readonly principal: string;
+  readonly smb: boolean;
+  readonly webdav: boolean;
+  readonly tokens: readonly string[];
+  /** Where the user is kept; absent in the list of a file. */
+  readonly source?: string;
+}
+
+/** Who is changed. Without a principal the user keeps the one that it has. */
+interface Named {
+  readonly name: string;
+  readonly principal?: string;
+}
+
+/** Where users are kept. */
+export interface UserStore {
+  setPassword(user: Named, ntHash: Buffer, password: PasswordHash): Promise<void>;
+  disable(user: Named): Promise<void>;
+  remove(name: string): Promise<void>;
+  addToken(name: string, token: Token): Promise<void>;
+  removeToken(name: string, label: string): Promise<void>;
+  list(): Promise<UserRow[]>;
+}
+
+/** The file of `--users`, or without it the cluster. */
+export function userStore(context: CliContext, file: string | undefined): UserStore {
+  return file === undefined ? inCluster(context) : inFile(file);
+}
+
+function inCluster(context: CliContext): UserStore {
+  const change = async (request: v1.IChangeUserRequest): Promise<void> => {
+    const { hidesFile } = await askInTurn(context, "ChangeUser", { ...request, requestedBy: requestedBy() });
+    if (hidesFile)
+      context.say(`${request.name} is kept in the cluster: the lines in the users file count no more`);
+  };
+  return {
+    setPassword: (user, ntHash, password) =>
+      change({ ...user, action: "passwd", ntHash, passwordHash: formatHash(password) }),
+    disable: (user) => change({ ...user, action: "disable" }),
+    async remove(name) {
+      // Each node knows only its own file.
+      const ask = async (address: string) => {
+        const { name: node } = await askOne(address, "GetStatus", {}, Math.min(context.timeoutMs, ASK_MS));
+        const { users } = await askOne(address, "ListUsers", { id: name, stale: true }, context.timeoutMs);
+        return { name: node, inFile: users.some(({ inFile }) => inFile) };
+      };
+      for (const answer of await askAllNodes(context, ask))
+        if ("value" in answer && answer.value.inFile) throw stillInFile(name, answer.name);
+      await change({ name, action: "remove" });
+    },
+    addToken: (name, token) => change({ name, action: "add-token", token }),
+    removeToken: (name, label) => change({ name, action: "remove-token", token: { label } }),
+    async list() {
+      const rows: UserRow[] = [];
+      for await (const { users } of pages(context, "ListUsers", { stale: context.stale }))
+        for (const { name, principal, smb, password, tokens, inCluster, inFile } of users) {
+          const source = inCluster ? (inFile ? "cluster, hides file" : "cluster") : "file";
+          rows.push({ name, principal, smb, webdav: password || tokens.length > 0, tokens, source });
+        }
+      return rows;
+    },
+  };
+}
+
+/** A node that is down does not hold a removal up for longer. */
+const ASK_MS = 2_000;
+
+function inFile(file: string): UserStore {
+  const list = `holdfast users list --users ${file}`;
+  const edit = async (name: string, change: (text: string, user: User) => string): Promise<void> =>
+    editUsersFile(file, (text) => {
+      const user = parseUsers(text).get(plainName(name));
+      if (user === undefined) throw usageError(`${file} has no user ${name}`, list);
+      return change(text, user);
+    });
+  return {
+    setPassword: async (user, ntHash, password) =>
+      editUsersFile(file, (text) => withAccount(text, { ...user, ntHash, password }), { mayMake: true }),
+    disable: (user) =>
+      edit(user.name, (text) =>
+        withAccount(withoutToken(text, user.name), { ...user, ntHash: null, password: null }),
+      ),
+    remove: (name) => edit(name, (text) => withoutUser(text, name)),
+    addToken: (name, token) => edit(name, (text) => withToken(text, name, token)),
+    removeToken: (name, label) =>
+      edit(name, (text, { tokens }) => {
+        const labels = tokens.map((token) => token.label);
+        if (labels.includes(label)) return withoutToken(text, name, label);
+        throw usageError(
+          `${name} has no token ${label}`,
+          labels.length === 0 ? list : `name one of ${labels.join(", ")}`,
+        );
+      }),
+    list: async () =>
+      [...readUsersFileSync(file).users.values()].map(({ name, principal, ntHash, password, tokens }) => ({
+        name,
+        principal,
+        smb: ntHash !== null,
+        webdav: password !== null || tokens.length > 0,
+        tokens: tokens.map((token) => token.label),
+      })),
+  };
+}

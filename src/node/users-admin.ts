@@ -1,0 +1,212 @@
+import type { sendUnaryData, ServerUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
+import { parseHash } from "../protocols/users/passwords.js";
+import { recordOf, stillInFile, userOf } from "../protocols/users/records.js";
+import { checkLabel, checkName, plainName, type Token, type User } from "../protocols/users/users-file.js";
+import type { Users } from "../protocols/users/users.js";
+import type { Replica } from "../replica/api.js";
+import type { Clock } from "../runtime/api.js";
+import { levelOf } from "../state/index.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { toServiceError } from "../wire/grpc-errors.js";
+import type { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import type { OperatorGate } from "./admin/operator-gate.js";
+
+/** What the calls about users stand on. */
+export interface UsersAdminParts {
+  readonly nodeName: string;
+  readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+  readonly users: Pick<Users, "inFile">;
+  /** See `unguardedAddress`. */
+  readonly unguarded: string | undefined;
+}
+
+/** A user as a change leaves it, and the words of its event. */
+interface Changed {
+  readonly user: User;
+  readonly what: string;
+}
+
+/** The gRPC handlers, for operators alone. */
+export function userHandlers(parts: UsersAdminParts, gate: OperatorGate): UntypedServiceImplementation {
+  const admin = new UsersAdmin(parts);
+  const unary =
+    <Request, Reply>(method: string, run: (request: Request) => Promise<Reply>) =>
+    (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>) => {
+      const answer = async () => {
+        gate(method, call);
+        return run(call.request);
+      };
+      answer().then(
+        (reply) => callback(null, reply),
+        (error: unknown) => callback(toServiceError(error)),
+      );
+    };
+  return {
+    ListUsers: unary("ListUsers", (request: v1.IListRecordsRequest) => admin.list(request)),
+    ChangeUser: unary("ChangeUser", (request: v1.IChangeUserRequest) => admin.change(request)),
+    ImportUsers: unary("ImportUsers", (request: v1.IImportUsersRequest) => admin.import(request)),
+  };
+}
+
+/** The calls of Admin about users. Hashes come in, and none goes out. */
+export class UsersAdmin {
+  constructor(private readonly parts: UsersAdminParts) {}
+
+  async list(request: v1.IListRecordsRequest): Promise<v1.IListUsersReply> {
+    const { replica, users } = this.parts;
+    if (!request.stale) await replica.readBarrier(this.deadlineMs());
+    const keys = request.id
+      ? [plainName(request.id)]
+      : [...new Set([...users.inFile.keys(), ...Array.from(replica.state.users(), ({ key }) => key)])];
+    const rest = keys.filter((key) => key > (request.pageToken ?? "")).sort();
+    const page = rest.slice(0, Math.min(request.limit || limits.pageMax, limits.pageMax));
+    const infos = page.flatMap((key): v1.IUserInfo[] => {
+      const user = this.find(key);
+      if (user === undefined) return [];
+      const { name, principal, ntHash, password, tokens, inCluster = false } = user;
+      const ways = {
+        smb: ntHash !== null,
+        password: password !== null,
+        tokens: tokens.map(({ label }) => label),
+      };
+      return [{ name, principal, ...ways, inCluster, inFile: users.inFile.has(key) }];
+    });
+    return { users: infos, nextPageToken: page.length < rest.length ? (page.at(-1) ?? "") : "" };
+  }
+
+  async change(request: v1.IChangeUserRequest): Promise<v1.IChangeUserReply> {
+    const { replica, users, nodeName } = this.parts;
+    const key = plainName(checkName(request.name ?? ""));
+    const removed = request.action === "remove";
+    if (!removed) this.checkGuarded();
+    const deadlineMs = await this.upToDate();
+    const hidesFile = users.inFile.has(key);
+    if (removed && hidesFile) throw stillInFile(request.name ?? "", nodeName);
+    const { user, what } = changed(this.find(key), request);
+    const ifRevision = replica.state.user(key)?.changedRevision ?? 0;
+    const setUser = {
+      user: recordOf(user),
+      removed,
+      ifRevision,
+      what,
+      requestedBy: request.requestedBy ?? "",
+    };
+    check(await replica.propose({ setUser }, { deadlineMs }));
+    return { hidesFile };
+  }
+
+  async import({ users, replace, requestedBy }: v1.IImportUsersRequest): Promise<v1.IImportUsersReply> {
+    const { replica } = this.parts;
+    this.checkGuarded();
+    if ((users?.length ?? 0) > limits.usersPerImportMax)
+      throw new HoldfastError(
+        ErrorCode.LIMIT_EXCEEDED,
+        `one call imports at most ${limits.usersPerImportMax} users`,
+      );
+    const records = (users ?? []).map((record) => recordOf(checked(record)));
+    const deadlineMs = await this.upToDate();
+    const kept: string[] = [];
+    const commands: v1.ICommand[] = [];
+    for (const user of records) {
+      const ifRevision = replica.state.user(user.key ?? "")?.changedRevision ?? 0;
+      if (ifRevision !== 0 && !replace) kept.push(user.name ?? "");
+      else commands.push({ setUser: { user, ifRevision, what: "imported", requestedBy: requestedBy ?? "" } });
+    }
+    if (commands.length === 0) return { kept };
+    const result = await replica.propose({ batch: { commands } }, { deadlineMs });
+    for (const each of [result, ...(result.batch?.results ?? [])]) check(each);
+    return { kept };
+  }
+
+  private find(key: string): User | undefined {
+    const record = this.parts.replica.state.user(key);
+    return record === undefined ? this.parts.users.inFile.get(key) : userOf(record);
+  }
+
+  private checkGuarded(): void {
+    const { unguarded } = this.parts;
+    if (unguarded === undefined) return;
+    throw new HoldfastError(
+      ErrorCode.PRECONDITION_FAILED,
+      `this cluster keeps no users: without tls anybody who reaches ${unguarded} could change them and read their hashes`,
+      { next: "set tls and tls.operators on every node, or use a users file: --users FILE" },
+    );
+  }
+
+  /** Answers the deadline of the call. Members of an older version must not meet the command in their log. */
+  private async upToDate(): Promise<number> {
+    const { replica } = this.parts;
+    const deadlineMs = this.deadlineMs();
+    await replica.readBarrier(deadlineMs);
+    if (levelOf(replica.state.cluster()) >= 4) return deadlineMs;
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
+      next: "holdfast status -o wide shows which; upgrade it, or use a users file: --users FILE",
+    });
+  }
+
+  private deadlineMs(): number {
+    return this.parts.clock.monotonicMs() + this.parts.timeoutMs;
+  }
+}
+
+function changed(there: User | undefined, request: v1.IChangeUserRequest): Changed {
+  const { action, ntHash, passwordHash } = request;
+  const name = there?.name ?? request.name ?? "";
+  const principal = request.principal || (there?.principal ?? `user:${plainName(name)}`);
+  if (action === "passwd") {
+    if (!ntHash?.length && !passwordHash) throw invalid("passwd needs nt_hash or password_hash");
+    const user = checked({ name, principal, ntHash: ntHash ?? null, passwordHash: passwordHash ?? "" });
+    return { user: { ...user, tokens: there?.tokens ?? [] }, what: there ? "has a new password" : "added" };
+  }
+  if (there === undefined) throw invalid(`the cluster has no user ${name}`, "holdfast users list");
+  const label = request.token?.label ?? "";
+  const tokens = there.tokens.filter((token) => token.label !== label);
+  switch (action) {
+    case "disable":
+      return { user: { name, principal, ntHash: null, password: null, tokens: [] }, what: "disabled" };
+    case "remove":
+      return { user: { ...there, ntHash: null, password: null, tokens: [] }, what: "removed" };
+    case "add-token": {
+      const token = checkedToken(request.token ?? {});
+      return { user: { ...there, tokens: [...tokens, token] }, what: `has a new token ${label}` };
+    }
+    case "remove-token":
+      if (tokens.length === there.tokens.length)
+        throw invalid(`${name} has no token ${label}`, "holdfast users list");
+      return { user: { ...there, tokens }, what: `has lost the token ${label}` };
+    default:
+      throw invalid(
+        `there is no action ${JSON.stringify(action)}`,
+        "passwd, disable, remove, add-token or remove-token",
+      );
+  }
+}
+
+/** Throws for what a users file could not hold either. */
+function checked(record: v1.IUserRecord): User {
+  const name = checkName(record.name ?? "");
+  if (record.passwordHash && parseHash(record.passwordHash) === null)
+    throw invalid(`the password hash of ${name} is none that this version knows`);
+  const tokens = (record.tokens ?? []).map(checkedToken);
+  if (new Set(tokens.map(({ label }) => label)).size < tokens.length)
+    throw invalid(`${name} has two tokens with one label`);
+  return { ...userOf(record), principal: record.principal || `user:${plainName(name)}`, tokens };
+}
+
+function checkedToken({ label, digest }: v1.IUserToken): Token {
+  checkLabel(label ?? "");
+  if (!/^[0-9a-f]{64}$/.test(digest ?? ""))
+    throw invalid(`the digest of token ${label} is no SHA-256 in hex`);
+  return { label: label ?? "", digest: digest ?? "" };
+}
+
+function check({ error }: v1.ICommandResult): void {
+  if (error) throw HoldfastError.fromDetail(error);
+}
+
+function invalid(message: string, next?: string): HoldfastError {
+  return new HoldfastError(ErrorCode.INVALID_ARGUMENT, message, next === undefined ? {} : { next });
+}
