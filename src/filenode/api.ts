@@ -166,6 +166,8 @@ export type ShareRight = "write" | "read" | "none";
 export interface PeerInfo {
   readonly principal: string;
   readonly address: string;
+  /** For the audit log. Absent: the protocol notes its requests itself. */
+  readonly protocol?: string;
   /** The principal is one person, who has proved it: a new session may replace a previous one that another client of theirs had. */
   readonly previousOfPrincipal?: boolean;
   /** Of a client with a password or token: what its session keeps of that, so that it ends when that is revoked. */
@@ -178,8 +180,8 @@ export interface PeerInfo {
 export interface FileChannel {
   /** The session that is attached to it, as far as proving one's right to it needs; null before Attach. */
   readonly session: v1.ISessionRecord | null;
-  /** Never rejects: errors are in the response. */
-  call(request: v1.IFileRequest): Promise<v1.IFileResponse>;
+  /** Never rejects: errors are in the response. `address`: of this call, where it is not that of the connection. */
+  call(request: v1.IFileRequest, address?: string): Promise<v1.IFileResponse>;
   /** The connection is gone: what waits is cancelled, the session becomes disconnected. */
   close(): void;
 }

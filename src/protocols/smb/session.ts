@@ -72,7 +72,7 @@ export class Session {
     const { server, address, terms } = this.connection;
     const login = (resumeToken: Uint8Array) => sealLogin(user, resumeToken);
     // After its logon a client may name any session of its own.
-    const peer = { principal: user.principal, address, previousOfPrincipal: true, login };
+    const peer = { principal: user.principal, address, protocol: "smb", previousOfPrincipal: true, login };
     this.channel = server.node.connect(peer, ({ notice }) => {
       if (notice) this.onNotice(notice);
     });
