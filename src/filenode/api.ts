@@ -14,6 +14,8 @@ export interface VfsStat {
   readonly readOnly: boolean;
   /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, and of a folder read-only 1. Absent: none. */
   readonly marks?: number;
+  /** The archive attribute of this file was cleared, and it has not changed since. */
+  readonly archived?: boolean;
   readonly linkCount: number;
   /** Permission bits as the storage keeps them. */
   readonly mode: number;
@@ -115,6 +117,8 @@ export interface VfsAttributes extends FileAttributes {
   readonly readOnly?: boolean;
   /** As in `VfsStat`; kept where the storage can. */
   readonly marks?: number;
+  /** Kept where marks are. A new `modifiedMs` without it counts as a change of the file. */
+  readonly archived?: boolean;
   /** Kept where marks are. */
   readonly createdMs?: number;
   readonly createdTicks?: number;
