@@ -55,6 +55,8 @@ mon cluster log file = ${home}/cluster.log
 osd pool default size = 1
 osd pool default pg autoscale mode = off
 osd crush chooseleaf type = 0
+# A placement group without replicas whose read lease has expired, as in a hang, may stay "laggy" for good (Ceph 16).
+osd pool default read lease ratio = 100
 [mon]
 mon data = ${home}/mon
 mon data avail crit = 1
