@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { maxHeaderSize } from "node:http";
 import { join } from "node:path";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
@@ -240,7 +241,7 @@ describe("requests of WebDAV", () => {
     assert.equal(await find(Buffer.from([0x3c, 0xff])), 400);
     assert.equal(await find(" ".repeat(limits.xmlBytesMax - PROPFIND.length) + PROPFIND), 207);
     assert.equal(await find(" ".repeat(limits.xmlBytesMax + 1)), 413);
-    assert.equal(await status("GET", `${url}/`, { headers: { "x-much": "x".repeat(64 * 1024) } }), 431);
+    assert.equal(await status("GET", `${url}/`, { headers: { "x-much": "x".repeat(maxHeaderSize) } }), 431);
     const random = new Prng([5, 6, 7, 8]);
     for (let i = 0; i < 150; i++) {
       const body = Buffer.from(i % 2 === 0 ? PROPFIND : LOCK_BODY);
