@@ -3,7 +3,7 @@
 name: n2
 
 cluster:
-  # Written into every data folder: a folder of another cluster is refused.
+  # Written into every data directory: a directory of another cluster is refused.
   id: holdfast-demo
   # The coordinators with which the cluster begins. A raftId is never given to another host.
   members:
@@ -18,13 +18,14 @@ roles: [coordinator, file-node]
 data: /var/lib/holdfast
 
 # The same directory on every host, on storage that all of them mount. Which is fit, and with which mount options:
-# docs/setting-up.md.
+# docs/storage.md.
 shares:
   - { name: demo, path: /srv/holdfast/demo }
 
-# Without TLS, listening beyond loopback must be asked for. Either trust the network:
-insecure: true
-# or, instead of the line above, with certificates that name the host's address:
-# tls: { cert: /etc/holdfast/tls/node.crt, key: /etc/holdfast/tls/node.key, ca: /etc/holdfast/tls/ca.crt }
-# and, so that not every client's certificate may move sessions and change members, among its fields:
-#   operators: [alice, bob]  # common names of certificates
+# `holdfast certs` makes these files: docs/setting-up.md. Only on a network that you trust, `insecure: true` may replace the section.
+tls:
+  ca: /etc/holdfast/tls/ca.crt
+  cert: /etc/holdfast/tls/node.crt
+  key: /etc/holdfast/tls/node.key
+  # Common names of the certificates that may administer the cluster.
+  operators: [admin]
