@@ -3,7 +3,6 @@ import {
   closeSync,
   constants,
   existsSync,
-  mkdirSync,
   openSync,
   readFileSync,
   rmSync,
@@ -11,12 +10,15 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { lockDirectory, rocksProblem, type StoreKind, storeOf } from "../storage/index.js";
+import { makeFolder } from "../storage/journal/files.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { storageExit } from "./storage-exits.js";
 
 /** Makes the folder of a node and checks that it can be written. */
 export function prepareDataFolder(folder: string): void {
   try {
-    mkdirSync(folder, { recursive: true, mode: 0o750 });
+    makeFolder(folder, 0o750);
     accessSync(folder, constants.R_OK | constants.W_OK | constants.X_OK);
     // A file system that the kernel has made read-only after an error still grants access; only opening a file tells.
     closeSync(openSync(join(folder, "log"), "a"));
@@ -26,6 +28,23 @@ export function prepareDataFolder(folder: string): void {
       `data folder ${folder} cannot be used: ${(error as Error).message}`,
       "give this user the folder, or choose another with data in the configuration",
     );
+  }
+}
+
+/** Makes this process the only node on the folder; answers what gives it back. Before ports and reserve are touched. */
+export function lockDataFolder(folder: string): Promise<() => void> {
+  return lockDirectory(folder).catch((thrown: unknown) => {
+    throw storageExit(folder, thrown);
+  });
+}
+
+/** Why the store that a start would open cannot run here; null if it can. */
+export function storeProblem(folder: string, wished?: StoreKind): string | null {
+  try {
+    const problem = storeOf(join(folder, "db"), wished) === "rocksdb" ? rocksProblem() : null;
+    return problem && `its store is RocksDB, and ${problem.why}; ${problem.next}`;
+  } catch (error) {
+    return (error as Error).message;
   }
 }
 

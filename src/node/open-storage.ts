@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Runtime } from "../runtime/index.js";
 import type { KvStore } from "../runtime/api.js";
-import { type ExpectedIdentity, FOUNDED_AT, NodeStorage, openStore } from "../storage/index.js";
+import { type ExpectedIdentity, FOUNDED_AT, NodeStorage, openStore, storeOf } from "../storage/index.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 import { storageExit } from "./storage-exits.js";
@@ -54,7 +54,13 @@ export async function openNodeStorage(
       "add the present members to cluster.members, with name, raftId, grpc and http as `holdfast members` shows them",
     );
   try {
-    const kv = await openStore(folder, { makeRoom });
+    const store = storeOf(folder, config.store);
+    if (store !== (config.store ?? store))
+      runtime.log.warn(
+        { store, configured: config.store },
+        "the data folder keeps the store that it was made with",
+      );
+    const kv = await openStore(folder, { store, makeRoom });
     const voters = config.cluster.members.map((member) => member.raftId);
     return await claimStorage(kv, runtime, expected, config.cluster.join ? null : voters);
   } catch (thrown) {

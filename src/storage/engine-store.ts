@@ -3,6 +3,7 @@ import type { KvIterator, KvStore, Scheduler, WriteOp } from "../runtime/api.js"
 import { asBuffer } from "../wire/same-bytes.js";
 import { closedError, refusalOf, storageFailed } from "./errors.js";
 import { isFull, isOutOfSpace } from "./folder-errors.js";
+import type { Witness } from "./sync-witness.js";
 
 /** Between two attempts to go on after the disk was full: time for an operator to make room. */
 const ROOM_RETRY_MS = 250;
@@ -41,8 +42,8 @@ export interface EngineHost {
    */
   readonly makeRoom: (() => Promise<boolean>) | null;
   readonly scheduler: Scheduler;
-  /** Told of every acknowledged synced batch. */
-  readonly witness: { acknowledge(syncNumber: number): void; close(): void };
+  /** Told of every synced batch before it is acknowledged. */
+  readonly witness: Witness;
 }
 
 interface Job {
@@ -117,7 +118,7 @@ export class EngineStore implements KvStore {
       await new Promise<void>((resolve) => (this.#whenIdle = resolve));
     if (this.#ranOut) await this.#afterMending();
     if (this.#away === null) await this.#takeAway(closedError());
-    this.#host.witness.close();
+    await this.#host.witness.close();
   }
 
   /** Ends all reading and closes the database. An empty read would pass for the end of a range: they fail instead. */
@@ -159,11 +160,12 @@ export class EngineStore implements KvStore {
     const syncNumber = job.sync ? ++this.#synced : 0;
     this.#engine.write(job.ops, syncNumber, (error) => {
       if (error) return this.#failed(job, error);
-      if (job.sync) {
-        this.#acknowledged = this.#synced;
-        this.#host.witness.acknowledge(this.#synced);
-      }
-      this.#finish(job, null);
+      if (!job.sync) return this.#finish(job, null);
+      this.#acknowledged = syncNumber;
+      this.#host.witness.note(syncNumber, (failure) => {
+        if (failure !== null) this.#failure ??= writeError(failure);
+        this.#finish(job, this.#failure);
+      });
     });
   }
 

@@ -1,6 +1,8 @@
 export { isDamage, REBUILD_FROM_PEERS, StorageError, type StorageTrouble } from "./errors.js";
 export { EngineStore, type KvEngine } from "./engine-store.js";
-export { openStore } from "./open-store.js";
+export { lockDirectory } from "./folder-lock.js";
+export { openStore, type StoreKind, storeOf } from "./open-store.js";
+export { rocksProblem } from "./rocksdb/rocks-binding.js";
 export { openRocks } from "./rocksdb/rocks-kv.js";
 export { FOUNDED_AT, NodeStorage, type StorageWorld } from "./node-storage.js";
 export { type StateChange } from "./ops.js";

@@ -1,15 +1,33 @@
+import { existsSync } from "node:fs";
 import type { KvStore } from "../runtime/api.js";
-import { folderKind } from "./journal/catalog.js";
+import { openError } from "./folder-errors.js";
+import { storeIn } from "./journal/catalog.js";
+import { realFiles } from "./journal/files.js";
 import { openJournal } from "./journal/open-journal.js";
 import { openRocks } from "./rocksdb/rocks-kv.js";
 
+/** The stores that a data folder can have. */
+export type StoreKind = "journal" | "rocksdb";
+
 /** What the store of a node needs from around it. */
 export interface StoreOptions {
+  /** What a new folder gets; the journal unless this says otherwise. */
+  readonly store?: StoreKind | undefined;
   /** Called when a write found no space: gives back a part of what was set aside for that; answers whether there was any. */
   readonly makeRoom?: () => Promise<boolean>;
 }
 
-/** Opens the store of a node by what lies in the folder: one that was made with RocksDB stays so, a new one gets a journal. */
-export function openStore(folder: string, options: StoreOptions = {}): Promise<KvStore> {
-  return folderKind(folder) === "rocksdb" ? openRocks(folder, options) : openJournal(folder, options);
+/** The store that `openStore` opens: the one that lies in the folder, and only in an empty folder the one that is wished. */
+export function storeOf(folder: string, wished: StoreKind = "journal"): StoreKind {
+  try {
+    return (existsSync(folder) ? storeIn(realFiles, folder) : null) ?? wished;
+  } catch (error) {
+    throw openError(folder, error as Error);
+  }
+}
+
+/** Opens the store of a node. A folder keeps the store that it was made with. */
+export async function openStore(folder: string, options: StoreOptions = {}): Promise<KvStore> {
+  const open = storeOf(folder, options.store) === "rocksdb" ? openRocks : openJournal;
+  return open(folder, options);
 }

@@ -1,84 +1,98 @@
-import { closeSync, fdatasync, openSync, readFileSync, write, writeSync } from "node:fs";
+import { constants } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import type { Scheduler } from "../runtime/api.js";
+import type { Scheduler, Timer } from "../runtime/api.js";
 import { readU64, writeU64 } from "./bytes.js";
+import { call, Damage, type Files, isFull, readFile, syncFolder, writeAll } from "./journal/files.js";
 
 const FILE = "SYNCED";
 const BYTES = 12;
-/** How far the witness may lag behind: a write after every sync would slow each call. */
-const LAG_MS = 25;
+/** How far the witness may be behind after a power failure. A sync for each batch would double the cost of a write. */
+export const WITNESS_SYNC_MS = 1_000;
+
+/** What a store tells of its synced batches. */
+export interface Witness {
+  /** Batch `number` is durable, and is acknowledged after `done`. One at a time. */
+  note(number: number, done: (error: Error | null) => void): void;
+  close(): Promise<void>;
+}
 
 /**
- * Remembers beside the database how many synced batches it has acknowledged.
+ * Counts the synced batches of a store, in a file beside it.
  *
- * RocksDB does not notice a deleted log file, and one that ends too early looks like one that a crash has torn. Both would
- * silently take back acknowledged writes: votes, entries that a quorum counted on. The witness is written soon after an acknowledged sync, without a sync of its own: after a crash of the process it
- * lags some 25 ms, after a power failure it may be old, it is never too high. So a database behind its witness
- * has lost data.
+ * A log that has lost its end looks like one that a crash has torn. Opening it would silently take back acknowledged
+ * writes: votes, entries that a quorum counted on. The count is written after a batch is durable and before it is
+ * acknowledged. So it is never too high, it is exact after a kill, and a store that is behind it has lost data.
  */
-export class SyncWitness {
-  readonly #fd: number;
+export class SyncWitness implements Witness {
+  readonly #files: Files;
+  readonly #file: number;
   readonly #scheduler: Scheduler;
-  #armed = false;
-  #latest = 0;
-  #written = 0;
-  #writing = false;
-  #closed = false;
+  #timer: Timer | null = null;
+  #syncing: Promise<void> = Promise.resolve();
+  #failure: Error | null = null;
 
-  constructor(folder: string, scheduler: Scheduler) {
+  /** The file has to be there: `writeWitness`. */
+  constructor(files: Files, folder: string, scheduler: Scheduler) {
+    this.#files = files;
     this.#scheduler = scheduler;
-    this.#fd = openSync(join(folder, FILE), "a+");
-    closeSync(this.#fd);
-    this.#fd = openSync(join(folder, FILE), "r+");
+    this.#file = files.openSync(join(folder, FILE), "r+");
   }
 
-  /** The acknowledged number that lies in the folder; 0 when there is none or it cannot be read. */
-  static read(folder: string): number {
-    try {
-      const bytes = readFileSync(join(folder, FILE));
-      if (bytes.length < BYTES || crc32(bytes.subarray(4, BYTES)) !== bytes.readUInt32BE(0)) return 0;
-      return readU64(bytes, 4);
-    } catch {
-      return 0;
-    }
-  }
-
-  /** Batch `number` is durable. */
-  acknowledge(number: number): void {
-    this.#latest = number;
-    if (this.#armed || this.#closed) return;
-    this.#armed = true;
-    this.#scheduler.after(LAG_MS, () => this.#write());
-  }
-
-  close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    if (!this.#writing) this.#finish();
-  }
-
-  #write(): void {
-    this.#armed = false;
-    if (this.#writing || this.#closed || this.#latest === this.#written) return;
-    this.#writing = true;
-    const written = this.#latest;
-    write(this.#fd, encode(written), 0, BYTES, 0, () => {
-      this.#writing = false;
-      this.#written = written;
-      if (this.#closed) this.#finish();
-      else if (this.#latest > written) this.acknowledge(this.#latest);
+  note(number: number, done: (error: Error | null) => void): void {
+    this.#files.write(this.#file, encode(number), 0, BYTES, 0, (error) => {
+      if (error) this.#failed(error);
+      this.#timer ??= this.#scheduler.after(WITNESS_SYNC_MS, () => void this.#sync());
+      done(this.#failure);
     });
   }
 
-  #finish(): void {
-    try {
-      if (this.#latest > this.#written) writeSync(this.#fd, encode(this.#latest), 0, BYTES, 0);
-    } catch {
-      // The witness only makes losses visible; it must not keep a full disk from closing.
-    }
-    fdatasync(this.#fd, () => closeSync(this.#fd));
+  async close(): Promise<void> {
+    this.#timer?.cancel();
+    await (this.#timer === null ? this.#syncing : this.#sync());
+    this.#files.closeSync(this.#file);
   }
+
+  /** One after the other: a disk that hangs holds one thread. */
+  #sync(): Promise<void> {
+    this.#timer = null;
+    this.#syncing = this.#syncing
+      .then(() => call<void>((done) => this.#files.fdatasync(this.#file, done)))
+      .catch((error: Error) => this.#failed(error));
+    return this.#syncing;
+  }
+
+  /** Some file systems take new blocks for every write. A full disk must not end the node: the count lags until there is room. */
+  #failed(error: Error): void {
+    if (!isFull(error)) this.#failure ??= error;
+  }
+}
+
+/** The count in `folder`; null when none was ever written, or it is gone. Throws `Damage` for anything else. */
+export function readWitness(files: Files, folder: string): number | null {
+  if (!files.readdirSync(folder).includes(FILE)) return null;
+  const bytes = readFile(files, join(folder, FILE));
+  if (bytes.every((byte) => byte === 0)) return null;
+  if (bytes.length !== BYTES || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
+    throw new Damage(folder, `the checksum of ${FILE} does not match`);
+  return readU64(bytes, 4);
+}
+
+/** The damage of a store that knows it had a count, and finds none. */
+export function witnessLost(folder: string): Damage {
+  return new Damage(folder, `${FILE} is missing or empty, so lost writes could not be noticed`);
+}
+
+/** Makes `count` the durable count in `folder`. What it counts has to be durable already. */
+export function writeWitness(files: Files, folder: string, count: number): void {
+  const file = files.openSync(join(folder, FILE), constants.O_RDWR | constants.O_CREAT);
+  try {
+    writeAll(files, file, encode(count));
+    files.fsyncSync(file);
+  } finally {
+    files.closeSync(file);
+  }
+  syncFolder(files, folder);
 }
 
 function encode(number: number): Buffer {

@@ -163,10 +163,7 @@ describe("an installation in an empty project", function () {
     for (const command of [["up"], ["demo"], ["node", "--config", "node.yaml"]]) {
       const refused = await holdfast(...command);
       assert.equal(refused.code, 2, command.join(" "));
-      assert.match(
-        refused.stderr,
-        /^holdfast: .*@salto-io\/rocksdb.*Next: npm install --include=optional\n$/,
-      );
+      assert.match(refused.stderr, /^holdfast: .*nodes need .*pino.*Next: npm install --include=optional\n$/);
     }
     assert.ok(!existsSync(join(project, "data")), "nothing was begun");
   });

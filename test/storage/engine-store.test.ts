@@ -49,7 +49,7 @@ function bench(close: () => Promise<void>, roomIsMade = true) {
         }
       : null,
     scheduler,
-    witness: { acknowledge: () => undefined, close: () => undefined },
+    witness: { note: (_, done) => done(null), close: () => Promise.resolve() },
   });
   const results: (Error | null)[] = [];
   store.write(OPS, { sync: true }, (error) => results.push(error));

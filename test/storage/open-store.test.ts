@@ -24,6 +24,26 @@ describe("openStore", () => {
     assert.equal(names.includes("MANIFEST-format-2"), false);
   });
 
+  it("makes a new folder with the store that is wished, and never changes that of an old one", async () => {
+    for (const [store, other, file] of [
+      ["rocksdb", "journal", "CURRENT"],
+      ["journal", "rocksdb", "MANIFEST-format-2"],
+    ] as const) {
+      const folder = join(base, store);
+      await (await openStore(folder, { store })).close();
+      await (await openStore(folder, { store: other })).close();
+      const marks = readdirSync(folder).filter((name) => ["CURRENT", "MANIFEST-format-2"].includes(name));
+      assert.deepEqual(marks, [file]);
+    }
+  });
+
+  it("goes on where RocksDB was killed while it made its database", async () => {
+    const folder = join(base, "half-made");
+    mkdirSync(folder);
+    for (const name of ["LOCK", "LOG", "IDENTITY", "MANIFEST-000001"]) writeFileSync(join(folder, name), "");
+    await (await openStore(folder)).close();
+  });
+
   it("refuses the remains of either", async () => {
     for (const name of ["SYNCED", "000004.log", "000005.sst", "00000001.journal", "00000001.table"]) {
       const folder = join(base, `only-${name}`);

@@ -254,21 +254,9 @@ async function filled(valueBytes = 0): Promise<string> {
   const store = await openRocks(path);
   for (let i = 0; i < 100; i++) await put(store, `k${i}`, `value ${i}`.padEnd(valueBytes, "."));
   const copy = `${path}-killed`;
-  const settled = await witnessed(path);
-  cpSync(settled, copy, { recursive: true });
+  cpSync(path, copy, { recursive: true });
   await store.close();
   return copy;
-}
-
-/** Waits until the witness has caught up: it is written behind the acknowledgement. */
-async function witnessed(path: string): Promise<string> {
-  const deadline = Date.now() + 15_000;
-  for (;;) {
-    const bytes = readFileSync(join(path, "SYNCED"));
-    if (bytes.length >= 12 && bytes.readUInt32BE(8) >= 100) return path;
-    assert(Date.now() < deadline, "the witness never reached 100");
-    await new Promise((resolve) => setImmediate(resolve));
-  }
 }
 
 /** How much of a log was written: it is longer than that, and the rest reads as zeros. */

@@ -41,7 +41,7 @@ export function membersOf(config: NodeConfig): v1.IMemberRecord[] {
 /** Opens the store in `folder` as that of the configuration's node. */
 export async function openFolder(folder: string, config: NodeConfig): Promise<NodeStorage> {
   const identity = { clusterId: config.cluster.id, name: config.name, raftId: config.member.raftId };
-  return claimStorage(await openStore(folder), offline, identity, null);
+  return claimStorage(await openStore(folder, { store: config.store }), offline, identity, null);
 }
 
 /** Everything that an opened data folder holds, its log included. */

@@ -1,4 +1,3 @@
-import { existsSync, readdirSync } from "node:fs";
 import { Damage, type Files, readReplaced, replaceFile } from "./files.js";
 import type { TableInfo } from "./table.js";
 
@@ -17,22 +16,24 @@ export interface Catalog {
   readonly journalFrom: number;
   /** From the oldest to the newest. */
   readonly tables: readonly TableInfo[];
+  /** The witness was on the disk before this catalog. Earlier releases do not say so, and may leave an empty one. */
+  readonly witnessed?: true;
 }
 
-/** What lies in a folder: a journal with its tables, a database of RocksDB or its remains, or nothing that counts. */
-export function folderKind(folder: string): "journal" | "rocksdb" | "empty" {
-  const names = existsSync(folder) ? readdirSync(folder) : [];
+/** What lies in a folder: a journal with its tables, a database of RocksDB or its remains, or nothing that counts (null). */
+export function storeIn(files: Files, folder: string): "journal" | "rocksdb" | null {
+  const names = files.readdirSync(folder);
   if (names.some((name) => name === CATALOG || SEGMENT.test(name) || TABLE.test(name))) return "journal";
-  return names.some((name) => FOREIGN.test(name)) ? "rocksdb" : "empty";
+  return names.some((name) => FOREIGN.test(name)) ? "rocksdb" : null;
 }
 
 /** The catalog of a folder; made for an empty one. */
 export function readCatalog(files: Files, folder: string): Catalog {
-  const kind = folderKind(folder);
+  const kind = storeIn(files, folder);
   if (kind === "rocksdb") throw new Error(`${folder} holds a database of RocksDB`);
-  if (kind === "empty") writeCatalog(files, folder, { journalFrom: 1, tables: [] });
-  if (!existsSync(`${folder}/${CATALOG}`)) throw new Damage(folder, `its ${CATALOG} is missing`);
-  const text = readReplaced(folder, CATALOG);
+  if (kind === null) writeCatalog(files, folder, { journalFrom: 1, tables: [] });
+  if (!files.readdirSync(folder).includes(CATALOG)) throw new Damage(folder, `its ${CATALOG} is missing`);
+  const text = readReplaced(files, folder, CATALOG);
   if (text === null) throw new Damage(folder, `the checksum of ${CATALOG} does not match`);
   return JSON.parse(text) as Catalog;
 }
@@ -53,16 +54,16 @@ export function tableName(id: number): string {
 }
 
 /** The numbers of the segments in a folder, in order. */
-export function segmentsIn(folder: string): number[] {
-  return numbered(folder, SEGMENT);
+export function segmentsIn(files: Files, folder: string): number[] {
+  return numbered(files, folder, SEGMENT);
 }
 
 /** The numbers of the tables in a folder, in order. */
-export function tablesIn(folder: string): number[] {
-  return numbered(folder, TABLE);
+export function tablesIn(files: Files, folder: string): number[] {
+  return numbered(files, folder, TABLE);
 }
 
-function numbered(folder: string, pattern: RegExp): number[] {
-  const numbers = readdirSync(folder).flatMap((name) => pattern.exec(name)?.[1] ?? []);
+function numbered(files: Files, folder: string, pattern: RegExp): number[] {
+  const numbers = files.readdirSync(folder).flatMap((name) => pattern.exec(name)?.[1] ?? []);
   return numbers.map(Number).sort((a, b) => a - b);
 }

@@ -1,23 +1,29 @@
 import * as fs from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { crc32 } from "node:zlib";
 import { errnoOf } from "../../wire/errno.js";
 
-/** The calls by which the store changes files. Tests put a disk in their place that forgets what was not synced. */
-export type Files = Pick<
-  typeof fs,
-  | "openSync"
-  | "writeSync"
-  | "fsyncSync"
-  | "closeSync"
-  | "renameSync"
-  | "rmSync"
-  | "open"
-  | "write"
-  | "fdatasync"
-  | "fsync"
-  | "close"
->;
+type Done<T = void> = (error: Error | null, result?: T) => void;
+
+/** All calls that the journal makes of a file system, as `node:fs` has them. The simulator puts its own disk here. */
+export interface Files {
+  openSync(path: string, flags: string | number): number;
+  readSync(file: number, into: Uint8Array, from: number, length: number, at: number): number;
+  /** `at` null: behind what was written before. */
+  writeSync(file: number, bytes: Uint8Array, from: number, length: number, at: number | null): number;
+  fstatSync(file: number): { readonly size: number };
+  fsyncSync(file: number): void;
+  closeSync(file: number): void;
+  readdirSync(folder: string): string[];
+  renameSync(from: string, to: string): void;
+  rmSync(path: string, options: { readonly force: true }): void;
+  statfsSync(folder: string): { readonly bavail: number; readonly bsize: number };
+  open(path: string, flags: string | number, done: Done<number>): void;
+  write(file: number, bytes: Uint8Array, from: number, length: number, at: number, done: Done<number>): void;
+  fdatasync(file: number, done: Done): void;
+  fsync(file: number, done: Done): void;
+  close(file: number, done: Done): void;
+}
 
 /** The disk itself. */
 export const realFiles: Files = fs;
@@ -35,20 +41,52 @@ export function isFull(error: unknown): boolean {
   return code === "ENOSPC" || code === "EDQUOT";
 }
 
-/** Writes all of `bytes` at the end of what was written before. */
-export function writeAll(files: Files, file: number, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length; ) done += files.writeSync(file, bytes, done, bytes.length - done);
+/** A call of the file system as a promise. */
+export function call<T>(start: (done: Done<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) =>
+    start((error, result) => (error ? reject(error) : resolve(result as T))),
+  );
+}
+
+/** Writes all of `bytes` at `at`, or behind what was written before. */
+export function writeAll(files: Files, file: number, bytes: Uint8Array, at: number | null = null): void {
+  for (let done = 0; done < bytes.length; )
+    done += files.writeSync(file, bytes, done, bytes.length - done, at === null ? null : at + done);
 }
 
 /** Reads `length` bytes from `at` on; fewer where the file ends before. */
-export function readAll(file: number, at: number, length: number): Buffer {
+export function readAll(files: Files, file: number, at: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length);
   for (let done = 0; done < length; ) {
-    const read = fs.readSync(file, bytes, done, length - done, at + done);
+    const read = files.readSync(file, bytes, done, length - done, at + done);
     if (read === 0) return bytes.subarray(0, done);
     done += read;
   }
   return bytes;
+}
+
+/** The bytes of a file from `from` on, up to `to` or its end. */
+export function readFile(files: Files, path: string, from = 0, to = Number.POSITIVE_INFINITY): Buffer {
+  const file = files.openSync(path, "r");
+  try {
+    return readAll(files, file, from, Math.max(0, Math.min(to, files.fstatSync(file).size) - from));
+  } finally {
+    files.closeSync(file);
+  }
+}
+
+/** Makes a real folder and those above it. Their names have to last, or a power failure takes everything in them. */
+export function makeFolder(folder: string, mode = 0o777): void {
+  const first = fs.mkdirSync(folder, { recursive: true, mode });
+  // Also for a folder that was there: whoever made it may have been killed before this.
+  const top = resolve(first ?? folder);
+  for (let made = resolve(folder); made.length >= top.length && made !== dirname(made); made = dirname(made))
+    try {
+      syncFolder(realFiles, dirname(made));
+    } catch (error) {
+      // A parent that this user cannot read, or that lies on a file system without syncs, is not of its making.
+      if (!["EACCES", "EINVAL", "EROFS"].includes(errnoOf(error))) throw error;
+    }
 }
 
 /** Makes names durable: files that were made, renamed or removed in `folder`. Windows keeps them without being asked. */
@@ -86,8 +124,8 @@ export function replaceFile(files: Files, folder: string, name: string, text: st
 }
 
 /** The text in a file that `replaceFile` wrote; null when it is another one. */
-export function readReplaced(folder: string, name: string): string | null {
-  const found = fs.readFileSync(join(folder, name), "utf8");
+export function readReplaced(files: Files, folder: string, name: string): string | null {
+  const found = readFile(files, join(folder, name)).toString();
   const text = found.slice(9, -1);
   return found === `${checksum(text)} ${text}\n` ? text : null;
 }

@@ -1,7 +1,6 @@
-import { closeSync, fstatSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { segmentName, segmentsIn } from "./catalog.js";
-import { Damage, readAll } from "./files.js";
+import { Damage, type Files, readFile } from "./files.js";
 import { type JournalRecord, recordNumber, scanRecords, SECTOR } from "./record.js";
 
 /** A place in the journal: `record` is the first that begins there or later. */
@@ -11,22 +10,14 @@ export interface JournalPlace {
   readonly record: number;
 }
 
-/** The bytes of a segment from `from` on, up to `to` or its end. */
-function bytesOf(folder: string, segment: number, from: number, to: number): Buffer {
-  const file = openSync(join(folder, segmentName(segment)), "r");
-  try {
-    return readAll(file, from, Math.max(0, Math.min(to, fstatSync(file).size) - from));
-  } finally {
-    closeSync(file);
-  }
-}
-
 /** Reads segments one after the other and checks that no record is missing between them. */
 export class JournalReader {
+  readonly #files: Files;
   readonly #folder: string;
   #place: JournalPlace;
 
-  constructor(folder: string, place: JournalPlace) {
+  constructor(files: Files, folder: string, place: JournalPlace) {
+    this.#files = files;
     this.#folder = folder;
     this.#place = place;
   }
@@ -38,7 +29,7 @@ export class JournalReader {
 
   /** The records from the place to `upTo`, a segment at a time. */
   *readTo(upTo: JournalPlace): Generator<readonly JournalRecord[], void> {
-    for (const segment of segmentsIn(this.#folder)) {
+    for (const segment of segmentsIn(this.#files, this.#folder)) {
       if (segment < this.#place.segment || this.#place.record >= upTo.record) continue;
       yield this.read(segment, segment === upTo.segment ? upTo.offset : Number.POSITIVE_INFINITY);
     }
@@ -50,7 +41,8 @@ export class JournalReader {
   /** The records that follow in `segment`, up to `to` or the end of what was written there. */
   read(segment: number, to = Number.POSITIVE_INFINITY): readonly JournalRecord[] {
     const from = segment === this.#place.segment ? this.#place.offset : 0;
-    const { records, end, damaged } = scanRecords(bytesOf(this.#folder, segment, from, to));
+    const path = join(this.#folder, segmentName(segment));
+    const { records, end, damaged } = scanRecords(readFile(this.#files, path, from, to));
     const due = this.#place.record;
     const first = records[0]?.number ?? due;
     if (damaged) throw this.#damaged(segment, `what lies at ${from + end} is no record`);
@@ -70,10 +62,10 @@ export class JournalReader {
  * The segments that hold the records from `from` on. Those before them were wanted no more; a crash may have left some,
  * with gaps between them.
  */
-export function segmentsFrom(folder: string, from: number): number[] {
-  const segments = segmentsIn(folder);
+export function segmentsFrom(files: Files, folder: string, from: number): number[] {
+  const segments = segmentsIn(files, folder);
   const start = segments.findLastIndex((segment) => {
-    const number = recordNumber(bytesOf(folder, segment, 0, SECTOR));
+    const number = recordNumber(readFile(files, join(folder, segmentName(segment)), 0, SECTOR));
     return number !== null && number <= from;
   });
   return segments.slice(Math.max(0, start));

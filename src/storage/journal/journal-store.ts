@@ -3,7 +3,9 @@ import { afterThis } from "../../runtime/wait.js";
 import { asBuffer } from "../../wire/same-bytes.js";
 import { writeError } from "../engine-store.js";
 import { closedError, refusalOf } from "../errors.js";
+import type { Witness } from "../sync-witness.js";
 import { entriesOf } from "./entries.js";
+import { call } from "./files.js";
 import { journalIterator } from "./journal-iterator.js";
 import type { JournalPlace } from "./journal-reader.js";
 import { frameRecord } from "./record.js";
@@ -42,7 +44,7 @@ export interface JournalParts {
   readonly tables: TablesLink;
   readonly scheduler: Scheduler;
   /** Told of every record that is durable. */
-  readonly witness: { acknowledge(record: number): void; close(): void };
+  readonly witness: Witness;
   /** Gives the folder back. */
   readonly release: () => void;
 }
@@ -118,7 +120,7 @@ export class JournalStore implements KvStore {
     });
     await segments.close();
     await tables.close().catch(() => undefined);
-    witness.close();
+    await witness.close();
     release();
   }
 
@@ -171,7 +173,7 @@ export class JournalStore implements KvStore {
       if (this.#failure !== null) throw this.#failure;
       const { record } = segments.place;
       await segments.append(frameRecord(record, opsOf(group.jobs)));
-      witness.acknowledge(record);
+      await call<void>((done) => witness.note(record, done));
     } catch (error) {
       this.#failure ??= writeError(error as Error);
     }

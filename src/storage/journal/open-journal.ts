@@ -1,16 +1,14 @@
-import { existsSync, mkdirSync } from "node:fs";
-import { dirname } from "node:path";
 import type { KvStore, Scheduler } from "../../runtime/api.js";
 import { realScheduler } from "../../runtime/scheduler.js";
-import { lostWrites } from "../errors.js";
+import { isFull } from "../folder-errors.js";
+import { lockJournal } from "../folder-lock.js";
 import { SyncWitness } from "../sync-witness.js";
 import { segmentsIn } from "./catalog.js";
-import { type Files, realFiles, syncFolder } from "./files.js";
-import { lockFolder } from "./folder-lock.js";
+import { type Files, makeFolder, realFiles } from "./files.js";
 import { JournalStore } from "./journal-store.js";
 import { reported } from "./reported.js";
 import { Segments } from "./segments.js";
-import { openTablesHere, openTablesThread } from "./tables-link.js";
+import { openTablesHere, openTablesThread, type TablesLink } from "./tables-link.js";
 
 /** What may be set apart from the defaults. */
 export interface JournalOptions {
@@ -21,8 +19,6 @@ export interface JournalOptions {
   readonly makeRoom?: () => Promise<boolean>;
   /** How long a segment of the journal is, unless a record needs more. Four of them make a table. */
   readonly segmentBytes?: number;
-  /** Another disk, for tests; then everything runs on this thread. */
-  readonly files?: Files;
 }
 
 /**
@@ -30,59 +26,63 @@ export interface JournalOptions {
  * process, damaged, not writable, or that has lost writes it had acknowledged.
  */
 export async function openJournal(folder: string, options: JournalOptions = {}): Promise<KvStore> {
-  const files = options.files ?? realFiles;
+  let release = (): void => undefined;
   try {
-    makeFolder(files, folder);
-    const release = await lockFolder(folder);
-    try {
-      return await openLocked(folder, options, files, release);
-    } catch (error) {
-      release();
-      throw error;
-    }
+    makeFolder(folder);
+    release = await lockJournal(folder);
+    const tables = await withRoom(() => openTablesThread(folder), options);
+    return assemble({ folder, files: realFiles, scheduler: realScheduler }, tables, options, release);
   } catch (error) {
+    release();
     throw reported(folder, error);
   }
 }
 
-async function openLocked(
-  folder: string,
-  options: JournalOptions,
-  files: Files,
-  release: () => void,
-): Promise<KvStore> {
-  const scheduler: Scheduler = realScheduler;
-  const acknowledged = SyncWitness.read(folder);
-  const tables = await (options.files === undefined
-    ? openTablesThread(folder)
-    : openTablesHere(folder, files, scheduler));
-  const lost = lostWrites(folder, acknowledged, tables.found.record - 1);
-  if (lost !== null) {
-    await tables.close();
-    throw lost;
+/** A folder that is there, on any disk. */
+export interface JournalHost {
+  readonly folder: string;
+  readonly files: Files;
+  readonly scheduler: Scheduler;
+}
+
+/** The same store without a thread and without a lock, for the simulator. Throws what `openJournal` rejects with. */
+export function openJournalOn(host: JournalHost, options: JournalOptions = {}): KvStore {
+  try {
+    return assemble(host, openTablesHere(host.folder, host.files, host.scheduler), options, () => undefined);
+  } catch (error) {
+    throw reported(host.folder, error);
   }
+}
+
+/** Opening writes a little: on a full disk it lives on the reserve, and ends with it. */
+async function withRoom(open: () => Promise<TablesLink>, options: JournalOptions): Promise<TablesLink> {
+  for (;;) {
+    try {
+      return await open();
+    } catch (error) {
+      if (!isFull(error as Error) || !(await options.makeRoom?.())) throw error;
+    }
+  }
+}
+
+function assemble(
+  host: JournalHost,
+  tables: TablesLink,
+  options: JournalOptions,
+  release: () => void,
+): KvStore {
+  const { folder, files, scheduler } = host;
   const segments = new Segments(
     {
-      folder,
-      files,
-      scheduler,
+      ...host,
       segmentBytes: options.segmentBytes ?? 4 * 1024 * 1024,
       makeRoom: options.makeRoom ?? null,
       onBegun: (place) => store.tidy(place),
     },
-    (segmentsIn(folder).at(-1) ?? 0) + 1,
+    (segmentsIn(files, folder).at(-1) ?? 0) + 1,
     tables.found,
   );
-  const witness = new SyncWitness(folder, scheduler);
+  const witness = new SyncWitness(files, folder, scheduler);
   const store = new JournalStore({ segments, tables, scheduler, witness, release });
   return store;
-}
-
-/** The folder's own name has to last as well, or a power failure takes everything in it. */
-function makeFolder(files: Files, folder: string): void {
-  if (existsSync(folder)) return;
-  const parent = dirname(folder);
-  makeFolder(files, parent);
-  mkdirSync(folder);
-  syncFolder(files, parent);
 }

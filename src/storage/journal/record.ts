@@ -50,6 +50,8 @@ export function frameRecord(number: number, ops: readonly WriteOp[]): Buffer {
 export interface JournalRecord {
   readonly number: number;
   readonly body: Buffer;
+  /** Where it begins in the bytes that were read. */
+  readonly at: number;
 }
 
 /** The records at the beginning of some bytes, and whether what follows them was damaged. */
@@ -61,8 +63,7 @@ export interface ScannedRecords {
 }
 
 /** Reads records up to the first place where there is no whole one. */
-export function scanRecords(found: Buffer): ScannedRecords {
-  const bytes = found.subarray(0, found.length - (found.length % SECTOR));
+export function scanRecords(bytes: Buffer): ScannedRecords {
   const records: JournalRecord[] = [];
   let end = 0;
   for (;;) {
@@ -72,7 +73,7 @@ export function scanRecords(found: Buffer): ScannedRecords {
     if (crc32(body) !== header.crc) break;
     const before = records.at(-1);
     if (before !== undefined && header.number !== before.number + 1) return { records, end, damaged: true };
-    records.push({ number: header.number, body });
+    records.push({ number: header.number, body, at: end });
     end = header.end;
   }
   return { records, end, damaged: !isUnfinished(bytes, end) };
@@ -133,8 +134,8 @@ function isUnfinished(bytes: Buffer, end: number): boolean {
   for (let at = end + SECTOR; at < bytes.length; at += SECTOR) if (hasMark(bytes, at, FIRST)) return false;
   if (!hasMark(bytes, end, FIRST)) return !hasMark(bytes, end, LATER);
   const header = headerAt(bytes, end);
-  if (header === null) return false;
-  if (header.end > bytes.length) return true;
+  // A segment has its whole length on the disk before its first record: no crash ends a file inside one.
+  if (header === null || header.end > bytes.length) return false;
   for (let at = end + SECTOR; at < header.end; at += SECTOR) if (!hasMark(bytes, at, LATER)) return true;
   return false;
 }

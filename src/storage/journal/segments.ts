@@ -3,7 +3,7 @@ import { constants } from "node:fs";
 import { join } from "node:path";
 import type { Scheduler } from "../../runtime/api.js";
 import { segmentName } from "./catalog.js";
-import { type Files, isFull } from "./files.js";
+import { call, type Files, isFull } from "./files.js";
 import type { JournalPlace } from "./journal-reader.js";
 
 /** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
@@ -136,7 +136,7 @@ export class Segments {
       } catch (error) {
         if (!isFull(error) || makeRoom === null || this.#closed) throw error;
       }
-      if (bytes === SHORT_BYTES) await sleep(scheduler, ROOM_RETRY_MS);
+      if (short) await sleep(scheduler, ROOM_RETRY_MS);
       await makeRoom();
     }
   }
@@ -195,11 +195,4 @@ export class Segments {
 /** A sync that fails is never waited for like a lack of room, whatever reason the system gives. */
 function syncFailed(error: Error): never {
   throw new Error(`a sync failed: ${error.message}`, { cause: error });
-}
-
-/** A call of the file system as a promise. */
-function call<T>(start: (done: (error?: Error | null, result?: T) => void) => void): Promise<T> {
-  return new Promise((resolve, reject) =>
-    start((error, result) => (error ? reject(error) : resolve(result as T))),
-  );
 }

@@ -1,4 +1,3 @@
-import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { isDeleted } from "./entries.js";
@@ -75,17 +74,20 @@ interface Block {
 export class Table implements Run {
   readonly firstKeys: Buffer[] = [];
   readonly #blocks: Block[] = [];
+  readonly #files: Files;
   readonly #folder: string;
   readonly #file: number;
   #holders = 1;
 
   constructor(
+    files: Files,
     folder: string,
     readonly info: TableInfo,
   ) {
+    this.#files = files;
     this.#folder = folder;
     try {
-      this.#file = openSync(join(folder, info.name), "r");
+      this.#file = files.openSync(join(folder, info.name), "r");
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === "ENOENT") throw this.#damaged("it is missing");
       throw error;
@@ -93,7 +95,7 @@ export class Table implements Run {
     try {
       this.#readIndex();
     } catch (error) {
-      closeSync(this.#file);
+      files.closeSync(this.#file);
       throw error;
     }
   }
@@ -112,7 +114,7 @@ export class Table implements Run {
   }
 
   release(): void {
-    if (--this.#holders === 0) closeSync(this.#file);
+    if (--this.#holders === 0) this.#files.closeSync(this.#file);
   }
 
   #readIndex(): void {
@@ -129,7 +131,7 @@ export class Table implements Run {
   }
 
   #read(at: number, length: number, crc: number): Buffer {
-    const bytes = readAll(this.#file, at, length);
+    const bytes = readAll(this.#files, this.#file, at, length);
     if (bytes.length < length) throw this.#damaged("it is cut short");
     if (crc32(bytes) !== crc) throw this.#damaged(`a checksum does not match at ${at}`);
     return bytes;

@@ -1,12 +1,12 @@
-import { statfsSync } from "node:fs";
 import { join } from "node:path";
 import type { Scheduler } from "../../runtime/api.js";
 import { isDeleted } from "./entries.js";
 import { readCatalog, segmentName, segmentsIn, tableName, tablesIn, writeCatalog } from "./catalog.js";
-import { type Files, isFull, syncPath } from "./files.js";
+import { type Files, isFull, syncFolder } from "./files.js";
 import { type JournalPlace, JournalReader, segmentsFrom } from "./journal-reader.js";
 import { joined, MergedView } from "./merged-view.js";
 import type { JournalRecord } from "./record.js";
+import { type FoundJournal, recover } from "./recover.js";
 import { type Run, sortedRun } from "./run.js";
 import { Table, writeTable } from "./table.js";
 
@@ -37,7 +37,7 @@ export class Tables {
   readonly #scheduler: Scheduler;
   readonly #reader: JournalReader;
   readonly #views = new Map<number, View>();
-  #tables: readonly Table[];
+  #tables: readonly Table[] = [];
   /** The first record that is in no table. */
   #journalFrom: number;
   /** From the journal, the oldest first. */
@@ -54,17 +54,23 @@ export class Tables {
     this.#files = files;
     this.#scheduler = scheduler;
     const catalog = readCatalog(files, folder);
-    const known = new Set(catalog.tables.map((table) => table.name));
-    const ids = tablesIn(folder);
-    for (const id of ids) if (!known.has(tableName(id))) this.#remove(tableName(id));
-    this.#nextTable = (ids.at(-1) ?? 0) + 1;
+    this.#nextTable = (tablesIn(files, folder).at(-1) ?? 0) + 1;
     this.#journalFrom = catalog.journalFrom;
-    this.#tables = catalog.tables.map((info) => new Table(folder, info));
-    this.#reader = new JournalReader(folder, { segment: 0, offset: 0, record: catalog.journalFrom });
-    for (const segment of segmentsFrom(folder, catalog.journalFrom)) {
-      this.#sort(this.#reader.read(segment));
-      // What a killed process wrote last may be in memory only; what is read is acted on.
-      syncPath(files, join(folder, segmentName(segment)), "r+");
+    this.#reader = new JournalReader(files, folder, { segment: 0, offset: 0, record: catalog.journalFrom });
+    const segments = segmentsFrom(files, folder, catalog.journalFrom);
+    let last: FoundJournal["last"] = null;
+    for (const segment of segments) {
+      const records = this.#reader.read(segment);
+      const from = records.at(-1)?.at;
+      if (from !== undefined) last = { segment, from, to: this.place.offset };
+      this.#sort(records);
+    }
+    try {
+      for (const info of catalog.tables) this.#tables = [...this.#tables, new Table(files, folder, info)];
+      recover(files, folder, catalog, { records: this.place.record - 1, segments, last });
+    } catch (error) {
+      for (const table of this.#tables) table.release();
+      throw error;
     }
   }
 
@@ -152,12 +158,15 @@ export class Tables {
 
   /** Whether a table of `bytes` leaves room for the journal. A disk that is filled for a moment is full for everybody. */
   #hasRoomFor(bytes: number): boolean {
-    const { bavail, bsize } = statfsSync(this.#folder);
+    const { bavail, bsize } = this.#files.statfsSync(this.#folder);
     return bavail * bsize > bytes + ROOM_LEFT_BYTES;
   }
 
   *#tidy(upTo: JournalPlace): Generator<void, void> {
-    if (segmentsIn(this.#folder).filter((segment) => segment < upTo.segment).length < SEGMENTS_A_TABLE)
+    if (
+      segmentsIn(this.#files, this.#folder).filter((segment) => segment < upTo.segment).length <
+      SEGMENTS_A_TABLE
+    )
       return;
     yield* this.#store(upTo);
     yield* this.#merge();
@@ -179,7 +188,8 @@ export class Tables {
     } finally {
       this.#leaving = 0;
     }
-    for (const segment of segmentsIn(this.#folder)) if (segment < needed) this.#remove(segmentName(segment));
+    for (const segment of segmentsIn(this.#files, this.#folder))
+      if (segment < needed) this.#remove(segmentName(segment));
   }
 
   /** Makes one table of the newest ones where none of them is much larger than those after it together. */
@@ -205,13 +215,15 @@ export class Tables {
     const kept = this.#tables.slice(0, start);
     try {
       const tables = [...kept.map((table) => table.info), info];
-      writeCatalog(this.#files, this.#folder, { journalFrom, tables });
+      // The sync of a file does not promise its name, and the catalog must not be on the disk without that.
+      syncFolder(this.#files, this.#folder);
+      writeCatalog(this.#files, this.#folder, { journalFrom, tables, witnessed: true });
     } catch (error) {
       if (isFull(error)) this.#remove(name);
       throw error;
     }
     this.#journalFrom = journalFrom;
-    this.#tables = [...kept, new Table(this.#folder, info)];
+    this.#tables = [...kept, new Table(this.#files, this.#folder, info)];
     for (const table of replaced) {
       table.release();
       this.#remove(table.info.name);

@@ -1,4 +1,5 @@
 import { createRequire } from "node:module";
+import { errnoOf } from "../../wire/errno.js";
 import { StorageError } from "../errors.js";
 
 /** The part of the npm package `@salto-io/rocksdb` that we use; its published types describe an older interface. */
@@ -39,17 +40,26 @@ export interface RocksIterator {
 }
 
 const load = createRequire(import.meta.url);
+const PACKAGE = "@salto-io/rocksdb";
+
+/** Why RocksDB cannot be used here, and what to do; null when it can. Loads the package. */
+export function rocksProblem(): { readonly why: string; readonly next: string } | null {
+  try {
+    load(PACKAGE);
+    return null;
+  } catch (error) {
+    if (errnoOf(error) === "MODULE_NOT_FOUND")
+      return { why: `the package ${PACKAGE} is not installed`, next: "npm install --include=optional" };
+    return {
+      why: `the database does not run here: ${(error as Error).message.split("\n")[0]}`,
+      next: "run it on Linux x64 with glibc (not Alpine) or on a Mac; a container with --platform linux/amd64",
+    };
+  }
+}
 
 /** Makes a database object; nothing touches the disk before `open`. Throws where there is no binding for this platform. */
 export function newRocksDatabase(folder: string): RocksDatabase {
-  try {
-    return (load("@salto-io/rocksdb") as (folder: string) => RocksDatabase)(folder);
-  } catch (error) {
-    throw new StorageError(
-      "unusable",
-      `data folder ${folder} cannot be opened, the database does not run here: ${(error as Error).message.split("\n")[0]}`,
-      "run it on Linux x64 with glibc (not Alpine) or on a Mac; a container with --platform linux/amd64",
-      error,
-    );
-  }
+  const problem = rocksProblem();
+  if (problem === null) return (load(PACKAGE) as (folder: string) => RocksDatabase)(folder);
+  throw new StorageError("unusable", `data folder ${folder} cannot be opened, ${problem.why}`, problem.next);
 }

@@ -15,7 +15,8 @@ const LOG_FILE = /^(\d+)\.log$/;
 export async function holdsDatabase(folder: string): Promise<boolean> {
   const names = await namesIn(folder);
   if (names.includes("CURRENT")) return true;
-  const remains = names.find((name) => /^MANIFEST-|\.sst$|^\d+\.log$|^SYNCED$/.test(name));
+  // The first list of files is what a crash leaves of a database that was being made; the first opening replaces it.
+  const remains = names.find((name) => /^MANIFEST-(?!000001$)|\.sst$|^\d+\.log$|^SYNCED$/.test(name));
   if (remains !== undefined) throw damaged(folder, `it holds ${remains} but no CURRENT file`);
   return false;
 }

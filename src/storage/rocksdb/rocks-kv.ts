@@ -1,10 +1,10 @@
-import { mkdirSync } from "node:fs";
 import type { KvStore, WriteOp } from "../../runtime/api.js";
 import { realScheduler } from "../../runtime/scheduler.js";
 import { asBuffer } from "../../wire/same-bytes.js";
 import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
+import { makeFolder, realFiles } from "../journal/files.js";
 import { rocksIterator } from "./rocks-iterator.js";
 import {
   closeDatabase,
@@ -13,6 +13,7 @@ import {
   readKey,
   type RocksOptions,
   SYNC_KEY,
+  WITNESSED_KEY,
 } from "./rocks-open.js";
 import type { RocksDatabase } from "./rocks-binding.js";
 import { SyncWitness } from "../sync-witness.js";
@@ -23,15 +24,15 @@ import { SyncWitness } from "../sync-witness.js";
  */
 export async function openRocks(folder: string, options: RocksOptions = {}): Promise<KvStore> {
   try {
-    mkdirSync(folder, { recursive: true });
+    makeFolder(folder);
   } catch (error) {
     throw openError(folder, error as Error);
   }
-  const open = async (acknowledged: number, withTables: boolean) =>
-    new RocksEngine(folder, await openDatabase(folder, options, acknowledged, withTables));
-  const engine = await firstOpening(() => open(SyncWitness.read(folder), true), options);
+  const open = async (acknowledged: number | null) =>
+    new RocksEngine(folder, await openDatabase(folder, options, acknowledged));
+  const engine = await firstOpening(() => open(null), options);
   return new EngineStore(engine, {
-    reopen: (acknowledged) => open(acknowledged, false),
+    reopen: open,
     makeRoom: options.makeRoom ?? null,
     scheduler: realScheduler,
     witness: await witnessOf(folder, engine),
@@ -40,7 +41,7 @@ export async function openRocks(folder: string, options: RocksOptions = {}): Pro
 
 async function witnessOf(folder: string, engine: RocksEngine): Promise<SyncWitness> {
   try {
-    return new SyncWitness(folder, realScheduler);
+    return new SyncWitness(realFiles, folder, realScheduler);
   } catch (error) {
     await engine.close();
     throw openError(folder, error as Error);
@@ -64,13 +65,15 @@ class RocksEngine implements KvEngine {
   readonly #db: RocksDatabase;
   /** A range could not be read: the binding never ends such an iterator, nor closes a database that has one. */
   #cannotClose = false;
+  #witnessed: boolean;
 
   constructor(
     readonly folder: string,
-    { db, synced }: OpenedDatabase,
+    { db, synced, witnessed }: OpenedDatabase,
   ) {
     this.#db = db;
     this.synced = synced;
+    this.#witnessed = witnessed;
   }
 
   get(key: Uint8Array): Promise<Uint8Array | null> {
@@ -90,6 +93,8 @@ class RocksEngine implements KvEngine {
     for (const op of ops)
       if (op.type === "put") batch.put(asBuffer(op.key), asBuffer(op.value));
       else batch.del(asBuffer(op.key));
+    if (!this.#witnessed) batch.put(WITNESSED_KEY, Buffer.from([1]));
+    this.#witnessed = true;
     // An empty synced batch would reach neither the log nor the disk; the store's own key makes it a real one.
     if (syncNumber > 0) batch.put(SYNC_KEY, encoded(syncNumber));
     batch.write({ sync: syncNumber > 0 }, (error) => done(error ?? null));

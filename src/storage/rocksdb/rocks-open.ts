@@ -2,6 +2,9 @@ import { readU64 } from "../bytes.js";
 import { lostWrites } from "../errors.js";
 import { checkDatabase, holdsDatabase } from "./rocks-check.js";
 import { openError } from "../folder-errors.js";
+import { realFiles } from "../journal/files.js";
+import { reported } from "../journal/reported.js";
+import { readWitness, witnessLost, writeWitness } from "../sync-witness.js";
 import { newRocksDatabase, type DatabaseOptions, type RocksDatabase } from "./rocks-binding.js";
 
 /** What may be set apart from the defaults. */
@@ -18,26 +21,31 @@ export interface RocksOptions {
 
 /** Own key of the store: the number of the synced batch that wrote it. Keys that begin with 0 belong to the store. */
 export const SYNC_KEY = Buffer.from([0]);
+/** Written once the witness is on the disk. Earlier releases do not write it, and may leave an empty witness. */
+export const WITNESSED_KEY = Buffer.from([0, 1]);
 
 /** A database and the number of the synced batch that it ends with. */
 export interface OpenedDatabase {
   readonly db: RocksDatabase;
   readonly synced: number;
+  /** It has `WITNESSED_KEY`. */
+  readonly witnessed: boolean;
 }
 
 /**
  * Opens or makes the database; rejects with STORAGE_FAILED, also when it is damaged or ends before synced batch
- * `acknowledged`. `withTables`: all its tables are read and checked first, not only its log.
+ * `acknowledged`. Null at a start: the witness knows the number, and all tables are checked too, not only the log.
  */
 export async function openDatabase(
   folder: string,
   options: RocksOptions,
-  acknowledged: number,
-  withTables: boolean,
+  acknowledged: number | null,
 ): Promise<OpenedDatabase> {
+  let count = acknowledged;
   if (await holdsDatabase(folder)) {
     await mustBeFree(folder);
-    await checkDatabase(folder, acknowledged, withTables);
+    count ??= reporting(folder, () => readWitness(realFiles, folder));
+    await checkDatabase(folder, count ?? 0, acknowledged === null);
   }
   const db = newRocksDatabase(folder);
   await openWith(db, {
@@ -53,12 +61,25 @@ export async function openDatabase(
   try {
     const found = await readKey(db, folder, SYNC_KEY);
     const synced = found === null ? 0 : readU64(found, 0);
-    const lost = lostWrites(folder, acknowledged, synced);
+    const witnessed = (await readKey(db, folder, WITNESSED_KEY)) !== null;
+    if (count === null && witnessed) throw reported(folder, witnessLost(folder));
+    const lost = lostWrites(folder, count ?? 0, synced);
     if (lost !== null) throw lost;
-    return { db, synced };
+    // What RocksDB found in its log it has written into a new table: it is durable, and no failed sync is repeated.
+    if (acknowledged === null && (count !== synced || !witnessed))
+      reporting(folder, () => writeWitness(realFiles, folder, synced));
+    return { db, synced, witnessed };
   } catch (error) {
     await closeDatabase(db).catch(() => undefined);
     throw error;
+  }
+}
+
+function reporting<T>(folder: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw reported(folder, error);
   }
 }
 

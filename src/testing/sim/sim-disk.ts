@@ -42,7 +42,7 @@ const LOG_KEPT = 24;
 const FOLDER = "of the simulation";
 /** Opening writes a new log and a new list of files. */
 const OPENING_BYTES = 4_096;
-/** The count of acknowledged syncs beside the database lags behind by this much: `SyncWitness`. */
+/** The count of acknowledged syncs beside the database lags behind by this much here, which is harsher than `SyncWitness`. */
 const WITNESS_LAG_US = 25_000;
 
 /** A full disk in RocksDB's words. */
@@ -53,7 +53,7 @@ function noSpace(doing: string): string {
 /**
  * What lies on one node's disk: outlives processes. Tables, and a write-ahead log of whole batches behind them: what was
  * not synced is lost at a power cut from a random batch on, perhaps with a part of that batch left. The store on it is the
- * product's own (`EngineStore`); only the database below is simulated.
+ * product's own for RocksDB (`EngineStore`); only the database below is simulated. `JournalDisk` has the journal.
  */
 export class SimDisk {
   private readonly tables = new Map<string, Uint8Array>();
@@ -96,11 +96,17 @@ export class SimDisk {
       },
       makeRoom: opener.makeRoom ?? null,
       scheduler: opener.scheduler ?? this.scheduler(),
-      witness: { acknowledge: (number) => this.acknowledge(number), close: () => undefined },
+      witness: {
+        note: (number, done) => {
+          this.acknowledge(number);
+          done(null);
+        },
+        close: () => Promise.resolve(),
+      },
     });
   }
 
-  private scheduler(): Scheduler {
+  protected scheduler(): Scheduler {
     const { sim } = this;
     const after = (delayMs: number, run: () => void) => {
       const event = sim.after(delayMs * 1_000, run);

@@ -4,7 +4,7 @@ const ROOM_BYTES = 2 ** 40;
 
 /** The space of one simulated disk: another program may take all of it at once, and give it back later. */
 export class SimSpace implements DiskSpace {
-  private free = ROOM_BYTES;
+  free = ROOM_BYTES;
   private reserved = 0;
 
   /** Another program takes all but this much; what is set aside stays set aside. */

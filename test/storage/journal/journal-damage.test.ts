@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import {
   cpSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -13,12 +14,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { isDamage } from "../../../src/storage/index.js";
-import { segmentName, segmentsIn } from "../../../src/storage/journal/catalog.js";
+import { realScheduler } from "../../../src/runtime/scheduler.js";
 import { realFiles } from "../../../src/storage/journal/files.js";
-import { openJournal } from "../../../src/storage/journal/open-journal.js";
-import { scanRecords } from "../../../src/storage/journal/record.js";
-import { SyncWitness } from "../../../src/storage/sync-witness.js";
-import { until } from "../../until.js";
+import { openJournal, openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { batch, change, conf, entry, opened, settled, stateOf } from "../fixtures.js";
 
 const SEED = Number(process.env["SEED"] ?? 3);
@@ -26,12 +24,10 @@ const PLACES = Number(process.env["PLACES"] ?? 60);
 const SEGMENT_BYTES = 64 * 1024;
 const ENTRIES = 1200;
 
-/** The number of the newest record in the journal. */
-function lastRecord(folder: string): number {
-  const numbers = segmentsIn(folder).flatMap((id) =>
-    scanRecords(readFileSync(join(folder, segmentName(id)))).records.map(({ number }) => number),
-  );
-  return Math.max(...numbers);
+/** Without a thread: a start takes a fraction of the time. */
+function openHere(folder: string, segmentBytes: number) {
+  mkdirSync(folder, { recursive: true });
+  return openJournalOn({ folder, files: realFiles, scheduler: realScheduler }, { segmentBytes });
 }
 
 /** A member's folder with tables and several segments, as a killed process leaves it. */
@@ -51,18 +47,13 @@ async function filled(folder: string): Promise<void> {
     if (index === 400) storage.compactLog(300, 1);
   }
   await storage.idle();
-  await until(
-    "the witness knows of the last record",
-    10_000,
-    () => SyncWitness.read(live) === lastRecord(live),
-  );
   cpSync(live, folder, { recursive: true });
   await storage.close();
 }
 
 /** All that a member goes by, as text. */
 async function contents(folder: string): Promise<string> {
-  const kv = await openJournal(folder, { segmentBytes: SEGMENT_BYTES, files: realFiles });
+  const kv = openHere(folder, SEGMENT_BYTES);
   try {
     const { storage, durable } = await opened(kv);
     const entries = durable.entries.map(({ index, term, data }) => [
@@ -79,7 +70,7 @@ async function contents(folder: string): Promise<string> {
 }
 
 async function readAll(folder: string): Promise<void> {
-  const store = await openJournal(folder, { files: realFiles });
+  const store = openHere(folder, SEGMENT_BYTES);
   const view = store.iterate(Buffer.from([1]), Buffer.from([0xff]));
   try {
     while ((await view.next(1000, 1e6)).length > 0);
@@ -136,7 +127,7 @@ describe("damage to a journal's folder", function () {
 
   it("is noticed while tables are merged, and ends the writing", async () => {
     const folder = join(base, "merged");
-    const store = await openJournal(folder, { segmentBytes: 8 * 1024, files: realFiles });
+    const store = openHere(folder, 8 * 1024);
     const write = (i: number) =>
       settled((done) =>
         store.write(
@@ -161,7 +152,7 @@ describe("damage to a journal's folder", function () {
   });
 
   it("a file that is missing, cut in half or reads as zeros from its middle on is refused", async () => {
-    for (const name of readdirSync(whole).filter((each) => each !== "LOCK" && each !== "SYNCED")) {
+    for (const name of readdirSync(whole).filter((each) => each !== "LOCK")) {
       const { size } = statSync(join(whole, name));
       const used = readFileSync(join(whole, name)).findLastIndex((byte) => byte !== 0) + 1;
       if (used === 0) continue;

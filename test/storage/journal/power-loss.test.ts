@@ -1,15 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { type KvStore, type WriteOp } from "../../../src/runtime/index.js";
+import type { KvStore, Scheduler, WriteOp } from "../../../src/runtime/index.js";
+import { openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
-import { openJournal } from "../../../src/storage/journal/open-journal.js";
-import { ForgetfulDisk } from "./forgetful-disk.js";
+import { type FolderWorld, SimFolder } from "../../../src/testing/sim/sim-folder.js";
+import { SimSpace } from "../../../src/testing/sim/sim-space.js";
 
 const SEED = Number(process.env["SEED"] ?? 11);
-const LIVES = 50;
-const SEGMENT_BYTES = 8 * 1024;
+const SEGMENT_BYTES = 2 * 1024;
 
 type Model = ReadonlyMap<string, string>;
 
@@ -30,8 +27,8 @@ interface Life {
   durable: number;
 }
 
-/** Writes a batch that is drawn at random; resolves when it was answered. */
-function step(store: KvStore, random: Prng, life: Life): Promise<void> {
+/** Writes a batch that is drawn at random; resolves when it was answered, with false for an error. */
+function step(store: KvStore, random: Prng, life: Life): Promise<boolean> {
   const ops: WriteOp[] = [];
   const next = new Map(life.history.at(-1));
   for (let i = 1 + random.below(6); i > 0; i--) {
@@ -47,52 +44,107 @@ function step(store: KvStore, random: Prng, life: Life): Promise<void> {
   }
   const at = life.history.push(next) - 1;
   const sync = random.chance(2 / 3);
-  return new Promise((resolve, reject) =>
+  return new Promise((resolve) =>
     store.write(ops, { sync }, (error) => {
-      if (error !== null) return reject(error);
-      if (sync) life.durable = at;
-      resolve();
+      if (error === null && sync) life.durable = at;
+      resolve(error === null);
     }),
   );
 }
 
-describe("the journal under power failures", function () {
-  this.timeout(60_000);
+/** Without real time: a timer is some turns of the event loop. */
+const scheduler: Scheduler = {
+  soon: (run) => void setImmediate(run),
+  after(delayMs, run) {
+    let turns = Math.ceil(delayMs / 25);
+    const turn = (): void => void (turns-- > 0 ? setImmediate(turn) : turns === -1 && run());
+    setImmediate(turn);
+    return { cancel: () => void (turns = -1) };
+  },
+};
 
-  it(`comes back with a moment of its past, never older than what it acknowledged (SEED=${SEED})`, async () => {
-    const random = Prng.fromSeed(SEED);
-    const base = mkdtempSync(join(tmpdir(), "holdfast-power-"));
-    const reached = { lost: 0, tables: 0, merged: 0 };
-    try {
-      let folder = join(base, "0");
-      let past: Life = { history: [new Map()], durable: 0 };
-      for (let lived = 0; lived < LIVES; lived++) {
-        const disk = new ForgetfulDisk(folder);
-        const store = await openJournal(folder, { files: disk.files, segmentBytes: SEGMENT_BYTES });
-        const found = await contents(store);
-        const place = past.history.findLastIndex((model) => sameAs(model, found));
-        assert(place >= past.durable, `life ${lived}: acknowledged ${past.durable}, came back at ${place}`);
-        if (place < past.history.length - 1) reached.lost++;
-        past = { history: [found], durable: 0 };
-        for (let steps = random.below(120); steps > 0; steps--) {
-          const answered = step(store, random, past);
-          if (random.chance(2 / 3)) await answered;
-        }
-        const { durable, history } = past;
-        const next = join(base, String(lived + 1));
-        disk.crashed(folder, next, random);
-        past = { durable, history: [...history] };
-        const tables = readdirSync(folder).filter((name) => name.endsWith(".table"));
-        if (tables.length > 0) reached.tables++;
-        if (Number.parseInt(tables.at(-1) ?? "0", 10) > 4) reached.merged++;
-        await store.close();
-        rmSync(folder, { recursive: true });
-        folder = next;
+function open(folder: SimFolder, prng: Prng, world: Partial<FolderWorld> = {}): KvStore {
+  const sound = { prng, space: new SimSpace(), syncFails: () => false };
+  const files = folder.files({ ...sound, later: (_, run) => void setImmediate(run), ...world });
+  return openJournalOn({ folder: SimFolder.PATH, files, scheduler }, { segmentBytes: SEGMENT_BYTES });
+}
+
+/** What a crash left, and what had been written and acknowledged by then. */
+interface Crash {
+  readonly folder: SimFolder;
+  readonly life: Life;
+}
+
+/** Opens it, and answers what it holds: a moment of its past, never older than what it acknowledged. */
+async function restart({ folder, life }: Crash, prng: Prng): Promise<Model> {
+  const store = open(folder, prng);
+  const found = await contents(store);
+  await store.close();
+  const place = life.history.findLastIndex((model) => sameAs(model, found));
+  assert(place >= life.durable, `acknowledged ${life.durable}, came back at ${place}`);
+  return found;
+}
+
+describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`, function () {
+  this.timeout(300_000);
+
+  it("opens after a kill or a power failure at every call, from its making on, and has all that it acknowledged", async () => {
+    const prng = Prng.fromSeed(SEED);
+    let start: Crash = { folder: new SimFolder(), life: { history: [new Map()], durable: 0 } };
+    const reached = { crashes: 0, lost: 0, merged: 0 };
+    for (let lived = 0; lived < 6; lived++) {
+      const { folder } = start;
+      const life = { ...start.life };
+      const crashes: Crash[] = [];
+      const changed = (): void => {
+        for (const powerLost of [true, prng.chance(0.5)])
+          crashes.push({
+            folder: folder.afterCrash(powerLost, prng),
+            life: { ...life, history: [...life.history] },
+          });
+      };
+      const store = open(folder, prng, { changed });
+      Object.assign(life, { history: [await contents(store)], durable: 0 });
+      for (let steps = 40; steps > 0; steps--) {
+        const answered = step(store, prng, life);
+        if (prng.chance(2 / 3)) assert(await answered);
       }
-    } finally {
-      rmSync(base, { recursive: true, force: true });
+      await store.close();
+      const next = prng.pick(crashes.slice(crashes.length >> 1));
+      start = { ...next, folder: next.folder.afterCrash(false, prng) };
+      for (const crash of crashes) {
+        const names = [...crash.folder.names.keys()];
+        const found = await restart(crash, prng);
+        // What a start has shown is acted on, so it stays.
+        await restart(
+          { folder: crash.folder.afterCrash(true, prng), life: { history: [found], durable: 0 } },
+          prng,
+        );
+        reached.crashes++;
+        if (!sameAs(found, crash.life.history.at(-1) as Model)) reached.lost++;
+        if (names.some((name) => name.endsWith(".table") && Number.parseInt(name, 10) > 4)) reached.merged++;
+      }
     }
     for (const [situation, times] of Object.entries(reached))
-      assert(times >= 10, `${situation}: ${times} times`);
+      assert(times >= 100, `${situation}: ${times} times`);
+  });
+
+  it("does not trust a second sync of the pages of one that failed", async () => {
+    const prng = Prng.fromSeed(SEED);
+    for (let failing = 1; failing <= 80; failing++) {
+      const folder = new SimFolder();
+      const life: Life = { history: [new Map()], durable: 0 };
+      let syncs = 0;
+      try {
+        const store = open(folder, prng, { syncFails: () => ++syncs === failing });
+        while (await step(store, prng, life));
+        await store.close();
+      } catch (error) {
+        assert.match(String(error), /EIO|reports errors/);
+      }
+      // The host stays up: the start reads from the page cache. Then the power fails.
+      const found = await restart({ folder, life }, prng);
+      await restart({ folder: folder.afterCrash(true, prng), life: { history: [found], durable: 0 } }, prng);
+    }
   });
 });

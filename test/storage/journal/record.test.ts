@@ -87,11 +87,11 @@ describe("records of the journal", () => {
     assert.equal(scanRecords(whole).damaged, true);
   });
 
-  it("end where a file was cut off", () => {
+  it("are damaged where a file ends inside one: segments never get shorter", () => {
     const { whole, ends } = segment([Buffer.from("a"), random.bytes(3000)]);
-    for (let length = ends[0] as number; length < (ends[1] as number); length += 100) {
+    for (let length = (ends[0] as number) + 1; length < (ends[1] as number); length += 100) {
       const { records, damaged } = scanRecords(whole.subarray(0, length));
-      assert.deepEqual([records.length, damaged], [1, false], `${length} bytes`);
+      assert.deepEqual([records.length, damaged], [1, true], `${length} bytes`);
     }
   });
 

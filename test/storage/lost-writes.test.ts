@@ -1,0 +1,107 @@
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { isDamage, openStore, type StoreKind } from "../../src/storage/index.js";
+import { readCatalog, writeCatalog } from "../../src/storage/journal/catalog.js";
+import { realFiles } from "../../src/storage/journal/files.js";
+import { newRocksDatabase } from "../../src/storage/rocksdb/rocks-binding.js";
+import { closeDatabase } from "../../src/storage/rocksdb/rocks-open.js";
+import { settled } from "./fixtures.js";
+
+const WRITES = 20;
+const VALUE_BYTES = 1500;
+
+type Harms = Record<string, (file: string) => void>;
+
+const change = (how: (bytes: Buffer, used: number) => Buffer) => (file: string) => {
+  const bytes = readFileSync(file);
+  writeFileSync(file, how(bytes, bytes.findLastIndex((byte) => byte !== 0) + 1));
+};
+
+const OF_THE_END: Harms = {
+  "cut inside its last record": change((bytes, used) => bytes.subarray(0, used - 700)),
+  "with its last sector zeroed": change((bytes, used) => bytes.fill(0, used - 1 - ((used - 1) % 512))),
+  "with its last records zeroed": change((bytes, used) => bytes.fill(0, used - 3 * VALUE_BYTES)),
+  emptied: (file) => truncateSync(file),
+  removed: (file) => rmSync(file),
+};
+
+const OF_THE_WITNESS: Harms = {
+  flipped: change((bytes) => bytes.fill(1, 11)),
+  cut: (file) => truncateSync(file, 6),
+  zeroed: change((bytes) => bytes.fill(0)),
+  emptied: (file) => truncateSync(file),
+  removed: (file) => rmSync(file),
+};
+
+/** A folder as an earlier release leaves it when it is killed at once: with a witness that is still empty. */
+const EARLIER: Record<StoreKind, (folder: string) => Promise<void>> = {
+  async journal(folder) {
+    await (await openStore(folder)).close();
+    const { journalFrom, tables } = readCatalog(realFiles, folder);
+    writeCatalog(realFiles, folder, { journalFrom, tables });
+  },
+  async rocksdb(folder) {
+    const db = newRocksDatabase(folder);
+    await new Promise((opened) => db.open({ createIfMissing: true, errorIfExists: true }, opened));
+    await closeDatabase(db);
+  },
+};
+
+for (const store of ["journal", "rocksdb"] as const)
+  describe(`${store}: a folder whose process was killed right after an acknowledgement`, function () {
+    this.timeout(60_000);
+    const base = mkdtempSync(join(tmpdir(), "holdfast-lost-"));
+    const killed = join(base, "killed");
+    const log = () => readdirSync(killed).find((name) => /^\d+\.(journal|log)$/.test(name)) as string;
+
+    async function write(folder: string, then: () => void = () => undefined): Promise<void> {
+      const kv = await openStore(folder, { store });
+      for (let i = 0; i < WRITES; i++) {
+        const op = { type: "put", key: Buffer.from(`k${i}`), value: Buffer.alloc(VALUE_BYTES, 7) } as const;
+        await settled((done) => kv.write([op], { sync: true }, done));
+      }
+      then();
+      await kv.close();
+    }
+
+    function copy(): string {
+      const folder = mkdtempSync(join(base, "copy-"));
+      cpSync(killed, folder, { recursive: true });
+      return folder;
+    }
+
+    const refused = (folder: string) =>
+      assert.rejects(async () => (await openStore(folder)).close(), isDamage);
+
+    before(() => write(join(base, "live"), () => cpSync(join(base, "live"), killed, { recursive: true })));
+    after(() => rmSync(base, { recursive: true, force: true }));
+
+    it("opens with the last write", async () => {
+      const kv = await openStore(copy());
+      assert.equal((await kv.get(Buffer.from(`k${WRITES - 1}`)))?.length, VALUE_BYTES);
+      await kv.close();
+    });
+
+    for (const [harms, what, name] of [
+      [OF_THE_END, "the log", log],
+      [OF_THE_WITNESS, "SYNCED", () => "SYNCED"],
+    ] as const)
+      for (const [how, harm] of Object.entries(harms))
+        it(`is refused, at every start: ${what} ${how}`, async () => {
+          const folder = copy();
+          harm(join(folder, name()));
+          await refused(folder);
+          await refused(folder);
+        });
+
+    it("opens with the empty SYNCED of an earlier release, and guards it from then on", async () => {
+      const folder = join(base, "earlier");
+      await EARLIER[store](folder);
+      writeFileSync(join(folder, "SYNCED"), "");
+      await write(folder);
+      writeFileSync(join(folder, "SYNCED"), "");
+      await refused(folder);
+    });
+  });
