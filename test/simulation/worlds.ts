@@ -4,6 +4,7 @@ import {
   CLUSTER_SITUATIONS,
   damagesDisks,
   FENCE_SITUATIONS,
+  JOURNAL_SITUATIONS,
   runCluster,
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
@@ -39,6 +40,15 @@ export const clusterWorld: World = {
   run: (seed, sink = null) => runCluster(seed, sink),
 };
 
+/** The same with the journal as every node's store, on a file system that loses what was not synced. */
+export const journalWorld: World = {
+  name: "journal",
+  situations: JOURNAL_SITUATIONS,
+  seedsForSituations: 100,
+  situationSeeds: [],
+  run: (seed, sink = null) => runCluster(seed, sink, false, false, "journal"),
+};
+
 /** Of the seeds of the cluster world those in which disks are damaged: the first, the second, and so on. */
 export const damagedWorld: World = {
   ...clusterWorld,
@@ -69,7 +79,7 @@ export const fenceWorld: World = {
   run: (seed, sink = null) => runCluster(seed, sink, false, true),
 };
 
-export const WORLDS: readonly World[] = [coreWorld, clusterWorld, sceneWorld, fenceWorld];
+export const WORLDS: readonly World[] = [coreWorld, clusterWorld, journalWorld, sceneWorld, fenceWorld];
 
 /** Those in which planted bugs are looked for. */
 export const HUNTS = {

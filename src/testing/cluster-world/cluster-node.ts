@@ -13,7 +13,7 @@ import { createStateMachine, EventKind, NEWEST_LEVEL, type StateMachine } from "
 import { NODE_EXIT, NodeExitError } from "../../node/exit-codes.js";
 import { claimStorage } from "../../node/open-storage.js";
 import { loadExit, refusedExit, replicaExit, storageExit } from "../../node/storage-exits.js";
-import { DiskGuard, type NodeStorage } from "../../storage/index.js";
+import { DiskGuard, isDamage, type NodeStorage, type StoreKind } from "../../storage/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { LogOracle } from "../log-oracle/index.js";
 import type { MemoryShare } from "../../memory/memory-share.js";
@@ -25,6 +25,7 @@ import {
   SimProcess,
   type Simulation,
 } from "../sim/index.js";
+import { JournalDisk } from "../sim/journal-disk.js";
 import type { AdmitPeer } from "../../transport/handshake.js";
 import type { Introductions, PeerEvents, Transport } from "../../transport/api.js";
 import { Companions } from "./companions.js";
@@ -36,6 +37,8 @@ import type { SimStreams } from "./stream-network.js";
 /** What the nodes of one cluster share. */
 export interface ClusterParts {
   readonly sim: Simulation;
+  /** What the nodes store their data in; the stand-in for RocksDB unless it says otherwise. */
+  readonly store?: StoreKind;
   readonly network: SimNetwork<() => void>;
   readonly peers: SimPeerNetwork;
   readonly streams: SimStreams;
@@ -113,15 +116,19 @@ export class ClusterNode {
   ) {
     const { sim } = parts;
     this.name = `n${id}`;
-    this.disk = new SimDisk(sim, sim.seeds.stream(`disk ${id}`));
+    this.disk = this.newDisk(`disk ${id}`);
     this.clock = new SimClock(sim, rate, 1_000 * id);
+  }
+
+  private newDisk(stream: string): SimDisk {
+    const { sim, store } = this.parts;
+    return new (store === "journal" ? JournalDisk : SimDisk)(sim, sim.seeds.stream(stream));
   }
 
   /** Leaves an empty disk in the place of this one; answers what mounts it again. The process has to be gone. */
   unmount(): () => void {
     const { disk } = this;
-    const { sim } = this.parts;
-    this.disk = new SimDisk(sim, sim.seeds.stream(`no disk ${this.id}`));
+    this.disk = this.newDisk(`no disk ${this.id}`);
     this.disk.faults = disk.faults;
     return () => {
       this.disk = disk;
@@ -198,7 +205,10 @@ export class ClusterNode {
     // Before the database: with a full disk it opens on what was set aside.
     await guard.start();
     const storage = await this.openStorage(process, runtime, guard);
-    storage.onFailure((error) => this.ended(process, replicaExit(error.message, NODE_EXIT.diskFailed)));
+    storage.onFailure((error) => {
+      const exitCode = isDamage(error) ? NODE_EXIT.dataDamaged : NODE_EXIT.diskFailed;
+      this.ended(process, replicaExit(error.message, exitCode));
+    });
     const replica = await createReplica({
       runtime,
       config: {

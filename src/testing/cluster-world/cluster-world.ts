@@ -1,4 +1,5 @@
 import type { ClientNetwork } from "../../client/transport-api.js";
+import type { StoreKind } from "../../storage/index.js";
 import type { v1 } from "../../wire/index.js";
 import { LockExclusion } from "../checkers/index.js";
 import { LogOracle } from "../log-oracle/index.js";
@@ -81,6 +82,7 @@ export class ClusterWorld implements ClusterParts {
     seed: number,
     readonly scenes = false,
     fenced = false,
+    readonly store: StoreKind = "rocksdb",
   ) {
     this.sim = new Simulation(seed);
     const { seeds } = this.sim;

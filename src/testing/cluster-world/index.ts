@@ -4,6 +4,7 @@ export {
   CLUSTER_SITUATION_SEEDS,
   CLUSTER_SITUATIONS,
   FENCE_SITUATIONS,
+  JOURNAL_SITUATIONS,
   SCENE_SITUATIONS,
 } from "./situations.js";
 export { damagesDisks } from "./disk-damage.js";

@@ -1,18 +1,21 @@
+import type { StoreKind } from "../../storage/index.js";
 import type { RunFailure, RunReport } from "../run-report.js";
 import { Violation } from "../sim/simulation.js";
 import { ClusterWorld } from "./cluster-world.js";
 
 /**
  * Runs one seed of the whole product to its end; with `scenes`, of the scenes that are played on it; with `fenced`,
- * of a cluster with a fence. `sink` receives the trace as text. Never rejects.
+ * of a cluster with a fence. `store`: the journal on a simulated file system, or a stand-in for RocksDB.
+ * `sink` receives the trace as text. Never rejects.
  */
 export async function runCluster(
   seed: number,
   sink: ((line: string) => void) | null = null,
   scenes = false,
   fenced = false,
+  store: StoreKind = "rocksdb",
 ): Promise<RunReport> {
-  const world = new ClusterWorld(seed, scenes, fenced);
+  const world = new ClusterWorld(seed, scenes, fenced, store);
   world.sim.trace.sink = sink;
   let failure: RunFailure | null = null;
   try {
@@ -30,7 +33,7 @@ export async function runCluster(
     world.population.end();
   }
   return {
-    world: scenes ? "scenes" : fenced ? "fences" : "cluster",
+    world: scenes ? "scenes" : fenced ? "fences" : store === "journal" ? "journal" : "cluster",
     seed,
     virtualUs: world.sim.nowUs,
     events: world.sim.events,

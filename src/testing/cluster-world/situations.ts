@@ -67,6 +67,16 @@ export const CLUSTER_SITUATION_SEEDS: readonly number[] = [
   127, 273, 279, 50, 63, 99, 113, 136, 201,
 ];
 
+/** What runs on the journal have to reach. */
+export const JOURNAL_SITUATIONS: readonly string[] = [
+  "damaged log refused at start",
+  "disk declared full",
+  "journal: crash after a merge",
+  "journal: crash with tables",
+  "journal: power failure",
+  "journal: start over the pages of a failed sync",
+];
+
 /** What the scenes have to reach. */
 export const SCENE_SITUATIONS: readonly string[] = [
   "scene: append whose sync failed was sent again",

@@ -1,0 +1,145 @@
+import type { KvStore, WriteOp } from "../../runtime/api.js";
+import { openJournalOn } from "../../storage/journal/open-journal.js";
+import { readCatalog, segmentName, segmentsIn } from "../../storage/journal/catalog.js";
+import type { Files } from "../../storage/journal/files.js";
+import { scanRecords, SECTOR } from "../../storage/journal/record.js";
+import { readWitness } from "../../storage/sync-witness.js";
+import { hex } from "../../wire/format.js";
+import { SimDisk, type SimOpener } from "./sim-disk.js";
+import { type FolderWorld, SimFolder } from "./sim-folder.js";
+
+/** Small, so that a run of seconds fills segments, writes tables and merges them. */
+const SEGMENT_BYTES = [8 * 1024, 32 * 1024];
+
+/** A node's disk with the product's journal on it, all of it but its thread and its lock: only the file system is simulated. */
+export class JournalDisk extends SimDisk {
+  private folder = new SimFolder();
+  /** Counts the processes; what an earlier one had under way never happens. */
+  private life = 0;
+  private syncFailed = false;
+  private flipped: { readonly table: string; readonly at: number } | null = null;
+  /** The keys that acknowledged syncs have left. */
+  private readonly keys = new Set<string>();
+
+  override store(opener: Partial<SimOpener> = {}): KvStore {
+    const { makeRoom, scheduler = this.scheduler() } = opener;
+    this.rotReadUs = 0;
+    const files = this.folder.files(this.worldOf(++this.life, opener.bind ?? ((run) => run)));
+    const options = { segmentBytes: this.prng.pick(SEGMENT_BYTES), ...(makeRoom && { makeRoom }) };
+    return this.watched(openJournalOn({ folder: SimFolder.PATH, files, scheduler }, options));
+  }
+
+  private worldOf(life: number, bind: SimOpener["bind"]): FolderWorld {
+    return {
+      prng: this.prng,
+      space: this.space,
+      later: (sync, run) => void this.sim.after(this.delayUs(sync), () => life === this.life && bind(run)()),
+      syncFails: () => {
+        const fails = this.failsNow(true);
+        this.syncFailed ||= fails;
+        return fails;
+      },
+      read: (file, at, length) => {
+        const { flipped } = this;
+        if (flipped === null || file !== this.folder.names.get(flipped.table)) return;
+        if (at <= flipped.at && flipped.at < at + length) this.rotReadUs ||= this.sim.nowUs;
+      },
+    };
+  }
+
+  private watched(store: KvStore): KvStore {
+    let unsynced: WriteOp[] = [];
+    return {
+      get: (key) => store.get(key),
+      iterate: (from, to) => store.iterate(from, to),
+      close: () => store.close(),
+      write: (ops, options, done) =>
+        store.write(ops, options, (error) => {
+          if (error === null) for (const op of ops) unsynced.push(op);
+          if (error === null && options.sync) {
+            for (const { type, key } of unsynced) this.keys[type === "put" ? "add" : "delete"](hex(key));
+            unsynced = [];
+          }
+          done(error);
+        }),
+    };
+  }
+
+  /** After a failed sync the host may well stay up: the next process then reads pages that the disk does not have. */
+  override crash(powerLost: boolean): void {
+    const staysUp = this.syncFailed && this.prng.chance(0.7);
+    if (staysUp) this.sim.tally.situation("journal: start over the pages of a failed sync");
+    this.life++;
+    this.syncFailed = false;
+    this.hungUntilUs = 0;
+    const tables = [...this.folder.names.keys()].filter((name) => name.endsWith(".table"));
+    if (tables.length > 0) this.sim.tally.situation("journal: crash with tables");
+    if (tables.some((name) => Number.parseInt(name, 10) > tables.length))
+      this.sim.tally.situation("journal: crash after a merge");
+    if (!powerLost || staysUp) return;
+    this.sim.tally.situation("journal: power failure");
+    this.folder = this.folder.afterCrash(true, this.prng);
+  }
+
+  override get damaged(): boolean {
+    return this.flipped !== null && this.folder.names.has(this.flipped.table);
+  }
+
+  /** A bit of a table changes. Which record it hits is not known here: `choose` only names one for the count. */
+  override flipBit(choose: (keys: readonly string[]) => string): string | null {
+    if (!this.folder.names.has("SYNCED")) return null;
+    const { tables } = readCatalog(this.look(), SimFolder.PATH);
+    if (tables.length === 0 || this.keys.size === 0) return null;
+    const table = this.prng.pick(tables).name;
+    const file = this.folder.names.get(table);
+    if (file === undefined || file.size === 0) return null;
+    const at = this.prng.below(file.size);
+    file.write(Buffer.from([(file.bytes[at] as number) ^ (1 << this.prng.below(8))]), at);
+    file.sync();
+    this.flipped = { table, at };
+    return choose([...this.keys]);
+  }
+
+  /** The last acknowledged record is harmed, the one that looks most like a torn write. The process has to be gone. */
+  override rotLog(): boolean {
+    const { folder, prng } = this;
+    const files = this.look();
+    const acknowledged = readWitness(files, SimFolder.PATH) ?? 0;
+    if (acknowledged === 0 || acknowledged < readCatalog(files, SimFolder.PATH).journalFrom) return false;
+    for (const name of segmentsIn(files, SimFolder.PATH).map(segmentName)) {
+      const bytes = Buffer.from(folder.names.get(name)?.bytes ?? []);
+      const at = scanRecords(bytes).records.find(({ number }) => number === acknowledged)?.at;
+      if (at === undefined) continue;
+      const harms = [
+        () => null,
+        () => bytes.subarray(0, at + prng.below(SECTOR)),
+        () => bytes.fill(0, at),
+        () => bytes.fill(~(bytes[at + 4] as number), at + 4, at + 5),
+      ];
+      folder.replace(name, prng.pick(harms)());
+      if (prng.chance(0.3)) folder.replace("SYNCED", null);
+      return true;
+    }
+    return false;
+  }
+
+  override holds(key: string): boolean {
+    return this.keys.has(key);
+  }
+
+  override wipe(): void {
+    this.folder = new SimFolder();
+    this.flipped = null;
+    this.keys.clear();
+  }
+
+  /** For reading, unnoticed. */
+  private look(): Files {
+    return this.folder.files({
+      prng: this.prng,
+      space: this.space,
+      later: () => undefined,
+      syncFails: () => false,
+    });
+  }
+}
