@@ -11,6 +11,8 @@ export interface Protocol {
   abandon?(): void;
   /** The node is about to stop: it still serves its sessions, and opens no new ones. */
   prepareStop?(): void;
+  /** Connections are being closed gracefully, and their responses would be lost if the virtual IP left now. */
+  needsAddress?(): boolean;
   /** Takes no new clients, and answers what runs. */
   drain(): Promise<void>;
   /** Lets go of its clients' sessions, after others may have taken them up. */
@@ -20,6 +22,6 @@ export interface Protocol {
 /** Where clients of a protocol connect. */
 export interface Door {
   listen(onConnection: (socket: Socket) => void): Promise<void>;
-  /** No new clients; connections that stand stay. */
+  /** No new clients until the next `listen`; connections that stand stay. */
   close(): void;
 }

@@ -88,10 +88,11 @@ export class LabNode {
     return end(this.process, "SIGKILL");
   }
 
+  /** A cordoned or drained node counts as ready: it serves, and only keeps the virtual IP away. */
   async untilReady(withinMs = WITHIN_MS): Promise<void> {
     await until(`${this.name} is ready`, withinMs, async () => {
       if (!isAlive(this.process)) return true;
-      const response = await fetch(`http://${this.http}/readyz?verbose`, {
+      const response = await fetch(`http://${this.http}/readyz?verbose&exclude=not-cordoned`, {
         signal: AbortSignal.timeout(5_000),
       });
       const text = await response.text();
