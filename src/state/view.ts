@@ -127,7 +127,7 @@ export class View {
   *handlesAwaiting(clientGuid: Uint8Array): Iterable<HandleRecord> {
     for (const session of this.store.sessions.ofClient(idOf(clientGuid)))
       for (const row of session.handles)
-        if (row.isOpen && row.isProtected && !row.isConnected) yield row.toRecord();
+        if (row.isOpen && (row.isProtected || row.forgotten) && !row.isConnected) yield row.toRecord();
   }
 
   /** The names that a client was the last to change, as long as it may replay that (semantics.md B7). */

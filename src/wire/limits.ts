@@ -57,7 +57,7 @@ export const limits = {
   /** SMB: Linux asks for no timeout, and notices a silent host only with an echo: up to two of its intervals of 60 s later. */
   smbHandleTimeoutMsDefault: 150_000,
   /** A client that is back and reclaims no handle for so long has forgotten the rest (semantics.md A9). */
-  reclaimPauseMsMax: 2_000,
+  reclaimPauseMsMax: 1_000,
   /**
    * Node leases, unless the configuration says otherwise: how long a promise lasts, how often it is asked for, and how much
    * earlier than that a node stops.

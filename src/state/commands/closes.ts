@@ -8,6 +8,7 @@ import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { closeHandle, closeHandle as close } from "../steps/closing.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
+import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
 import { mayRun } from "../steps/ownership.js";
 import { moveIfWaiting } from "../steps/takeover.js";
@@ -34,7 +35,7 @@ export function closeHandleCommand(tx: Tx, command: Decoded<v1.ICloseHandle>): v
   );
 }
 
-/** A client is back, and its handle of before is in its own way (semantics.md A9). A resume that was committed first wins. */
+/** A client is back, and its handle of before is in its own way, or may be in another's (semantics.md A9). A resume that was committed first wins. */
 function closeOrphan(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
   const session = enterSession(tx, command.fence);
   if (!(session instanceof SessionRow)) return failed(session);
@@ -49,7 +50,11 @@ function closeOrphan(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResu
     return fail(ErrorCode.NOT_READY, `effect ${running.r.id} of handle ${shortHex(id)} is under way`, {
       retryAfterMs: 50,
     });
-  return closeForced(tx, handle, "its client came back and did not reclaim it");
+  // A client may have several sessions, and come back with one after the other.
+  if (command.whenWanted && handle.session.r.replacedBy === 0)
+    return fail(ErrorCode.NO_CHANGE, `the session of handle ${shortHex(id)} may still come back`);
+  if (command.whenWanted && !isWanted(tx, handle)) return forget(tx, handle);
+  return closeForced(tx, handle, NOT_RECLAIMED);
 }
 
 function closeOnce(

@@ -16,6 +16,7 @@ import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
 import { markDeleted, parentKeyOf } from "./changes.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
+import { closeForgotten } from "./forgotten.js";
 import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { byHandleId } from "./order.js";
@@ -74,7 +75,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   if (closing !== null) return parkEffect(tx, attempt, tailBeforeText(closing));
   const stale = observationProblem(tx, effect, handle);
   if (stale !== null) return stale;
-  const step = RULES[effect.kind ?? 0](tx, attempt);
+  const step = RULES[effect.kind ?? 0](tx, attempt) ?? removalFirst(tx, effect);
   if (step === "done")
     return { effect: { status: v1.EffectResult.Status.DONE, fileId: effect.fileId ?? "" } };
   if (step !== null) {
@@ -90,6 +91,12 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   const row = addEffect(tx, { ...effect, earlierOffsets: earlierOffsets(tx, attempt.session, effect) });
   if (handle !== null) tx.touchHandle(handle);
   return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...row.r } } };
+}
+
+/** A handle that was closed on the way may have taken its file along: that removal comes first. */
+function removalFirst(tx: Tx, effect: v1.IEffectRecord): Step {
+  const removal = levelOf(tx.store.cluster.r) >= 4 ? effectBefore(tx, effect) : null;
+  return removal === null ? null : { waitFor: effectText(removal) };
 }
 
 function closeTailFirst(
@@ -234,7 +241,8 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
   const below = tx.store.handles.paths
     .below(effect.share ?? "", effect.path ?? "")
     .filter((other) => other.holds)
-    .sort(byHandleId);
+    .sort(byHandleId)
+    .filter((other) => !closeForgotten(tx, other));
   if (below.length === 0) return null;
   const stuck = below.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
@@ -268,10 +276,11 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     return refuse(ErrorCode.DELETE_PENDING, `${text} is being deleted`);
   if (effect.targetFileId && !effect.replace)
     return refuse(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
-  if (holders.length === 0) return null;
-  const stuck = holders.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
+  const open = holders.filter((other) => !closeForgotten(tx, other));
+  if (open.length === 0) return null;
+  const stuck = open.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
-    const leases = new Set(holders.flatMap((other) => tx.store.leases.of(other) ?? []));
+    const leases = new Set(open.flatMap((other) => tx.store.leases.of(other) ?? []));
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }

@@ -9,6 +9,7 @@ import type { LeaseRow } from "../tables/leases.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakOne, isOwn } from "./breaks.js";
 import { closeHandle } from "./closing.js";
+import { closeForgotten } from "./forgotten.js";
 import { disturbsLeases } from "./lease-grants.js";
 
 /** A step of a decision: a refusal, what has to be waited for, or null: go on. */
@@ -39,11 +40,12 @@ export function holdersOf(
  */
 export function absentHolders(tx: Tx, holders: readonly HandleRow[], aspirant: Aspirant): Step {
   for (const holder of holders) {
-    if (holder.isConnected || !holder.isProtected || !holder.isOpen) continue;
+    if (holder.isConnected || !(holder.isProtected || holder.forgotten) || !holder.isOpen) continue;
     const lease = tx.store.leases.of(holder);
     const held = toLeaseState(lease?.r.state ?? 0);
     if (contention(held, holder.locks.length > 0, contender(tx, aspirant, holder)) !== "unavailable")
       continue;
+    if (closeForgotten(tx, holder)) continue;
     return {
       refuse: fail(
         ErrorCode.FILE_NOT_AVAILABLE,

@@ -25,6 +25,7 @@ export function resumeHandle(
     rehome(tx, handle, session);
   }
   handle.connection = session.r.connection;
+  handle.forgotten = false;
   handle.volatileId = tx.store.nextHandleNumber();
   if (!options.keepReplayEligible) handle.replayEligible = false;
   tx.touchHandle(handle);

@@ -24,7 +24,7 @@ export interface HandleExtras {
 }
 
 /** Fields that only few handles have, and those that follow from the session. */
-type Rare = keyof HandleExtras | "putsOnly" | "connected" | "deadlineMs";
+type Rare = keyof HandleExtras | "putsOnly" | "forgotten" | "connected" | "deadlineMs";
 
 /** The record of a handle: what every handle has is always present. */
 export type HandleRecord = Full<Omit<v1.IHandleRecord, Rare>> & Pick<v1.IHandleRecord, Rare>;
@@ -106,6 +106,7 @@ export class HandleRow extends SmallFields {
 
   /** Protected against others while its client is away. */
   get isProtected(): boolean {
+    if (this.forgotten) return false;
     return this.kind === v1.HandleKind.PERSISTENT || this.kind === v1.HandleKind.RESILIENT;
   }
 
@@ -170,6 +171,7 @@ export class HandleRow extends SmallFields {
       formatVersion: 1,
       connection: this.connection,
       ...(this.putsOnly ? { putsOnly: true } : {}),
+      ...(this.forgotten ? { forgotten: true } : {}),
     };
     if (extras !== null) {
       if (extras.appInstance !== null) record.appInstance = extras.appInstance;
@@ -215,6 +217,7 @@ export class HandleRow extends SmallFields {
     row.deleteInitial = record.deleteOnCloseInitial ?? false;
     row.deleteSet = record.deleteOnCloseSet ?? false;
     row.putsOnly = record.putsOnly ?? false;
+    row.forgotten = record.forgotten ?? false;
     row.timeoutMs = record.timeoutMs ?? 0;
     row.leaseKey = idOf(record.leaseKey);
     row.leaseVersion = record.leaseVersion ?? 0;

@@ -24,6 +24,7 @@ const SMALL = {
   deleteInitial: [17, 2],
   deleteSet: [18, 2],
   putsOnly: [19, 2],
+  forgotten: [20, 2],
 } as const;
 
 /**
@@ -106,6 +107,14 @@ export abstract class SmallFields extends Row {
   }
   set putsOnly(only: boolean) {
     this.put("putsOnly", only ? 1 : 0);
+  }
+
+  /** Its client is back and has not reclaimed it (semantics.md A9). */
+  get forgotten(): boolean {
+    return this.get("forgotten") !== 0;
+  }
+  set forgotten(forgotten: boolean) {
+    this.put("forgotten", forgotten ? 1 : 0);
   }
 }
 
