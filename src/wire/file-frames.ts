@@ -8,12 +8,12 @@ import { withHead } from "./piece.js";
  */
 export const fileRequests = {
   encode: (message: v1.IFileRequest) => ({ finish: () => requestBytes(message) }),
-  decode: (bytes: Uint8Array) => v1.FileRequest.decode(bytes),
+  decode: (bytes: Parameters<typeof v1.FileRequest.decode>[0]) => v1.FileRequest.decode(bytes),
 };
 
 export const fileResponses = {
   encode: (message: v1.IFileResponse) => ({ finish: () => responseBytes(message) }),
-  decode: (bytes: Uint8Array) => v1.FileResponse.decode(bytes),
+  decode: (bytes: Parameters<typeof v1.FileResponse.decode>[0]) => v1.FileResponse.decode(bytes),
 };
 
 /** Less than this is as quick in one go. */

@@ -5,6 +5,8 @@
 export const limits = {
   /** One gRPC message, either direction. Peers split below it; a larger one is refused before it is decoded. */
   messageBytesMax: 4 * 1024 * 1024,
+  /** Fields in a client's message, at all depths: a page of staged files has 7,000. */
+  messageFieldsMax: 50_000,
   /** Calls or answers that one frame of a stream may carry; a frame with more ends the stream. */
   frameCallsMax: 256,
   /** A frame is closed before it would grow beyond this; what is larger alone has a frame for itself. */
@@ -24,6 +26,8 @@ export const limits = {
   /** A path relative to its share, in UTF-8 bytes; one component: 255 (the file system's own). */
   pathBytesMax: 4096,
   nameBytesMax: 255,
+  /** Components of a path. Matching them in other letters costs the square of this; MAX_PATH has room for as many. */
+  pathDepthMax: 128,
   /** Names of clients, principals, nodes, reasons. */
   labelBytesMax: 256,
   /** A client's guid, a create guid, a lease key, a handle id: always exactly this many bytes. */

@@ -1,4 +1,5 @@
 import type { MethodDefinition, ServiceDefinition } from "@grpc/grpc-js";
+import { bounded } from "./bounded-decode.js";
 import { fileRequests, fileResponses } from "./file-frames.js";
 import { v1 } from "./index.js";
 import { asBuffer } from "./same-bytes.js";
@@ -7,7 +8,7 @@ import { asBuffer } from "./same-bytes.js";
 interface Codec {
   /** `shared`: the bytes are read before anything else is encoded, and need no copy. */
   encode(message: never): { finish(shared: boolean): Uint8Array };
-  decode(bytes: Uint8Array): object;
+  decode(bytes: ReturnType<typeof bounded>): object;
 }
 
 /** "unary", or who streams. */
@@ -23,7 +24,7 @@ function method(service: string, name: string, row: Rows[string]): MethodDefinit
     requestStream: streaming === "client" || streaming === "both",
     responseStream: streaming === "server" || streaming === "both",
     requestSerialize: write(request),
-    requestDeserialize: (bytes) => request.decode(bytes),
+    requestDeserialize: (bytes) => request.decode(service === "Peer" ? bytes : bounded(bytes)),
     responseSerialize: write(response),
     responseDeserialize: (bytes) => response.decode(bytes),
     originalName: name.charAt(0).toLowerCase() + name.slice(1),
