@@ -92,13 +92,13 @@ export class Revocation {
   }
 
   /** False: nothing was left to revoke. */
-  private async revoke({ id, principal, login, resumeToken }: SessionRecord): Promise<boolean> {
+  private async revoke({ id, principal, login, resumeToken, replacedBy }: SessionRecord): Promise<boolean> {
     const { runtime, core, users, rights } = this.parts;
     const owned = core.sessions.get(id);
     const seal = login || owned?.login;
     if (seal && !users.honoursSealed(seal, resumeToken)) {
       // One that another has replaced is not served, and has only handles that wait for their client.
-      if (owned === undefined) return this.close(id, () => true, "its login was revoked");
+      if (owned === undefined || replacedBy !== 0) return this.close(id, () => true, "its login was revoked");
       await endRevoked(core, owned);
       runtime.log.info({ session: id, principal }, "a session was ended: its login was revoked");
       return true;

@@ -16,13 +16,14 @@ function leaderless(more: Partial<NodeView>): NodeView {
       errors: [NO_LEADER],
     }),
     leader: () => NOBODY,
-    state: { cluster: () => ({}), members: () => [], sessionCountOf: () => 0 },
+    state: { cluster: () => ({}), members: () => [], users: () => [], sessionCountOf: () => 0 },
     clusterTimeMs: () => 0,
   };
   return {
     config: {
       name: "n1",
-      cluster: { id: "c" },
+      cluster: { id: "c", members: [] },
+      listen: { grpc: "127.0.0.1:7401" },
       options: { loopDelayDegradedMs: 100 },
       advertise: { grpc: "", http: "" },
       roles: [],
@@ -35,7 +36,8 @@ function leaderless(more: Partial<NodeView>): NodeView {
     withheld: () => "",
     companion: { problem: () => "" },
     shareDoubts: () => [],
-    users: null,
+    users: { digest: "", problem: "", inFile: new Map() },
+    rights: { digest: "", problem: "" },
     stopping: () => false,
     ...more,
   } as unknown as NodeView;

@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { checkConfig, loadConfig } from "../../src/node/config.js";
+import { Rights } from "../../src/node/rights.js";
+import type { Scheduler } from "../../src/runtime/api.js";
+import { nullLog } from "../../src/runtime/null.js";
+import { until } from "../until.js";
+
+const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
+const minimal = { name: "n1", data: "data", cluster: { id: "test", members: [member] } };
+const tls = { cert: "cert", key: "key", ca: "ca" };
+const withRights = (users: string[], operators: string[]) => ({
+  ...minimal,
+  shares: [{ name: "plans", path: ".", users }],
+  tls: { ...tls, operators },
+  console: { listen: "127.0.0.1:7801", operators },
+});
+
+describe("the rights in the configuration file", () => {
+  let folder: string;
+  let rights: Rights;
+  let changes: number;
+  let due: (() => void) | null;
+  const scheduler: Scheduler = { after: (_ms, run) => ((due = run), { cancel() {} }), soon: (run) => run() };
+  const write = (config: object | string) =>
+    writeFileSync(join(folder, "node.yaml"), typeof config === "string" ? config : JSON.stringify(config));
+  const inForce = () => [rights.rightOf("user:anna", "plans"), rights.operators, rights.consoleOperators];
+  const BEFORE = ["write", ["alice"], ["alice"]];
+
+  async function look(times = 1): Promise<void> {
+    for (let i = 0; i < times; i++) {
+      const run = due;
+      due = null;
+      run?.();
+      await until("the look has ended", 30_000, () => due !== null);
+    }
+  }
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "holdfast-rights-"));
+    write(withRights(["user:anna"], ["alice"]));
+    const sources = { file: join(folder, "node.yaml"), env: {}, settings: [] };
+    rights = new Rights(loadConfig(sources), nullLog, sources);
+    changes = 0;
+    rights.onChange(() => changes++);
+    rights.watch(scheduler);
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  it("are taken when the file has come to rest, or at once when asked", async () => {
+    write({ ...minimal, shares: [{ name: "plans", path: "." }], tls });
+    await look();
+    assert.deepEqual(inForce(), BEFORE);
+    write(withRights(["user:ben"], ["bob"]));
+    await look(2);
+    assert.deepEqual([inForce(), changes], [["none", ["bob"], ["bob"]], 1]);
+    write(withRights(["user:Anna"], ["alice"]));
+    await rights.reload();
+    assert.deepEqual([inForce(), changes], [BEFORE, 2]);
+  });
+
+  it("stay while the file is broken or gone, which is told", async () => {
+    for (const damage of [
+      () => write("shares: ["),
+      () => write("a: *b"),
+      () => rmSync(join(folder, "node.yaml")),
+    ]) {
+      damage();
+      await look(2);
+      assert.match(rights.problem, /; the rights from before stay$/);
+      assert.deepEqual(inForce(), BEFORE);
+      write(withRights(["user:anna"], ["alice"]));
+      await look(2);
+      assert.deepEqual([rights.problem, changes], ["", 0]);
+    }
+  });
+
+  it("stay for what has left the file and is served until the next start", async () => {
+    write(minimal);
+    await rights.reload();
+    assert.deepEqual([inForce(), rights.rightOf("user:ben", "plans")], [BEFORE, "none"]);
+  });
+});
+
+describe("smb, dav and console without a users file", () => {
+  it("want a cluster that can keep users: with TLS, or on loopback", () => {
+    const far = {
+      id: "test",
+      members: [member, { ...member, name: "n2", raftId: 2, grpc: "192.0.2.2:7401" }],
+    };
+    const listen = "127.0.0.1:7701";
+    for (const door of [
+      { smb: { listen } },
+      { dav: { listen } },
+      { console: { listen, operators: ["anna"] } },
+    ]) {
+      const check = (more: object) => checkConfig({ ...minimal, ...door, ...more }, "/");
+      for (const more of [{}, { cluster: far, tls }, { cluster: far, users: "users" }]) check(more);
+      for (const more of [{ cluster: far }, { insecure: true, listen: { grpc: "0.0.0.0:7401" } }])
+        assert.throws(() => check(more), /is set without users or tls/);
+    }
+  });
+});
