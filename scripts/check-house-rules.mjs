@@ -22,16 +22,17 @@ const FLOORS = {
   raft: [],
   runtime: ["wire"],
   state: ["wire"],
+  access: ["runtime", "wire"],
   storage: ["raft", "runtime", "wire"],
   transport: ["raft", "runtime", "wire"],
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
-  coordinator: ["raft", "replica", "runtime", "state", "wire"],
-  filenode: ["coordinator", "runtime", "wire"],
+  coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
+  filenode: ["access", "coordinator", "runtime", "wire"],
   memory: ["coordinator", "filenode", "runtime", "state", "wire"],
-  protocols: ["filenode", "runtime", "wire"],
+  protocols: ["access", "filenode", "runtime", "wire"],
   client: ["runtime", "wire"],
   admin: ["client", "wire"],
-  console: ["admin", "client", "wire"],
+  console: ["access", "admin", "client", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);

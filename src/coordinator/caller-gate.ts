@@ -1,33 +1,57 @@
+import type { Subject } from "../access/subject.js";
+import { COMMANDS, QUERIES, whoMay } from "../access/table.js";
+import { View } from "../access/views.js";
+import type { Replica } from "../replica/api.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
+import { v1 } from "../wire/index.js";
 import { bodyOf } from "./command-gate.js";
 
-/**
- * Why a file server that proved its name may not send this: it speaks in the name of another. Without it, any holder of a
- * certificate of the cluster could declare any node stopped, or write under its sessions and keys. `proven` null: no TLS,
- * nothing to hold it to.
- */
-export function refuseOtherName(proven: string | null, command: v1.ICommand): v1.IErrorDetail | null {
-  if (proven === null) return null;
+/** Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another. */
+export function refuseCommand(subject: Subject, command: v1.ICommand): v1.IErrorDetail | null {
   const body = bodyOf(command);
+  // The command gate says what is wrong with it.
+  if (body === undefined) return null;
   if (body === "batch") {
     for (const inner of command.batch?.commands ?? []) {
-      const problem = refuseOtherName(proven, inner);
+      const problem = bodyOf(inner) === "batch" ? null : refuseCommand(subject, inner);
       if (problem !== null) return problem;
     }
     return null;
   }
-  const said = body === undefined ? undefined : spokenFor(command[body as keyof v1.ICommand] as Fields);
-  return said === undefined || said === proven ? null : refusal(proven, said);
+  const who = isAboutOurFiles(command) ? "member" : whoMay(COMMANDS, body);
+  const said = spokenFor(command[body as keyof v1.ICommand] as Fields);
+  return (
+    (said === undefined ? null : refuseOtherName(subject, said, body)) ??
+    subject.refusal(who, body)?.toDetail() ??
+    null
+  );
 }
 
-/** The same for a heartbeat: a lease must not be kept alive by another node. */
-export function refuseOtherHeartbeat(
-  proven: string | null,
-  request: v1.IHeartbeatRequest,
-): v1.IErrorDetail | null {
-  const said = request.node ?? "";
-  return proven === null || said === proven ? null : refusal(proven, said);
+/** A node that is not foreign is given sessions of clients. */
+function isAboutOurFiles({ registerNode, beginEffect }: v1.ICommand): boolean {
+  if (registerNode?.node) return !registerNode.node.foreign;
+  return !!beginEffect?.effect && beginEffect.effect.kind !== v1.EffectKind.EFFECT_FOREIGN;
+}
+
+/** What this caller is shown. */
+export function viewOf(subject: Subject, replica: Pick<Replica, "state">): View {
+  return new View(subject, () => replica.state.cluster().shares.map(({ name }) => name ?? ""));
+}
+
+/** Why this caller may not ask it. */
+export function refuseQuery(subject: Subject, query: v1.IStateQuery): v1.IErrorDetail | null {
+  const { body } = query as v1.StateQuery;
+  if (body === undefined) return null;
+  return subject.refusal(whoMay(QUERIES, body), `the query ${body}`)?.toDetail() ?? null;
+}
+
+/** Without it, any certificate could declare any node stopped, keep its lease alive, or write under its sessions and keys. */
+export function refuseOtherName(subject: Subject, said: string, action: string): v1.IErrorDetail | null {
+  const { proven } = subject;
+  if (proven === null || said === proven) return null;
+  const problem = refusal(proven, said);
+  subject.refused(action, problem.message ?? "");
+  return problem;
 }
 
 type Fields = {

@@ -1,3 +1,5 @@
+import type { Subject } from "../access/subject.js";
+import type { View } from "../access/views.js";
 import type { Runtime } from "../runtime/api.js";
 import type { Replica } from "../replica/index.js";
 import { Ticker } from "../replica/index.js";
@@ -6,6 +8,7 @@ import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { Take } from "./api.js";
+import { refuseQuery, viewOf } from "./caller-gate.js";
 import { gate } from "./command-gate.js";
 import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
@@ -200,6 +203,16 @@ export class Coordinator {
     } catch (error) {
       return { error: HoldfastError.from(error).toDetail() };
     }
+  }
+
+  /** The same for a caller from outside this process. */
+  async queryFor(subject: Subject, query: v1.IStateQuery, deadlineMs?: number): Promise<v1.IStateAnswer> {
+    const error = refuseQuery(subject, query);
+    return error === null ? this.viewOf(subject).answer(await this.query(query, deadlineMs)) : { error };
+  }
+
+  viewOf(subject: Subject): View {
+    return viewOf(subject, this.replica);
   }
 
   heartbeat(request: v1.IHeartbeatRequest): v1.IHeartbeatResponse {

@@ -7,13 +7,13 @@ import type {
   ServerWritableStream,
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { subjectOf } from "../access/subject.js";
 import type { Clock } from "../runtime/api.js";
-import { provenName } from "../wire/caller.js";
 import { HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { CallStream } from "./call-stream.js";
-import { refuseOtherHeartbeat, refuseOtherName } from "./caller-gate.js";
+import { refuseCommand, refuseOtherName } from "./caller-gate.js";
 import type { Coordinator } from "./coordinator.js";
 
 type Unary<Request, Response> = handleUnaryCall<Request, Response>;
@@ -26,7 +26,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     <Request>(wrap: (request: Request) => v1.ICommand): Unary<Request, v1.ICommandResult> =>
     (call: ServerUnaryCall<Request, v1.ICommandResult>, callback: sendUnaryData<v1.ICommandResult>) => {
       const wrapped = wrap(call.request);
-      const stranger = refuseOtherName(provenName(call), wrapped);
+      const stranger = refuseCommand(subjectOf(call), wrapped);
       if (stranger !== null) return callback(toServiceError(HoldfastError.fromDetail(stranger)));
       coordinator.executeWith(wrapped, deadline(call), (result) => {
         if (result.error) callback(toServiceError(HoldfastError.fromDetail(result.error)));
@@ -42,7 +42,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     beginEffect: command((beginEffect: v1.IBeginEffect) => ({ beginEffect })),
     finishEffect: command((finishEffect: v1.IFinishEffect) => ({ finishEffect })),
     query: ((call, callback) => {
-      void coordinator.query(call.request, deadline(call)).then((answer) => {
+      void coordinator.queryFor(subjectOf(call), call.request, deadline(call)).then((answer) => {
         if (answer.error) callback(toServiceError(HoldfastError.fromDetail(answer.error)));
         else callback(null, answer);
       });
@@ -62,10 +62,10 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
       v1.ICoordinatorResponse
     >,
     heartbeat: ((call) => {
-      const proven = provenName(call);
+      const subject = subjectOf(call);
       let last: v1.IHeartbeatRequest | null = null;
       call.on("data", (request: v1.IHeartbeatRequest) => {
-        const stranger = refuseOtherHeartbeat(proven, request);
+        const stranger = refuseOtherName(subject, request.node ?? "", "Heartbeat");
         if (stranger !== null) {
           call.emit("error", toServiceError(HoldfastError.fromDetail(stranger)));
           return;
@@ -86,9 +86,8 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     }) satisfies handleBidiStreamingCall<v1.IHeartbeatRequest, v1.IHeartbeatResponse>,
     reportEnd: ((call, callback) => {
       const { node, secret } = call.request;
-      const proven = provenName(call);
       const refused =
-        refuseOtherHeartbeat(proven, { node: node ?? "" }) ??
+        refuseOtherName(subjectOf(call), node ?? "", "ReportEnd") ??
         coordinator.processEnded(node ?? "", secret ?? new Uint8Array(0));
       if (refused === null) callback(null, {});
       else callback(toServiceError(HoldfastError.fromDetail(refused)));
@@ -114,7 +113,10 @@ function serveWatch(
 ): void {
   const { fromRevision, node, kinds } = call.request;
   const filter = { node: node ?? "", kinds: new Set(kinds ?? []) };
-  const watch = coordinator.hub.watch(Number(fromRevision ?? 0), filter, (response) => call.write(response));
+  const view = coordinator.viewOf(subjectOf(call));
+  const watch = coordinator.hub.watch(Number(fromRevision ?? 0), filter, (response) =>
+    call.write({ ...response, events: response.events?.filter(view.hasEvent).map(view.event) ?? [] }),
+  );
   call.on("drain", () => watch.resume());
   const end = (): void => coordinator.hub.unwatch(watch);
   call.on("cancelled", end);

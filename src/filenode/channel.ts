@@ -4,6 +4,7 @@ import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { PeerInfo } from "./api.js";
+import { auditCall } from "./audit.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
 import { dispatch } from "./calls/dispatch.js";
@@ -11,6 +12,7 @@ import { orphansOf } from "./calls/orphans.js";
 import { endPassing } from "./calls/passing.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
 import { withConfiguredShare } from "./calls/share-names.js";
+import { targetOf } from "./calls/target.js";
 import type { NodeCore } from "./core.js";
 import { connectedSession } from "./load-session.js";
 import { sameBytes } from "../wire/same-bytes.js";
@@ -38,8 +40,19 @@ export class Channel implements SessionChannel {
     return this.owned?.record ?? null;
   }
 
-  async call(asked: v1.IFileRequest): Promise<v1.IFileResponse> {
+  call(asked: v1.IFileRequest, address = this.peer.address): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);
+    const { audit } = this.core.options.runtime;
+    const { protocol, principal: user } = this.peer;
+    if (audit === undefined || protocol === undefined) return this.answer(request);
+    const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
+    return this.answer(request).then((response) => {
+      if (target !== null) auditCall(audit, { protocol, user, address }, target, request, response);
+      return response;
+    });
+  }
+
+  private async answer(request: v1.IFileRequest): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {

@@ -14,6 +14,7 @@ import { SingleCall, StreamedCall } from "./grpc/calls.js";
 import { Connections, type MakeTlsServer } from "./grpc/connections.js";
 import { DirectCall } from "./grpc/direct-call.js";
 import { type Caller, type Method, refuseCall } from "./grpc/exchange.js";
+import type { RpcGuard } from "./grpc/guard.js";
 import { Listeners } from "./listeners.js";
 
 /** What members say to each other, and to the coordinators among them. */
@@ -42,6 +43,7 @@ export class GrpcServer {
   private readonly names: string[] = [];
   private readonly connections: Connections;
   private readonly listeners = new Listeners("gRPC");
+  private guard: RpcGuard | undefined;
 
   constructor(
     private readonly config: NodeConfig,
@@ -73,8 +75,9 @@ export class GrpcServer {
     for (const name of ["", ...this.names]) this.health.setStatus(name, serving ? "SERVING" : "NOT_SERVING");
   }
 
-  /** Listens on the configured address; answers the port. */
-  listen(): Promise<number> {
+  /** Listens on the configured address; answers the port. Every call passes `guard` first. */
+  listen(guard?: RpcGuard): Promise<number> {
+    this.guard = guard;
     return this.listeners.listen(this.config.listen.grpc, (socket) => this.connections.add(socket));
   }
 
@@ -97,9 +100,11 @@ export class GrpcServer {
   /** Handlers stand under the name of their method, or under the same with a small first letter. */
   private addMethods(definition: ServiceDefinition, handlers: UntypedServiceImplementation): void {
     for (const [name, method] of Object.entries(definition)) {
-      const handle = handlers[name] ?? handlers[method.originalName ?? ""];
-      if (handle !== undefined)
-        this.methods.set(method.path, { ...method, handle: handle as Method["handle"] });
+      const own = (handlers[name] ?? handlers[method.originalName ?? ""]) as Method["handle"] | undefined;
+      if (own === undefined) continue;
+      const handle: Method["handle"] = (call, answer) =>
+        this.guard === undefined ? own(call, answer) : this.guard.serve(method.path, own, call, answer);
+      this.methods.set(method.path, { ...method, handle });
     }
   }
 

@@ -1,3 +1,5 @@
+import type { Audit } from "./audit.js";
+
 /**
  * The seams to the world. Logic takes these as parameters and never reaches around them, so that a whole cluster can
  * run in one thread under virtual time from one seed.
@@ -63,6 +65,8 @@ export interface Runtime {
   readonly scheduler: Scheduler;
   readonly log: Log;
   readonly meter: Meter;
+  /** Absent: there is no audit log. */
+  readonly audit?: Audit | undefined;
 }
 
 /** One put or delete of a write batch. */

@@ -2,8 +2,9 @@ import { closeSync, constants, fstatSync, openSync, write, writeSync } from "nod
 import { Socket } from "node:net";
 
 /** Where lines go: 1 (stdout), 2 (stderr), or a file that is appended to. */
-export type LogTarget = 1 | 2 | { readonly file: string };
+export type LogTarget = 1 | 2 | { readonly file: string; readonly mode?: number };
 
+const NEWLINE = 0x0a;
 const RETRY_MS = 50;
 /** An unread pipe must not hold up an exit for longer. */
 const FLUSH_WITHIN_MS = 200;
@@ -17,7 +18,7 @@ const FLUSH_WITHIN_MS = 200;
  */
 export class LogSink {
   #fd: number;
-  readonly #file: string | null;
+  readonly #file: Exclude<LogTarget, number> | null;
   /** Of a file that was opened anew while a write to it was under way. */
   #formerFd: number | null = null;
   readonly #ownsFd: boolean;
@@ -28,13 +29,17 @@ export class LogSink {
   #writing = false;
   #closed = false;
   #dropped = 0;
+  readonly #onDropped: (lines: number) => void;
+  /** The last write ended inside a line. */
+  #midLine = false;
   #idle: (() => void)[] = [];
 
   /** @param bytesMax most bytes that wait for a reader; lines beyond are dropped. */
-  constructor(target: LogTarget, bytesMax = 1024 * 1024) {
+  constructor(target: LogTarget, bytesMax = 1024 * 1024, onDropped: (lines: number) => void = () => {}) {
+    this.#onDropped = onDropped;
     const { fd, owns } = openTarget(target);
     this.#fd = fd;
-    this.#file = typeof target === "object" ? target.file : null;
+    this.#file = typeof target === "object" ? target : null;
     this.#ownsFd = owns;
     this.#bytesMax = bytesMax;
     this.#socket = !owns && fstatSync(fd).isSocket() ? new Socket({ fd, readable: false }) : null;
@@ -51,16 +56,15 @@ export class LogSink {
   write(line: string): void {
     const bytes = Buffer.from(line);
     const queued = this.#socket === null ? this.#waitingBytes : this.#socket.writableLength;
-    if (this.#closed || queued + bytes.length > this.#bytesMax) {
-      this.#dropped++;
-      return;
-    }
+    if (this.#closed || queued + bytes.length > this.#bytesMax) return this.#drop(1);
     if (this.#socket !== null) {
       this.#socket.write(bytes);
       return;
     }
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    // What is left of a line that the disk did not take whole must not spoil this one.
+    const next = this.#midLine && this.#waiting.length === 0 ? Buffer.from(`\n${line}`) : bytes;
+    this.#waiting.push(next);
+    this.#waitingBytes += next.length;
     this.#pump();
   }
 
@@ -85,16 +89,14 @@ export class LogSink {
         this.#taken(writeSync(this.#fd, bytes));
       }
     } catch {
-      this.#dropped += this.#waiting.length;
-      this.#waiting = [];
-      this.#waitingBytes = 0;
+      this.#abandon();
     }
   }
 
   /** Goes on in a new file where the old one was moved away. Throws when that cannot be opened; the old one stays then. */
   reopen(): void {
     if (this.#file === null || this.#closed) return;
-    const fd = openSync(this.#file, "a");
+    const fd = openFile(this.#file);
     if (this.#writing && this.#formerFd === null) this.#formerFd = this.#fd;
     else closeSync(this.#fd);
     this.#fd = fd;
@@ -134,19 +136,35 @@ export class LogSink {
     const first = this.#waiting[0];
     if (first === undefined) return;
     this.#waitingBytes -= bytes;
+    if (bytes > 0) this.#midLine = first[bytes - 1] !== NEWLINE;
     if (bytes >= first.length) this.#waiting.shift();
     else this.#waiting[0] = first.subarray(bytes);
   }
 
   #abandon(): void {
-    this.#dropped += this.#waiting.length;
+    const lines = Buffer.concat(this.#waiting).toString("latin1").split("\n");
     this.#waiting = [];
     this.#waitingBytes = 0;
+    this.#drop(lines.filter((line) => line !== "").length);
+  }
+
+  #drop(lines: number): void {
+    this.#dropped += lines;
+    this.#onDropped(lines);
   }
 }
 
+/** It may be a named pipe. */
+function openFile({ file, mode }: Exclude<LogTarget, number>): number {
+  return openSync(
+    file,
+    constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK,
+    mode,
+  );
+}
+
 function openTarget(target: LogTarget): { fd: number; owns: boolean } {
-  if (typeof target === "object") return { fd: openSync(target.file, "a"), owns: true };
+  if (typeof target === "object") return { fd: openFile(target), owns: true };
   const stat = fstatSync(target);
   if (!stat.isFIFO() && !stat.isCharacterDevice()) return { fd: target, owns: false };
   try {

@@ -33,7 +33,7 @@ function serve(streamInFlightMax: number) {
   const coordinator = {
     config: { streamInFlightMax },
     executeWith: (_command: v1.ICommand, _deadline: undefined, done: Done) => void begun.push(done),
-    query: () => Promise.resolve({ revision: 5 }),
+    queryFor: () => Promise.resolve({ revision: 5 }),
   } as unknown as Coordinator;
   const call = new FakeCall();
   new CallStream(coordinator, call as never);

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { fill, ScaledState } from "../../bench/scale/state.js";
 import { planTransfer } from "../../src/coordinator/transfer-plan.js";
+import { subjectOf } from "../../src/access/subject.js";
+import { View } from "../../src/access/views.js";
 import {
   listHandles,
   listLocks,
@@ -11,6 +13,8 @@ import {
 } from "../../src/node/admin/lists.js";
 import type { StateView } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
+
+const VIEW = new View(subjectOf({}), () => []);
 
 /** HANDLES=1000000 runs it at full size. */
 const HANDLES = Number(process.env["HANDLES"] ?? 100_000);
@@ -65,11 +69,11 @@ describe("a look at a cluster with many open files", function () {
   });
 
   const looks: Readonly<Record<string, (state: StateView, pause: Pause) => unknown>> = {
-    nodes: (all) => listNodes(all, {}),
-    sessions: (all) => listSessions(all, {}),
-    "a page of handles": (all, pause) => listHandles(all, {}, pause),
-    "a handle that is not there": (all, pause) => listHandles(all, { id: "ff" }, pause),
-    "the locks of all": (all, pause) => listLocks(all, {}, pause),
+    nodes: (all) => listNodes(all, {}, VIEW),
+    sessions: (all) => listSessions(all, {}, VIEW),
+    "a page of handles": (all, pause) => listHandles(all, {}, VIEW, pause),
+    "a handle that is not there": (all, pause) => listHandles(all, { id: "ff" }, VIEW, pause),
+    "the locks of all": (all, pause) => listLocks(all, {}, VIEW, pause),
     "the plan of a drain": (all) => planTransfer(all, { node: "n1", drain: true }, 1),
     "the plan of a share's move": (all) => planTransfer(all, { share: "demo", to: "n2" }, 1),
   };
@@ -84,20 +88,20 @@ describe("a look at a cluster with many open files", function () {
   it("holds the node for a few records only: thousands of sessions without a file", async () => {
     const sessions = 3 * SLICE;
     const touches = new Touches(fill({ sessions, handlesPerSession: 0 }, () => {}).machine);
-    await listHandles(touches.view, {}, touches.pause);
+    await listHandles(touches.view, {}, VIEW, touches.pause);
     // They are put in order in one go; what each has open is looked for in slices.
     assert.ok(touches.most <= sessions + SLICE, `${touches.most} without a pause`);
   });
 
   it("counts what a node has, and lists each handle once, in pages", async () => {
-    const [first] = listNodes(state, { id: "n1" }).extras ?? [];
+    const [first] = listNodes(state, { id: "n1" }, VIEW).extras ?? [];
     assert.deepEqual(first, { name: "n1", sessions: SESSIONS, handles: HANDLES, keys: 0 });
     const seen = new Set<string>();
     let pageToken = "";
     const inSession = HANDLES / SESSIONS;
     for (let pages = 0; pages < 12; pages++) {
       const request: v1.IListRecordsRequest = { pageToken, limit: 999 };
-      const page = await listHandles(state, request, () => Promise.resolve());
+      const page = await listHandles(state, request, VIEW, () => Promise.resolve());
       for (const { id } of page.handles ?? []) seen.add(Buffer.from(id ?? []).toString("hex"));
       pageToken = page.nextPageToken ?? "";
       assert.equal(seen.size, 999 * (pages + 1));
@@ -146,7 +150,7 @@ describe("a page of handles with leases", () => {
 
   it("names each lease once, and looks for them in a turn of its own", async () => {
     const touches = new Touches(leased());
-    const page = await listHandles(touches.view, {}, touches.pause);
+    const page = await listHandles(touches.view, {}, VIEW, touches.pause);
     assert.deepEqual(page.handles?.[0]?.id, new Uint8Array(named(2, 1)));
     assert.equal(page.handles?.length, 1_000);
     assert.equal(page.leases?.length, 500);

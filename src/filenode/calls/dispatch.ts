@@ -15,6 +15,7 @@ import { closeCall, openCall, reconnectCall } from "./open.js";
 import { callInPassing, openInPassing } from "./passing.js";
 import { putCall, stageCall } from "./put.js";
 import { resolveCall } from "./resolve.js";
+import { authorize } from "./rights.js";
 
 /** Hands a request to what serves it. The most frequent kinds come first. */
 export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
@@ -23,7 +24,7 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   call.session.running.begin();
   call.counted.push(call.session.running);
   try {
-    return await run(core, call, request);
+    return await run(core, call, authorize(core, call, request));
   } finally {
     call.session.running.end();
   }

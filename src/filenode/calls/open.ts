@@ -17,7 +17,7 @@ import { openHeld } from "./open-held.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./resolve.js";
-import { accessFor, shareFor, useOf } from "./rights.js";
+import { shareFor, useOf } from "./rights.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
 /**
@@ -33,15 +33,13 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
   await refuseOtherSpelling(vfs, asked);
   if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
   if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
-  const desiredAccess = accessFor(core, call.session, request);
-  const wish = desiredAccess === request.desiredAccess ? request : { ...request, desiredAccess };
   const ignoreCase = request.ignoreCase ?? false;
   const askedPath = ignoreCase && (await core.hasLevel(2)) ? asked : "";
   const handleId = request.handleId?.length
     ? checkGuid(request.handleId, "handle id")
     : core.options.runtime.random.bytes(limits.guidBytes);
   if (request.unrecorded) {
-    const held = await openHeld(core, call, { request: wish, path: asked, handleId, vfs });
+    const held = await openHeld(core, call, { request, path: asked, handleId, vfs });
     if (held !== null) return held;
   }
   const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
@@ -53,9 +51,9 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     if (stat === null && request.disposition !== v1.Disposition.OPEN)
       shareFor(core, call.session, share, "write");
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
-    if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(wish, stat)))) continue;
+    if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
-      const permitted = stat === null ? wish : await permittedOpen(vfs, path, stat, wish);
+      const permitted = stat === null ? request : await permittedOpen(vfs, path, stat, request);
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
       if (askedPath !== "" && command.openHandle) command.openHandle.askedPath = askedPath;
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;

@@ -1,16 +1,45 @@
-import { access } from "../../wire/access.js";
+import { FILE_REQUESTS, OPEN_FIELDS } from "../../access/table.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { v1 } from "../../wire/index.js";
+import type { ShareRight, Vfs } from "../api.js";
 import type { NodeCore } from "../core.js";
 import type { OwnedSession } from "../sessions.js";
+import type { Call } from "./call.js";
+import { targetOf } from "./target.js";
+
+type Use = "read" | "write";
+
+/**
+ * Holds a call to its row in the authorization table, by the rights of this moment. Throws ACCESS_DENIED; answers the request as
+ * it is to be served.
+ */
+export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest): v1.IFileRequest {
+  if (core.options.rights === undefined) return request;
+  const target = targetOf(call.session, call.channel, request);
+  // Without a body, a share or an open handle, it is refused by what serves it.
+  if (target?.share === undefined) return request;
+  const who = FILE_REQUESTS[target.kind];
+  if (who === "client") return request;
+  const { open, lock } = request;
+  const writes = who !== "reader" || (open && useOf(open) === "write") || lock?.elements?.some(isExclusive);
+  const right = need(core, call.session, target.share, writes ? "write" : "read");
+  return open && right === "read" ? copyOf(request, { open: forReader(open) }) : request;
+}
+
+const isExclusive = ({ exclusive, unlock }: v1.ILockElement): boolean => !!exclusive && !unlock;
 
 /** A share for a call that reads it, or changes something there; throws ACCESS_DENIED without the right to do so. */
-export function shareFor(core: NodeCore, session: OwnedSession, share: string, use: "read" | "write"): Vfs {
-  const vfs = core.vfs(share);
+export function shareFor(core: NodeCore, session: OwnedSession, share: string, use: Use): Vfs {
+  if (!core.options.shares.has(share)) throw unknownShare(core, session, share);
+  need(core, session, share, use);
+  return core.vfs(share);
+}
+
+function need(core: NodeCore, session: OwnedSession, share: string, use: Use): ShareRight {
   const principal = session.record.principal ?? "";
   const right = core.rightOf(principal, share);
-  if (right === "write" || right === use) return vfs;
+  if (right === "write" || right === use) return right;
   throw new HoldfastError(
     ErrorCode.ACCESS_DENIED,
     `${principal} may ${right === "read" ? "only read" : "not use"} share ${share}`,
@@ -18,31 +47,23 @@ export function shareFor(core: NodeCore, session: OwnedSession, share: string, u
   );
 }
 
-/** Rights by which something may be changed. */
-const CHANGING =
-  access.writeData |
-  access.appendData |
-  access.writeEa |
-  access.writeAttributes |
-  access.delete |
-  access.writeDac |
-  access.writeOwner |
-  access.genericWrite |
-  access.genericAll;
-
-/** Dispositions that leave an existing file as it is. */
-const LEAVING: ReadonlySet<v1.Disposition> = new Set([v1.Disposition.OPEN, v1.Disposition.OPEN_IF]);
-
-/** What an open is to the share, if a file is there. */
-export function useOf({ desiredAccess, disposition, deleteOnClose }: v1.IOpenRequest): "read" | "write" {
-  const changes = ((desiredAccess ?? 0) & CHANGING) !== 0 || deleteOnClose === true;
-  return changes || !LEAVING.has(disposition ?? 0) ? "write" : "read";
+function unknownShare(core: NodeCore, session: OwnedSession, share: string): HoldfastError {
+  const principal = session.record.principal ?? "";
+  const own = [...core.options.shares.keys()].filter((name) => core.rightOf(principal, name) !== "none");
+  return new HoldfastError(ErrorCode.UNKNOWN_SHARE, `no share ${JSON.stringify(share)} on ${core.node}`, {
+    next: `use one of: ${own.join(", ")}`,
+  });
 }
 
-/** "As much as I may" is less for a principal that may only read. */
-export function accessFor(core: NodeCore, session: OwnedSession, request: v1.IOpenRequest): number {
-  const asked = request.desiredAccess ?? 0;
-  const all = (asked & access.maximumAllowed) !== 0;
-  if (!all || core.rightOf(session.record.principal ?? "", request.share ?? "") === "write") return asked;
-  return ((asked & ~access.maximumAllowed) | access.genericRead | access.genericExecute) >>> 0;
+const ROWS = Object.values(OPEN_FIELDS).filter((row) => row !== "reader");
+
+/** What an open is to the share, if a file is there. */
+export function useOf(open: v1.IOpenRequest): Use {
+  return ROWS.some((row) => "forWriters" in row && row.forWriters(open)) ? "write" : "read";
+}
+
+function forReader(open: v1.IOpenRequest): v1.IOpenRequest {
+  const narrowed = copyOf(open);
+  for (const row of ROWS) if ("forReaders" in row) Object.assign(narrowed, row.forReaders(open));
+  return narrowed;
 }

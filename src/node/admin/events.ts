@@ -1,4 +1,5 @@
 import type { ServerWritableStream } from "@grpc/grpc-js";
+import type { View } from "../../access/views.js";
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
 import type { v1 } from "../../wire/index.js";
@@ -28,18 +29,20 @@ const BARRIER_MS = 300;
 export async function streamEvents(
   parts: EventParts,
   call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>,
+  view: View,
 ): Promise<void> {
   await parts.replica.readBarrier(parts.clock.monotonicMs() + BARRIER_MS).catch(() => undefined);
   if (call.cancelled) return;
   const request = call.request;
   const kinds = new Set(request.kinds ?? []);
   const limit = request.limit === 0 ? limits.eventsKeptMax : (request.limit ?? limits.eventsKeptMax);
-  const wanted = (event: v1.IEvent) => kinds.size === 0 || kinds.has(event.kind ?? "");
+  const wanted = (event: v1.IEvent) =>
+    (kinds.size === 0 || kinds.has(event.kind ?? "")) && view.hasEvent(event);
   const from = Number(request.fromRevision ?? 0);
   const kept = parts.events.from(from);
   const { state, appliedIndex } = parts.replica;
   const shares = state.cluster().shares.map(({ name }) => name ?? "");
-  const shown = (event: v1.IEvent) => trimmed(event, shares);
+  const shown = (event: v1.IEvent) => trimmed(view.event(event), shares);
   const oldest = Number(parts.events.from(0).events[0]?.revision ?? appliedIndex + 1);
   const past = pastFailovers(state.failovers(), from, oldest);
   let chosen = [...past, ...kept.events].filter(wanted);

@@ -1,10 +1,11 @@
+import type { View } from "../../access/views.js";
 import { leasesOf } from "../../coordinator/state-queries.js";
 import { theSession } from "../../coordinator/transfer-plan.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { requireShare, unknownNode } from "../../coordinator/index.js";
-import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../../state/index.js";
+import type { HandleRecord, SessionRecord, StateView } from "../../state/index.js";
 
 /** Sessions and handles looked at before others get a turn: a listing may not hold up the event loop. */
 export const SLICE = 1_000;
@@ -49,14 +50,14 @@ function sessionsAfter(state: StateView, request: v1.IListRecordsRequest, from: 
 }
 
 /** The file nodes, with what each owns. */
-export function listNodes(state: StateView, request: v1.IListRecordsRequest): v1.IListNodesReply {
+export function listNodes(state: StateView, request: v1.IListRecordsRequest, view: View): v1.IListNodesReply {
   const wanted = request.filterNode || request.id || "";
-  const nodes: NodeRecord[] = [];
+  const nodes: v1.INodeRecord[] = [];
   const extras: v1.INodeExtra[] = [];
   for (const node of state.nodes()) {
     const name = node.name;
     if (wanted !== "" && name !== wanted) continue;
-    nodes.push(node);
+    nodes.push(view.node(node));
     extras.push({ name, ...state.loadOf(name) });
   }
   if (wanted !== "" && nodes.length === 0) throw unknownNode(state, wanted);
@@ -64,9 +65,13 @@ export function listNodes(state: StateView, request: v1.IListRecordsRequest): v1
 }
 
 /** Sessions, page by page, with the number of their open handles. */
-export function listSessions(state: StateView, request: v1.IListRecordsRequest): v1.IListSessionsReply {
+export function listSessions(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  view: View,
+): v1.IListSessionsReply {
   const size = pageSize(request);
-  const sessions: SessionRecord[] = [];
+  const sessions: v1.ISessionRecord[] = [];
   const handleCounts: number[] = [];
   let next = "";
   for (const session of sessionsAfter(state, request, tokenOf(request).session)) {
@@ -74,30 +79,27 @@ export function listSessions(state: StateView, request: v1.IListRecordsRequest):
       next = String(session.id);
       break;
     }
-    sessions.push(withoutSecret(session));
+    sessions.push(view.session(session));
     handleCounts.push(state.openHandleCountOf(session.id));
   }
   return { sessions, handleCounts, nextPageToken: next };
-}
-
-/** The resume token is the client's secret: a program that has it passes for the client. */
-function withoutSecret(session: SessionRecord): SessionRecord {
-  return { ...session, resumeToken: new Uint8Array(0) };
 }
 
 /** Handles by session and id, page by page, with the sessions and leases that they belong to. */
 export async function listHandles(
   state: StateView,
   request: v1.IListRecordsRequest,
+  view: View,
   pause: Pause,
 ): Promise<v1.IListHandlesReply> {
-  const wanted = (handle: HandleRecord) => request.includeClosed === true || handle.state !== CLOSED;
+  const wanted = (handle: HandleRecord) =>
+    (request.includeClosed === true || handle.state !== CLOSED) && view.has(handle);
   const page = await handlePage(state, request, wanted, pause);
   await pause();
   return {
-    handles: page.items,
-    sessions: sessionsOf(state, page.items),
-    leases: leasesOf(state, page.items),
+    handles: page.items.map(view.handle),
+    sessions: sessionsOf(state, page.items).map(view.session),
+    leases: leasesOf(state, page.items).map(view.lease),
     nextPageToken: page.next,
   };
 }
@@ -106,17 +108,23 @@ export async function listHandles(
 export async function listLocks(
   state: StateView,
   request: v1.IListRecordsRequest,
+  view: View,
   pause: Pause,
 ): Promise<v1.IListLocksReply> {
-  const wanted = (handle: HandleRecord) => handle.state !== CLOSED && handle.locks.length > 0;
+  const wanted = (handle: HandleRecord) =>
+    handle.state !== CLOSED && handle.locks.length > 0 && view.has(handle);
   const page = await handlePage(state, request, wanted, pause);
-  return { handles: page.items, sessions: sessionsOf(state, page.items), nextPageToken: page.next };
+  return {
+    handles: page.items.map(view.handle),
+    sessions: sessionsOf(state, page.items).map(view.session),
+    nextPageToken: page.next,
+  };
 }
 
 /** Those that the handles belong to, each once. */
 function sessionsOf(state: StateView, handles: readonly HandleRecord[]): SessionRecord[] {
   const ids = new Set(handles.map((handle) => handle.sessionId));
-  return [...ids].flatMap((id) => state.session(id) ?? []).map(withoutSecret);
+  return [...ids].flatMap((id) => state.session(id) ?? []);
 }
 
 /**

@@ -5,7 +5,9 @@ import type {
   ServerWritableStream,
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import type { Transfers } from "../../coordinator/index.js";
+import { subjectOf } from "../../access/subject.js";
+import type { View } from "../../access/views.js";
+import { type Transfers, viewOf } from "../../coordinator/index.js";
 import type { RefusedOpen } from "../../filenode/refused-opens.js";
 import { levelOf } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -16,7 +18,6 @@ import { listFailovers, listHandles, listLocks, listNodes, listOperations, listS
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
 import { changeMembersPatiently, listMembers, moveLeader } from "./members.js";
-import type { OperatorGate } from "./operator-gate.js";
 import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
 import { type EventParts, streamEvents } from "./events.js";
 import { listWaits } from "./waits.js";
@@ -26,8 +27,6 @@ import { typedPaths } from "./typed-paths.js";
 export interface AdminParts extends SnapshotParts, EventParts {
   readonly leaders: LeaderLog;
   readonly transfers: Transfers;
-  /** Asked before each call that changes something, or gives secrets away. */
-  readonly operatorGate: OperatorGate;
   nodeState(): v1.INodeState;
   /** Clients that this node has refused a file since others have it. */
   refusedOpens(): readonly RefusedOpen[];
@@ -35,78 +34,99 @@ export interface AdminParts extends SnapshotParts, EventParts {
   usedNumbers(): readonly number[];
 }
 
-/** The gRPC handlers of the Admin service. */
+/** The gRPC handlers of the Admin service. Who may call which is in the authorization table. */
 export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   const { replica, transfers } = parts;
   const deadline = () => parts.clock.monotonicMs() + parts.timeoutMs;
+  const viewFor = (call: object) => viewOf(subjectOf(call), replica);
   /** A reading call: linearizable unless the caller takes what this node has. */
   const read =
-    <Reply extends object>(list: (request: v1.IListRecordsRequest) => Reply | Promise<Reply>) =>
-    async (request: v1.IListRecordsRequest): Promise<Reply> => {
+    <Reply extends object>(list: (request: v1.IListRecordsRequest, view: View) => Reply | Promise<Reply>) =>
+    async (request: v1.IListRecordsRequest, call: object): Promise<Reply> => {
+      requireSight(call, request.filterShare);
       if (request.stale !== true) await replica.readBarrier(deadline());
       // A long list is made in slices: it is at least as new as this.
       const asOf = { revision: replica.appliedIndex, clusterTimeMs: replica.clusterTimeMs() };
-      return { ...(await list(request)), ...asOf };
+      return { ...(await list(request, viewFor(call))), ...asOf };
     };
   const command = async (body: v1.ICommand): Promise<v1.ICommandResult> => {
     const result = await replica.propose(body, { deadlineMs: deadline() });
     if (result.error) throw HoldfastError.fromDetail(result.error);
     return result;
   };
-  /** A call that changes the cluster: for operators alone, where the node tells them apart. */
-  const changing = <Request, Reply>(method: string, run: (request: Request) => Promise<Reply>) =>
-    unary((request: Request, call) => {
-      parts.operatorGate(method, call);
-      return run(request);
-    });
   const world = {
     nowMs: () => parts.clock.monotonicMs(),
     sleep: (ms: number) => sleep(ms),
   };
   return {
-    GetStatus: unary(async () => parts.nodeState()),
-    ListNodes: unary(read((request) => listNodes(replica.state, request))),
-    ListSessions: unary(read((request) => listSessions(replica.state, request))),
-    ListHandles: unary(read((request) => listHandles(replica.state, request, othersFirst))),
-    ListLocks: unary(read((request) => listLocks(replica.state, request, othersFirst))),
-    ListWaits: unary(read(() => listWaits(replica.state, parts.refusedOpens(), parts.clock.monotonicMs()))),
-    ListFailovers: unary(read((request) => listFailovers(replica.state, request))),
+    GetStatus: unary(async (_request, call) => stateFor(parts.nodeState(), viewFor(call))),
+    ListNodes: unary(read((request, view) => listNodes(replica.state, request, view))),
+    ListSessions: unary(read((request, view) => listSessions(replica.state, request, view))),
+    ListHandles: unary(read((request, view) => listHandles(replica.state, request, view, othersFirst))),
+    ListLocks: unary(read((request, view) => listLocks(replica.state, request, view, othersFirst))),
+    ListWaits: unary(
+      read((_request, view) => {
+        const { waits } = listWaits(replica.state, parts.refusedOpens(), parts.clock.monotonicMs());
+        return { waits: waits?.filter(view.has) ?? [] };
+      }),
+    ),
+    ListFailovers: unary(
+      read((request, view) => ({
+        failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],
+      })),
+    ),
     ListOperations: unary(read((request) => listOperations(replica.state, request))),
     ListMembers: unary(read(() => listMembers(replica))),
-    ScheduleNode: changing("ScheduleNode", (request: v1.IScheduleNode) => command({ scheduleNode: request })),
-    PauseTakeovers: changing("PauseTakeovers", (request: v1.IPauseTakeovers) => {
+    ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
+    PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
       if (levelOf(replica.state.cluster()) < 2)
         throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that knows no pause", {
           next: "holdfast status -o wide shows which; upgrade it",
         });
       return command({ pauseTakeovers: request });
     }),
-    PlanTransfer: unary((request: v1.ITransferRequest) => transfers.plan(request)),
-    Transfer: changing("Transfer", (request: v1.ITransferRequest) => transfers.begin(request)),
-    CancelOperation: changing("CancelOperation", (request: v1.IOperationRequest) =>
-      transfers.cancel(request),
-    ),
-    CloseHandle: changing("CloseHandle", (request: v1.IForceClose) =>
-      closeHandle(parts, request, world.sleep),
-    ),
-    MoveLeader: changing("MoveLeader", (request: v1.IMoveLeaderRequest) => {
+    PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
+      requireSight(call, request.share);
+      return planFor(await transfers.plan(request), viewFor(call));
+    }),
+    Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
+    CancelOperation: unary((request: v1.IOperationRequest) => transfers.cancel(request)),
+    CloseHandle: unary((request: v1.IForceClose) => closeHandle(parts, request, world.sleep)),
+    MoveLeader: unary((request: v1.IMoveLeaderRequest) => {
       parts.leaders.asked(request.to ?? "", request.reason ?? "");
       return moveLeader(replica, request, world, parts.timeoutMs);
     }),
-    Explain: unary((request: v1.IExplainRequest) => explained(parts, request)),
-    ChangeMembers: changing("ChangeMembers", (request: v1.IChangeMembersRequest) =>
+    Explain: unary((request: v1.IExplainRequest, call) => explained(parts, request, viewFor(call))),
+    ChangeMembers: unary((request: v1.IChangeMembersRequest) =>
       changeMembersPatiently(replica, request, world, parts.usedNumbers()),
     ),
-    SaveSnapshot: (call: ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>) => {
-      try {
-        parts.operatorGate("SaveSnapshot", call);
-        void saveSnapshot(parts, call);
-      } catch (error) {
-        call.emit("error", toServiceError(error));
-      }
-    },
+    SaveSnapshot: (call: ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>) =>
+      void saveSnapshot(parts, call),
     ListEvents: (call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>) =>
-      void streamEvents(parts, call),
+      void streamEvents(parts, call, viewFor(call)),
+  };
+}
+
+/** Throws for a share that the caller may not use; the same for one that is not there, whose error would list the others. */
+function requireSight(call: object, share: string | null | undefined): void {
+  const subject = subjectOf(call);
+  if (!share || subject.sees(share)) return;
+  const text = `${subject.principal} may not use a share ${JSON.stringify(share)}`;
+  throw new HoldfastError(ErrorCode.ACCESS_DENIED, text, {
+    next: "holdfast files ls shows those that it may",
+  });
+}
+
+function stateFor(state: v1.INodeState, view: View): v1.INodeState {
+  return { ...state, errors: state.errors?.map(view.text) ?? [] };
+}
+
+function planFor(plan: v1.ITransferPlan, view: View): v1.ITransferPlan {
+  return {
+    ...plan,
+    candidates: plan.candidates?.map((each) => ({ ...each, reason: view.text(each.reason) })) ?? [],
+    blockers: plan.blockers?.map(view.text) ?? [],
+    notes: plan.notes?.filter(view.mayRead) ?? [],
   };
 }
 
@@ -114,7 +134,11 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
 const EXPLAIN_BARRIER_MS = 1_000;
 
 /** Explains from a state as new as any answer so far; without a quorum, when it is needed most, from this node's own. */
-async function explained(parts: AdminParts, request: v1.IExplainRequest): Promise<v1.IExplainReply> {
+async function explained(
+  parts: AdminParts,
+  request: v1.IExplainRequest,
+  view: View,
+): Promise<v1.IExplainReply> {
   const { replica, clock, leaders } = parts;
   let alone = request.stale === true;
   if (!alone && request.kind !== "leader") {
@@ -126,7 +150,8 @@ async function explained(parts: AdminParts, request: v1.IExplainRequest): Promis
   }
   const world = {
     state: replica.state,
-    events: parts.events.from(0).events,
+    events: parts.events.from(0).events.filter(view.hasEvent),
+    shows: view.has,
     nowMs: replica.clusterTimeMs(),
     leadership: leaders.view(),
   };
@@ -134,13 +159,16 @@ async function explained(parts: AdminParts, request: v1.IExplainRequest): Promis
   const zeroWallMs = replica.state.cluster().zeroWallMs;
   // What records tell has cluster time alone: right but for the time without a leader since.
   const shares = replica.state.cluster().shares.map(({ name }) => name ?? "");
-  const dated = reply.steps?.map((step) => ({
-    ...step,
-    text: typedPaths(step.text ?? "", shares),
-    wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
-  }));
-  const marked = alone ? `${reply.summary} (From this node alone, without a quorum.)` : reply.summary;
-  return { ...reply, steps: dated ?? [], summary: marked ?? "", clusterTimeMs: Math.round(world.nowMs) };
+  const dated = reply.steps
+    ?.filter(({ text }) => view.mayRead(text))
+    .map((step) => ({
+      ...step,
+      text: typedPaths(step.text ?? "", shares),
+      wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
+    }));
+  const summary = view.text(reply.summary);
+  const marked = alone ? `${summary} (From this node alone, without a quorum.)` : summary;
+  return { ...reply, steps: dated ?? [], summary: marked, clusterTimeMs: Math.round(world.nowMs) };
 }
 
 /** A unary handler from an async function; what it throws travels with its typed detail. */

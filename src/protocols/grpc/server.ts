@@ -54,6 +54,7 @@ export function fileServiceHandlers(parts: FileServiceParts): {
   const peerOf = (call: { readonly metadata: Metadata; getPeer(): string }): PeerInfo => ({
     principal: parts.principalOf(call),
     address: call.getPeer(),
+    protocol: "grpc",
   });
 
   /** A call inside a session: `wrap` makes the stream's form of the request, `pick` takes the reply out of the answer. */

@@ -22,7 +22,7 @@ const HANDLE_KINDS: ReadonlySet<string> = new Set([
 /** Why a handle is where it is: its own steps and, since ownership is its session's, those that moved or cut that. */
 export function explainHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {
   const handle = world.state.handle(Buffer.from(idHex, "hex"));
-  if (handle === undefined) return goneHandle(world, idHex);
+  if (handle === undefined || world.shows?.(handle) === false) return goneHandle(world, idHex);
   const session = world.state.session(handle.sessionId);
   const chain = handleChain(world, idHex, handle);
   const { text, next, steps } = stateOf(world, handle, session);

@@ -6,6 +6,8 @@ export interface ExplainWorld {
   readonly state: StateView;
   /** Events that this node has kept, oldest first. They begin at its start or at its latest snapshot. */
   readonly events: readonly v1.IEvent[];
+  /** False for a handle that the caller may not see. Absent: it sees all. */
+  readonly shows?: (handle: v1.IHandleRecord) => boolean;
   /** Cluster time in ms. */
   readonly nowMs: number;
   readonly leadership: LeadershipView;

@@ -1,0 +1,84 @@
+import type { Audit } from "../runtime/audit.js";
+import { provenName } from "../wire/caller.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { Who } from "./table.js";
+
+/** Who is who, at this moment. It is asked at each call, so that a change needs no restart. */
+export interface Policy {
+  isMember(name: string): boolean;
+  /** Named in this node's `cluster.members`. */
+  isConfigured(name: string): boolean;
+  isOperator(name: string): boolean;
+  /** False too for a share that this node has no rules of. */
+  mayUse(principal: string, share: string): boolean;
+}
+
+/** The caller of an RPC. */
+export class Subject {
+  constructor(
+    /** The name in its certificate. Null without TLS, where every caller counts as a member. */
+    readonly proven: string | null,
+    readonly address: string,
+    private readonly policy: Policy,
+    private readonly audit?: Audit,
+  ) {}
+
+  get principal(): string {
+    return this.proven ?? "anonymous";
+  }
+
+  is(who: Who): boolean {
+    const { proven, policy } = this;
+    if (who === "anybody" || who === "client") return true;
+    if (who !== "operator" && who !== "member" && who !== "peer") return false;
+    if (proven === null || policy.isMember(proven)) return true;
+    return who === "operator" ? policy.isOperator(proven) : who === "peer" && policy.isConfigured(proven);
+  }
+
+  /** Operators see all shares: they close what is open there, and a snapshot has it all. */
+  sees(share: string): boolean {
+    return this.is("operator") || this.policy.mayUse(this.principal, share);
+  }
+
+  /** Why it may not use `what`, which is for `who`; null when it may. */
+  refusal(who: Who, what: string): HoldfastError | null {
+    if (this.is(who)) return null;
+    const error = refusalOf(who, what, JSON.stringify(this.principal));
+    this.refused(what, error.message);
+    return error;
+  }
+
+  /** For the audit log. */
+  refused(action: string, error: string): void {
+    const { principal: user, address } = this;
+    this.audit?.note({ protocol: "grpc", user, address, action, result: "refused", error });
+  }
+}
+
+function refusalOf(who: Who, what: string, name: string): HoldfastError {
+  const denied = (text: string, next: string) =>
+    new HoldfastError(ErrorCode.PERMISSION_DENIED, `${what} ${text}`, { next });
+  if (who === "operator")
+    return denied(
+      `is for operators, and the certificate of ${name} is none of an operator's`,
+      "give an operator's with --tls-cert and --tls-key, or add the name to tls.operators of every node",
+    );
+  if (who === "member" || who === "peer")
+    return denied(
+      `is for the nodes of the cluster, and the certificate is ${name}'s`,
+      "holdfast members lists them; docs/file-servers.md has the calls for other file servers",
+    );
+  return denied("is not a call for clients or file servers", "docs/access.md says who may use what");
+}
+
+const NOBODY: Policy = {
+  isMember: () => false,
+  isConfigured: () => false,
+  isOperator: () => false,
+  mayUse: () => false,
+};
+
+/** The subject that the node's server has put on a call. At any other server a certificate has no rights. */
+export function subjectOf(call: object): Subject {
+  return (call as { subject?: Subject }).subject ?? new Subject(provenName(call), "", NOBODY);
+}

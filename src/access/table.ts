@@ -1,0 +1,323 @@
+/** Who may use what. The servers look each request up here, and refuse what has no row. docs/access.md explains the rows. */
+import { access } from "../wire/access.js";
+import { v1 } from "../wire/index.js";
+import { LeaseBit } from "../wire/lease-state.js";
+
+/**
+ * - anybody: needs no login.
+ * - client: has a certificate of the cluster's CA, or has logged in.
+ * - reader, writer: of the share that the request is about.
+ * - operator: named in `tls.operators`, or a member; at the console, named in `console.operators`.
+ * - member: a node of the cluster.
+ * - peer: a member, or named in `cluster.members`, since a node that joins has no state yet.
+ * - nobody: the cluster does it by itself, or an RPC of Admin does.
+ */
+export type Who = "anybody" | "client" | "reader" | "writer" | "operator" | "member" | "peer" | "nobody";
+
+type Rows<Name extends string = string> = Readonly<Record<Name, Who>>;
+type BodyOf<Message extends { body?: string | undefined }> = NonNullable<Message["body"]>;
+
+/** The row of a name that came from outside. */
+export function whoMay(rows: Rows | undefined, name: string): Who {
+  return rows !== undefined && Object.hasOwn(rows, name) ? (rows[name] as Who) : "nobody";
+}
+
+/** By service and method. What a client is shown is narrowed by `views.ts`. */
+export const RPCS: Readonly<Record<string, Rows>> = {
+  "holdfast.v1.Peer": { Link: "peer", InstallSnapshot: "peer" },
+  // Then by COMMANDS and QUERIES, and only in the name of the caller's certificate.
+  "holdfast.v1.Coordinator": {
+    Stream: "client",
+    Execute: "client",
+    Query: "client",
+    RegisterNode: "client",
+    ClaimKey: "client",
+    StoreKey: "client",
+    ReleaseKey: "client",
+    GetKey: "client",
+    BeginEffect: "client",
+    FinishEffect: "client",
+    Heartbeat: "client",
+    ReportEnd: "client",
+    Watch: "client",
+  },
+  "holdfast.v1.Witness": { Register: "client" },
+  // Then by FILE_REQUESTS.
+  "holdfast.v1.FileService": {
+    Session: "client",
+    OpenSession: "client",
+    ResumeSession: "client",
+    CloseSession: "client",
+    Call: "client",
+    Open: "client",
+    Reconnect: "client",
+    Close: "client",
+    Read: "client",
+    Write: "client",
+    Lock: "client",
+    Stat: "client",
+    List: "client",
+    Rename: "client",
+    Remove: "client",
+    MakeDirectory: "client",
+  },
+  "holdfast.v1.Admin": {
+    GetStatus: "client",
+    ListNodes: "client",
+    ListSessions: "client",
+    ListHandles: "client",
+    ListLocks: "client",
+    ListWaits: "client",
+    ListEvents: "client",
+    ListFailovers: "client",
+    ListOperations: "client",
+    ListMembers: "client",
+    PlanTransfer: "client",
+    Explain: "client",
+    Transfer: "operator",
+    CancelOperation: "operator",
+    ScheduleNode: "operator",
+    MoveLeader: "operator",
+    ChangeMembers: "operator",
+    CloseHandle: "operator",
+    PauseTakeovers: "operator",
+    SaveSnapshot: "operator",
+    ListUsers: "operator",
+    ChangeUser: "operator",
+    ImportUsers: "operator",
+  },
+  "grpc.health.v1.Health": { Check: "client", Watch: "client", List: "client" },
+  "grpc.reflection.v1.ServerReflection": { ServerReflectionInfo: "client" },
+  "grpc.reflection.v1alpha.ServerReflection": { ServerReflectionInfo: "client" },
+};
+
+/** Log commands sent to the Coordinator service. A client's are those of a foreign file server. */
+export const COMMANDS: Rows = {
+  batch: "client",
+  registerNode: "client",
+  nodeDown: "client",
+  claimKey: "client",
+  storeKey: "client",
+  releaseKey: "client",
+  beginEffect: "client",
+  finishEffect: "client",
+
+  openSession: "member",
+  connectSession: "member",
+  disconnectSession: "member",
+  closeSession: "member",
+  takeoverDone: "member",
+  openHandle: "member",
+  reconnectHandle: "member",
+  closeHandle: "member",
+  useHandle: "member",
+  setDisposition: "member",
+  lock: "member",
+  lockPrepared: "member",
+  cancelPending: "member",
+  ackLease: "member",
+  breakLeases: "member",
+  setBlob: "member",
+  freezeSession: "member",
+  moveSession: "member",
+  notePauses: "member",
+
+  initCluster: "nobody",
+  scheduleNode: "nobody",
+  removeNode: "nobody",
+  advanceTime: "nobody",
+  setMember: "nobody",
+  defineShare: "nobody",
+  continueTakeover: "nobody",
+  raiseLevel: "nobody",
+  beginAnew: "nobody",
+  pauseTakeovers: "nobody",
+  expireSession: "nobody",
+  expireHandle: "nobody",
+  expireBreak: "nobody",
+  expireKey: "nobody",
+  forceClose: "nobody",
+  beginOperation: "nobody",
+  endOperation: "nobody",
+  noteFailover: "nobody",
+  setUser: "nobody",
+};
+
+export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
+  key: "client",
+  nodes: "client",
+  owned: "client",
+  cluster: "client",
+  effects: "client",
+  operation: "client",
+  sessionId: "operator",
+  handleId: "operator",
+  file: "operator",
+  slot: "member",
+  handlesAwaiting: "member",
+  nameChangesBy: "member",
+};
+
+/** Calls of the file node, from every protocol. A client's concern its own session alone. */
+export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
+  write: "writer",
+  read: "reader",
+  // Then by OPEN_FIELDS.
+  open: "reader",
+  close: "client",
+  // An exclusive one is for writers: it stops reads.
+  lock: "reader",
+  stat: "reader",
+  list: "reader",
+  fetch: "reader",
+  space: "reader",
+  // For a handle that may write: writers.
+  reconnect: "reader",
+  setInfo: "writer",
+  rename: "writer",
+  remove: "writer",
+  makeDirectory: "writer",
+  link: "writer",
+  flush: "writer",
+  stage: "writer",
+  put: "writer",
+  // By name; by request id it names no share.
+  resolve: "writer",
+  attach: "client",
+  ackLease: "client",
+  cancel: "client",
+  ping: "client",
+  pauseReport: "client",
+  closeSession: "client",
+};
+
+/** A field whose values a reader may not all use: the open is refused, or goes on with less. */
+export type OpenRow =
+  | "reader"
+  | { readonly forWriters: (open: v1.IOpenRequest) => boolean }
+  | { readonly forReaders: (open: v1.IOpenRequest) => v1.IOpenRequest };
+
+/** Access bits by which something may be changed. */
+const CHANGING =
+  access.writeData |
+  access.appendData |
+  access.writeEa |
+  access.writeAttributes |
+  access.delete |
+  access.writeDac |
+  access.writeOwner |
+  access.genericWrite |
+  access.genericAll;
+
+export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${string}`>, OpenRow>> = {
+  context: "reader",
+  share: "reader",
+  path: "reader",
+  ignoreCase: "reader",
+  wantDirectory: "reader",
+  wantFile: "reader",
+  inPassing: "reader",
+  kind: "reader",
+  timeoutMs: "reader",
+  // The state holds these three to the principal, and refuses an id that was used.
+  createGuid: "reader",
+  closeMyOrphans: "reader",
+  handleId: "reader",
+  // A WebDAV lock is a blob on a handle that may write.
+  blob: "reader",
+  // These act only where the open creates, overwrites or writes.
+  fileAttributes: "reader",
+  sparesMarked: "reader",
+  putsOnly: "reader",
+  desiredAccess: {
+    forWriters: ({ desiredAccess }) => ((desiredAccess ?? 0) & CHANGING) !== 0,
+    forReaders: ({ desiredAccess }) => ({ desiredAccess: withoutMaximum(desiredAccess ?? 0) }),
+  },
+  // OPEN_IF is for writers once the file is found missing.
+  disposition: {
+    forWriters: ({ disposition }) =>
+      disposition !== v1.Disposition.OPEN && disposition !== v1.Disposition.OPEN_IF,
+  },
+  deleteOnClose: { forWriters: ({ deleteOnClose }) => deleteOnClose === true },
+  // Reading may need a file that stays as it is, but never that others do not read it.
+  shareMode: { forReaders: ({ shareMode }) => ({ shareMode: { ...shareMode, read: true } }) },
+  // Every other open would wait for a client that caches writes.
+  lease: { forReaders: ({ lease }) => ({ lease: lease ? withoutWriteCaching(lease) : null }) },
+  // It closes the handles of other clients.
+  appInstance: { forReaders: () => ({ appInstance: null }) },
+  // It has the directory delegated.
+  unrecorded: { forReaders: () => ({ unrecorded: false }) },
+};
+
+function withoutMaximum(asked: number): number {
+  if ((asked & access.maximumAllowed) === 0) return asked;
+  return ((asked & ~access.maximumAllowed) | access.genericRead | access.genericExecute) >>> 0;
+}
+
+/** No oplock caches handles without writes. */
+function withoutWriteCaching(lease: v1.ILeaseRequest): v1.ILeaseRequest {
+  const kept = lease.oplock ? LeaseBit.read : ~LeaseBit.write;
+  return { ...lease, state: (lease.state ?? 0) & kept };
+}
+
+/** Then by FILE_REQUESTS. The share is that of the tree; every user is a writer of IPC$. */
+export const SMB_COMMANDS: Rows = {
+  NEGOTIATE: "anybody",
+  SESSION_SETUP: "anybody",
+  ECHO: "anybody",
+  LOGOFF: "client",
+  // Of a share: readers.
+  TREE_CONNECT: "client",
+  TREE_DISCONNECT: "client",
+  CLOSE: "client",
+  CANCEL: "client",
+  OPLOCK_BREAK: "client",
+  CREATE: "reader",
+  READ: "reader",
+  LOCK: "reader",
+  IOCTL: "reader",
+  QUERY_DIRECTORY: "reader",
+  CHANGE_NOTIFY: "reader",
+  QUERY_INFO: "reader",
+  SET_INFO: "reader",
+  WRITE: "writer",
+  FLUSH: "writer",
+};
+
+/** The share is that of the URL. The destination of a COPY or MOVE is for writers. */
+export const WEBDAV_METHODS: Rows = {
+  OPTIONS: "anybody",
+  GET: "reader",
+  HEAD: "reader",
+  PROPFIND: "reader",
+  COPY: "reader",
+  PUT: "writer",
+  DELETE: "writer",
+  MKCOL: "writer",
+  MOVE: "writer",
+  PROPPATCH: "writer",
+  LOCK: "writer",
+  UNLOCK: "writer",
+};
+
+/** What an operator shows at the console: a password, the pass of a page, or the pass for one file. */
+export type Credential = "password" | "page" | "file";
+
+const OF_PAGES: readonly Credential[] = ["password", "page"];
+
+/** All are for operators, with one of these credentials. Files are used in the operator's name: then by FILE_REQUESTS. */
+export const CONSOLE_ROUTES = {
+  "GET /": ["password"],
+  "GET /pass": ["password"],
+  "GET /download-pass": OF_PAGES,
+  "GET /live": OF_PAGES,
+  "GET /open-files": OF_PAGES,
+  "GET /folder": OF_PAGES,
+  "GET /file": ["password", "file"],
+  "PUT /file": OF_PAGES,
+  "DELETE /file": OF_PAGES,
+  "POST /folder": OF_PAGES,
+  "POST /rename": OF_PAGES,
+  "POST /plan": OF_PAGES,
+  "POST /change": OF_PAGES,
+} as const satisfies Readonly<Record<string, readonly Credential[]>>;

@@ -1,0 +1,113 @@
+/** What a caller is shown of the state: only shares that it may use, and nothing by which it could pass for another client. */
+import { createHash } from "node:crypto";
+import type { v1 } from "../wire/index.js";
+import type { Subject } from "./subject.js";
+
+const NONE = new Uint8Array(0);
+
+/** Events that name no file and no user. */
+const ABOUT_NO_FILE = /^(cluster|member|failover|(node|session|key|operation)-.*)$/;
+
+export class View {
+  /** `shares`: the names of all that the cluster has. */
+  constructor(
+    private readonly subject: Subject,
+    private readonly shares: () => readonly string[],
+  ) {}
+
+  readonly has = ({ share }: { readonly share?: string | null }): boolean => this.subject.sees(share ?? "");
+
+  /** False for a text that names a share which the caller may not use, as `share NAME` or `NAME:path`. */
+  readonly mayRead = (text: string | null | undefined): boolean =>
+    this.subject.is("operator") ||
+    !this.shares().some((share) => names(text ?? "", share) && !this.subject.sees(share));
+
+  readonly text = (text: string | null | undefined): string =>
+    this.mayRead(text) ? (text ?? "") : "(about a share that you may not use)";
+
+  readonly session = (session: v1.ISessionRecord): v1.ISessionRecord => ({ ...session, resumeToken: NONE });
+
+  /** The blob may be a WebDAV lock's token; the other three let a client replay, take over or acknowledge in its place. */
+  readonly handle = (handle: v1.IHandleRecord): v1.IHandleRecord => {
+    const leaseKey = masked(handle.leaseKey);
+    if (handle.principal === this.subject.principal) return { ...handle, leaseKey };
+    return { ...handle, blob: NONE, createGuid: NONE, appInstance: null, leaseKey, leaseRequest: null };
+  };
+
+  readonly lease = (lease: v1.ILeaseRecord): v1.ILeaseRecord => ({
+    ...lease,
+    key: masked(lease.key),
+    parentKey: masked(lease.parentKey),
+  });
+
+  /** The shares of a foreign file server are not ours. */
+  readonly node = (node: v1.INodeRecord): v1.INodeRecord => {
+    if (node.foreign) return node;
+    const shares = (node.shares ?? []).filter((share) => this.subject.sees(share));
+    return { ...node, shares, reason: this.text(node.reason) };
+  };
+
+  readonly failover = (record: v1.IFailoverRecord): v1.IFailoverRecord => ({
+    ...record,
+    cause: this.text(record.cause),
+  });
+
+  readonly hasEvent = (event: v1.IEvent): boolean => {
+    if (this.subject.is("operator")) return true;
+    if (event.effect?.key) return true;
+    const about = event.handle ?? event.effect ?? event.fileLocks ?? event.lockPrepare;
+    if (about) return this.has(about);
+    if (event.kind === "share") return this.mayRead(event.text);
+    return !!event.seenBy || ABOUT_NO_FILE.test(event.kind ?? "");
+  };
+
+  readonly event = (whole: v1.IEvent): v1.IEvent => {
+    const event = { ...whole, text: this.text(whole.text) };
+    const { session, handle, effect, nodeRecord, failover, leaseBreak, pendingDone } = event;
+    if (failover) return { ...event, failover: this.failover(failover) };
+    if (session) return { ...event, session: this.session(session) };
+    if (handle) return { ...event, handle: this.handle(handle) };
+    if (effect) return { ...event, effect: this.effect(effect) };
+    if (nodeRecord) return { ...event, nodeRecord: this.node(nodeRecord) };
+    if (leaseBreak) return { ...event, leaseBreak: { ...leaseBreak, key: masked(leaseBreak.key) } };
+    if (pendingDone) return { ...event, pendingDone: this.pendingDone(pendingDone) };
+    return event;
+  };
+
+  answer(answer: v1.IStateAnswer): v1.IStateAnswer {
+    const { sessions, handles, leases, effects, pending, nodes, cluster } = answer;
+    const shares = cluster?.shares?.filter(({ name }) => this.subject.sees(name ?? "")) ?? [];
+    return {
+      ...answer,
+      sessions: sessions?.map(this.session) ?? [],
+      handles: handles?.filter(this.has).map(this.handle) ?? [],
+      leases: leases?.filter(this.has).map(this.lease) ?? [],
+      effects: effects?.filter((effect) => effect.key || this.has(effect)).map(this.effect) ?? [],
+      pending: pending?.filter(this.has).map((call) => ({ ...call, command: NONE })) ?? [],
+      nodes: nodes?.map(this.node) ?? [],
+      cluster: cluster ? { ...cluster, shares } : null,
+    };
+  }
+
+  /** The description of a put may hold the file's content. */
+  private readonly effect = (effect: v1.IEffectRecord): v1.IEffectRecord =>
+    effect.key ? effect : { ...effect, description: NONE, parentKey: masked(effect.parentKey) };
+
+  private pendingDone({ pendingId, result }: v1.IPendingDone): v1.IPendingDone {
+    return {
+      pendingId: pendingId ?? 0,
+      result: { error: result?.error ?? null, revision: result?.revision ?? 0 },
+    };
+  }
+}
+
+/** Equal keys stay equal, so that handles and leases can be joined. */
+function masked(key: Uint8Array | null | undefined): Uint8Array {
+  return key?.length ? createHash("sha256").update(key).digest().subarray(0, key.length) : NONE;
+}
+
+function names(text: string, share: string): boolean {
+  if (!text.includes(share)) return false;
+  const name = share.replace(/[.$^(){}[\]|*+?\\]/g, "\\$&");
+  return new RegExp(`(?<![\\w.-])(${name}:|(shares?|serve) ([^\\s,]+, )*"?${name}(?![\\w-]))`).test(text);
+}

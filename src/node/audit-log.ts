@@ -1,0 +1,83 @@
+import type { Audit, AuditEntry } from "../runtime/audit.js";
+import type { Clock, Log, PromMeter } from "../runtime/index.js";
+import { LogSink } from "../runtime/log-sink.js";
+import { shorten } from "../wire/text.js";
+import type { NodeConfig } from "./config.js";
+import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+
+/** Lines that wait for the disk; further ones are dropped. */
+export const AUDIT_BUFFER_BYTES_MAX = 4 * 1024 * 1024;
+/** Of one field: a client chooses most of them. No valid path is longer. */
+export const AUDIT_FIELD_MAX = 4096;
+
+const DROPPED = "audit_lines_dropped";
+
+interface AuditParts {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly meter: Pick<PromMeter, "count" | "describe">;
+}
+
+/** The audit log of a node, one JSON line for each entry; undefined where the configuration asks for none. */
+export function openAuditLog(
+  { name, audit }: Pick<NodeConfig, "name" | "audit">,
+  parts: AuditParts,
+): AuditLog | undefined {
+  if (audit === undefined) return undefined;
+  try {
+    return new AuditLog(name, audit.file, parts);
+  } catch (error) {
+    throw new NodeExitError(
+      NODE_EXIT.usage,
+      `configuration: audit.file is ${audit.file}, which cannot be opened: ${(error as Error).message}`,
+      "make its directory, and let this user write there",
+    );
+  }
+}
+
+export class AuditLog implements Audit {
+  private readonly sink: LogSink;
+
+  constructor(
+    private readonly node: string,
+    file: string,
+    private readonly parts: AuditParts,
+  ) {
+    const { meter } = parts;
+    meter.describe(DROPPED, "Lines of the audit log dropped because the disk did not take them");
+    meter.count(DROPPED, 0);
+    this.sink = new LogSink({ file, mode: 0o640 }, AUDIT_BUFFER_BYTES_MAX, (lines) =>
+      meter.count(DROPPED, lines),
+    );
+  }
+
+  note(entry: AuditEntry): void {
+    const time = new Date(this.parts.clock.wallMs()).toISOString();
+    const address = entry.address.replace(/^::ffff:(?=.*\.)/i, "");
+    this.sink.write(`${JSON.stringify({ time, node: this.node, ...entry, address }, shortened)}\n`);
+  }
+
+  /** Goes on in a new file where the old one was moved away. */
+  reopen(): void {
+    try {
+      this.sink.reopen();
+    } catch (error) {
+      const { message } = error as Error;
+      this.parts.log.error(
+        { error: message },
+        "the audit log cannot be reopened; it goes on in the old file",
+      );
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.sink.flush();
+    this.sink.close();
+  }
+}
+
+function shortened(_field: string, value: unknown): unknown {
+  return typeof value === "string" && value.length > AUDIT_FIELD_MAX
+    ? shorten(value, AUDIT_FIELD_MAX)
+    : value;
+}

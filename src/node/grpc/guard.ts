@@ -1,0 +1,117 @@
+import { type Policy, Subject } from "../../access/subject.js";
+import { RPCS, type Who, whoMay } from "../../access/table.js";
+import type { Runtime } from "../../runtime/api.js";
+import type { AuditEntry } from "../../runtime/audit.js";
+import { provenName } from "../../wire/caller.js";
+import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
+import { hex } from "../../wire/format.js";
+import { fromServiceError, toServiceError } from "../../wire/grpc-errors.js";
+import type { Ending, Method } from "./exchange.js";
+
+/** What the guard needs of a call, unary or streaming. */
+interface Call {
+  subject?: Subject;
+  readonly request?: unknown;
+  getPeer(): string;
+  emit(event: "error", error: Ending): void;
+  once(event: "cancelled", listener: () => void): void;
+}
+
+type Answer = Parameters<Method["handle"]>[1];
+
+/** Holds each RPC to its row in the authorization table, and notes what operators do. */
+export class RpcGuard {
+  /** Streams that not every client may use. */
+  private readonly restricted = new Map<Call, () => HoldfastError | null>();
+  private lastPeerRefused = "";
+
+  constructor(
+    private readonly policy: Policy,
+    private readonly runtime: Pick<Runtime, "log" | "audit">,
+  ) {}
+
+  serve(path: string, handle: Method["handle"], served: unknown, answer: Answer): void {
+    const call = served as Call;
+    const [, service = "", method = ""] = path.split("/");
+    const who = whoMay(RPCS[service], method);
+    const subject = new Subject(provenName(call), call.getPeer(), this.policy, this.runtime.audit);
+    call.subject = subject;
+    const refusal = subject.refusal(who, method);
+    if (refusal !== null) return this.refuse(who, refusal, call, answer);
+    if (who !== "operator") return handle(call, answer);
+    const note = (error?: Ending | null) => this.note(subject, method, call.request, error);
+    if (answer !== undefined)
+      return handle(call, (error, reply) => {
+        note(error);
+        answer(error, reply);
+      });
+    // Data leaves from here on, however the stream ends.
+    note();
+    this.restricted.set(call, () => subject.refusal(who, method));
+    call.once("cancelled", () => this.restricted.delete(call));
+    handle(call);
+  }
+
+  /** The policy has changed: ends the streams of callers that are operators no more. */
+  recheck(): void {
+    for (const [call, refusalNow] of this.restricted) {
+      const refusal = refusalNow();
+      if (refusal === null) continue;
+      this.restricted.delete(call);
+      call.emit("error", toServiceError(refusal));
+    }
+  }
+
+  private refuse(who: Who, refusal: HoldfastError, call: Call, answer: Answer): void {
+    // A refused peer comes back ten times a second.
+    if (who === "peer" && refusal.message !== this.lastPeerRefused) {
+      this.lastPeerRefused = refusal.message;
+      this.runtime.log.warn({ peerAddress: call.getPeer(), reason: refusal.message }, "refused a peer link");
+    }
+    if (answer === undefined) call.emit("error", toServiceError(refusal));
+    else answer(toServiceError(refusal));
+  }
+
+  private note(subject: Subject, action: string, request: unknown, ending?: Ending | null): void {
+    const { principal: user, address } = subject;
+    const details = detailsOf(request as Record<string, unknown>);
+    this.runtime.audit?.note({ protocol: "grpc", user, address, action, details, ...resultOf(ending) });
+  }
+}
+
+function resultOf(ending: Ending | null | undefined): Pick<AuditEntry, "result" | "error"> {
+  if (!ending) return { result: "ok" };
+  const { code, message } = fromServiceError(ending as Parameters<typeof fromServiceError>[0]);
+  const isUnknown = code === ErrorCode.OUTCOME_UNKNOWN || code === ErrorCode.DEADLINE_EXCEEDED;
+  return { result: isUnknown ? "unknown" : "failed", error: message };
+}
+
+/** Named one by one, since a request may hold password hashes. */
+const DETAILS = [
+  "action",
+  "name",
+  "node",
+  "to",
+  "share",
+  "id",
+  "sessionId",
+  "handleId",
+  "cordoned",
+  "draining",
+  "drain",
+  "force",
+  "forMs",
+  "reason",
+  "requestedBy",
+];
+
+function detailsOf(request: Record<string, unknown>): Record<string, string> {
+  const member = request["member"] as { name?: string } | null | undefined;
+  const details: Record<string, string> = member?.name ? { member: member.name } : {};
+  for (const field of DETAILS) {
+    const value = request[field] as string | number | bigint | boolean | Uint8Array | undefined;
+    const text = value instanceof Uint8Array ? hex(value) : value ? String(value) : "";
+    if (text !== "") details[field] = text;
+  }
+  return details;
+}
