@@ -146,8 +146,9 @@ export async function consolesOf(context: AskedCluster): Promise<string[]> {
     .map((address) => new URL(address).origin);
 }
 
+/** Any certificate may register a foreign file server, with any label: a page must not take its pass there. */
 function consoleOf(node: v1.INodeRecord | undefined): string {
-  return node?.labels?.["console"] ?? "";
+  return node?.foreign ? "" : (node?.labels?.["console"] ?? "");
 }
 
 function nodeView(row: StatusRow, { nodes = [], extras = [] }: v1.IListNodesReply): NodeView {

@@ -1,5 +1,6 @@
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Credential } from "../access/table.js";
 
 const COOKIE = "holdfast-console";
 
@@ -9,8 +10,13 @@ export interface Visitor {
   readonly person: string;
   /** False: a page of another site may have sent the request, with what the browser adds to it by itself. */
   readonly fromOwnPage: boolean;
-  /** Lets a page of this person go on at other nodes, for some minutes. Empty: it stays here. */
-  readonly pass: string;
+  readonly credential: Credential;
+  /** Lets a page of this person go on at other nodes for some minutes, or download one file there. Empty: it stays here. */
+  pass(file?: string): string;
+  /** The user, its password or its place among the operators is gone. */
+  isRevoked(): boolean;
+  /** It came with a pass, whose time is over. */
+  hasExpired(): boolean;
 }
 
 /** Decides who may use a console. */
@@ -45,6 +51,14 @@ export function setPolicy(response: ServerResponse, others: readonly string[] = 
   response.setHeader("cache-control", "no-store");
 }
 
+/** The printed key is its password, for as long as the command runs. */
+const KEY_HOLDER = {
+  credential: "password",
+  pass: () => "",
+  isRevoked: () => false,
+  hasExpired: () => false,
+} as const;
+
 /**
  * For a console on loopback: lets in browsers with the address that was printed. Its key becomes a cookie at the first visit. A
  * page of another site can neither read answers nor change anything, also when it has its own host's name point here.
@@ -76,7 +90,7 @@ export class PrintedAddress implements Entry {
       return null;
     }
     const cookie = new RegExp(`(?:^|; )${COOKIE}=([^;]*)`).exec(request.headers.cookie ?? "")?.[1] ?? "";
-    if (this.isKey(cookie)) return { person: this.person, fromOwnPage: isOwnPage(request), pass: "" };
+    if (this.isKey(cookie)) return { ...KEY_HOLDER, person: this.person, fromOwnPage: isOwnPage(request) };
     refuse(response, "open the address that holdfast console has printed");
     return null;
   }

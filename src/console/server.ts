@@ -2,11 +2,14 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
+import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { AskedCluster } from "../admin/ask.js";
+import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
-import { type Entry, refuse, setPolicy } from "./entry.js";
+import { type Entry, refuse, setPolicy, type Visitor } from "./entry.js";
 import { OpenFiles } from "./open-files.js";
 import type { Change, Picture } from "./picture.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
@@ -15,6 +18,8 @@ import { type OpenSession, ShareFiles } from "./share-files.js";
 const LOOK_EVERY_MS = 1_000;
 /** A connection that brings nothing is given up by proxies; the page takes silence for a loss. */
 const SIGN_OF_LIFE_MS = 5_000;
+/** Between two looks whether the visitor of a running request is still admitted. */
+const RECHECK_EVERY_MS = 1_000;
 const WATCHERS_MAX = 100;
 const REQUEST_BYTES_MAX = 16_384;
 
@@ -27,7 +32,10 @@ export interface ConsoleParts {
   readonly entry: Entry;
   /** Opens a session for the files of a person. */
   readonly openSession: OpenSession;
+  readonly audit?: Audit | undefined;
 }
+
+type Route = keyof typeof CONSOLE_ROUTES;
 
 /** The console: a page, what it shows, and what it may change. All of it is asked of the cluster as any client would. */
 export class ConsoleServer {
@@ -74,23 +82,53 @@ export class ConsoleServer {
     setPolicy(response);
     const visitor = await this.parts.entry.admit(request, response, url);
     if (visitor === null) return;
-    const { person, pass } = visitor;
+    const isPart = this.page.has(url.pathname) && (request.method === "GET" || request.method === "HEAD");
+    const route = isPart ? "GET /" : `${request.method} ${url.pathname}`;
     if (request.method !== "GET" && request.method !== "HEAD" && !visitor.fromOwnPage)
       return refuse(response, "changes are made from the console's own page");
-    const part = this.page.get(url.pathname);
-    if (part !== undefined) {
-      if (url.pathname === "/" && pass !== "") setPolicy(response, await consolesOf(this.parts.context));
-      response.writeHead(200, { "content-type": part.type }).end(part.content);
-      return;
+    if (!isRoute(route))
+      return void response.writeHead(404, { "content-type": "text/plain" }).end("There is nothing here.\n");
+    const served: Served = {
+      person: visitor.person,
+      address: request.socket.remoteAddress ?? "",
+      route,
+      url,
+    };
+    const { audit } = this.parts;
+    try {
+      authorize(route, visitor);
+      endWithLogin(response, visitor, route);
+      await this.run(route, visitor, served, request, response);
+      if (audit !== undefined) auditRequest(audit, served);
+    } catch (error) {
+      if (audit !== undefined) auditRequest(audit, served, HoldfastError.from(error));
+      throw error;
     }
+  }
+
+  private async run(
+    route: Route,
+    visitor: Visitor,
+    served: Served,
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
+    const { person, url } = served;
     const { context } = this.parts;
     const files = this.filesOf(person);
     const path = url.searchParams.get("path") ?? "";
-    switch (`${request.method} ${url.pathname}`) {
+    switch (route) {
+      case "GET /": {
+        const part = this.page.get(url.pathname);
+        if (url.pathname === "/" && visitor.pass() !== "") setPolicy(response, await consolesOf(context));
+        return void response.writeHead(200, { "content-type": part?.type }).end(part?.content);
+      }
       case "GET /live":
         return this.watch(response);
       case "GET /pass":
-        return json(response, { pass });
+        return json(response, { pass: visitor.pass() });
+      case "GET /download-pass":
+        return json(response, { pass: visitor.pass(path) });
       case "GET /open-files": {
         const word = url.searchParams.get("word") ?? "";
         const number = (name: string) => Number.parseInt(url.searchParams.get(name) ?? "", 10) || 0;
@@ -117,12 +155,13 @@ export class ConsoleServer {
         return json(response, {});
       case "POST /plan":
         return json(response, await plan(context, await changeOf(request)));
-      case "POST /change":
-        await carryOut(context, await changeOf(request), person);
+      case "POST /change": {
+        const change = await changeOf(request);
+        served.details = { kind: change.kind, target: change.target, reason: change.reason };
+        await carryOut(context, change, person);
         this.open.outdated();
         return json(response, {});
-      default:
-        response.writeHead(404, { "content-type": "text/plain" }).end("There is nothing here.\n");
+      }
     }
   }
 
@@ -158,6 +197,27 @@ export class ConsoleServer {
     // A browser that does not read is left out: the next picture has everything.
     for (const each of this.watchers) if (!each.writableNeedDrain) each.write(eventOf(kind, value));
   }
+}
+
+function isRoute(route: string): route is Route {
+  return Object.hasOwn(CONSOLE_ROUTES, route);
+}
+
+function authorize(route: Route, { credential }: Visitor): void {
+  const admitted: readonly Credential[] = CONSOLE_ROUTES[route];
+  if (admitted.includes(credential)) return;
+  throw new HoldfastError(ErrorCode.PERMISSION_DENIED, `a pass is not good for ${route}`, {
+    next: "sign in at this node's own console",
+  });
+}
+
+/** A transfer that has begun may outlast its pass; the live picture, which has no end, may not. */
+function endWithLogin(response: ServerResponse, visitor: Visitor, route: Route): void {
+  if (response.closed) return;
+  const timer = setInterval(() => {
+    if (visitor.isRevoked() || (route === "GET /live" && visitor.hasExpired())) response.destroy();
+  }, RECHECK_EVERY_MS).unref();
+  response.on("close", () => clearInterval(timer));
 }
 
 /** Read once: a node must not wait for the disk of its program later. */
@@ -201,6 +261,7 @@ async function changeOf(request: IncomingMessage): Promise<Change> {
 const STATUS = new Map<ErrorCode, number>([
   [ErrorCode.OBJECT_NAME_COLLISION, 409],
   [ErrorCode.PERMISSION_DENIED, 403],
+  [ErrorCode.ACCESS_DENIED, 403],
 ]);
 
 /** In words that the page shows as they are. */

@@ -1,34 +1,58 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
-import { formatHash } from "../protocols/users/passwords.js";
-import type { User, Users } from "../protocols/users/users.js";
+import type { Metadata } from "@grpc/grpc-js";
+import { byPassword, type LoggedIn } from "../protocols/users/logins.js";
+import type { Users } from "../protocols/users/users.js";
 
 /** Longer than it takes to find another node, and than the clocks of hosts differ. Pages ask for a new one each minute. */
-const GOOD_FOR_MS = 5 * 60_000;
+export const GOOD_FOR_MS = 5 * 60_000;
+
+/** What a pass is good for: a page, the download of one file, or the console's own session with a file node. */
+export type Purpose = "page" | `file ${string}` | "session";
+
+/** Carries the pass for a session, where no certificate says that the caller is a node. */
+export const SESSION_PASS = "holdfast-console-pass";
 
 /**
- * Lets a page which this node has served go on at the others when this one is gone. They know it by what the users file, which is
- * the same at all of them, keeps secret of the person: nobody has to be asked, and a new password ends it. Empty: there is no such secret.
+ * Shows other nodes that this one has seen the user's password. They check it against the password's hash, which is the same at
+ * all of them: no node has to be asked, and a new password ends it.
  */
-export function passFor(user: User, nowMs: number): string {
-  const until = String(nowMs + GOOD_FOR_MS);
-  const seal = sealOf(user, until);
-  return seal === null
-    ? ""
-    : [Buffer.from(user.name), Buffer.from(until), seal].map((part) => part.toString("base64url")).join(".");
+export function passFor(user: LoggedIn, purpose: Purpose, untilMs: number): string {
+  const until = String(untilMs);
+  return [Buffer.from(user.name), Buffer.from(until), sealOf(user, purpose, until)]
+    .map((part) => part.toString("base64url"))
+    .join(".");
 }
 
-/** The person to whom a pass was given; null when it is none, or no longer good. */
-export function holderOf(pass: string, users: Pick<Users, "find">, nowMs: number): User | null {
+/** The user to whom a pass was given; null when it is none, is for another purpose, or has expired. */
+export function holderOf(
+  pass: string,
+  purpose: Purpose,
+  users: Pick<Users, "find">,
+  nowMs: number,
+): { readonly user: LoggedIn; readonly untilMs: number } | null {
   const [name = "", until = "", given] = pass.split(".").map((part) => Buffer.from(part, "base64url"));
-  const user = users.find(String(name));
-  if (user === null || given === undefined || !(Number(until) > nowMs)) return null;
-  const seal = sealOf(user, String(until));
-  return seal !== null && seal.length === given.length && timingSafeEqual(seal, given) ? user : null;
+  const found = users.find(String(name));
+  const untilMs = Number(until);
+  if (!found?.password || given === undefined || !(untilMs > nowMs)) return null;
+  const user = byPassword(found, found.password);
+  const seal = sealOf(user, purpose, String(until));
+  return seal.length === given.length && timingSafeEqual(seal, given) ? { user, untilMs } : null;
 }
 
-function sealOf({ name, password, tokens }: User, until: string): Buffer | null {
-  const secrets = tokens.map(({ digest }) => digest);
-  if (password !== null) secrets.push(formatHash(password));
-  if (secrets.length === 0) return null;
-  return createHmac("sha256", secrets.join()).update(`console ${until} ${name}`).digest();
+/** The principal of the user for whom a console makes this call; null for any other call. */
+export function consoleUserOf(
+  call: { readonly metadata: Metadata },
+  users: Pick<Users, "find">,
+  nowMs: number,
+): string | null {
+  const [pass] = call.metadata.get(SESSION_PASS);
+  return pass === undefined
+    ? null
+    : (holderOf(String(pass), "session", users, nowMs)?.user.principal ?? null);
+}
+
+/** A page's pass has no purpose in it, so that nodes of the previous version take it. */
+function sealOf({ name, credential }: LoggedIn, purpose: Purpose, until: string): Buffer {
+  const text = `console ${until} ${name}${purpose === "page" ? "" : `\0${purpose}`}`;
+  return createHmac("sha256", credential).update(text).digest();
 }

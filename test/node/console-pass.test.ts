@@ -1,46 +1,47 @@
 import assert from "node:assert/strict";
-import { holderOf, passFor } from "../../src/node/console-pass.js";
-import { hashPassword, tokenDigest } from "../../src/protocols/users/passwords.js";
-import { parseUsers, withAccount, withToken } from "../../src/protocols/users/users-file.js";
+import { GOOD_FOR_MS, holderOf, passFor, type Purpose } from "../../src/node/console-pass.js";
+import { byPassword } from "../../src/protocols/users/logins.js";
+import { hashPassword } from "../../src/protocols/users/passwords.js";
+import { parseUsers, withAccount } from "../../src/protocols/users/users-file.js";
 
-const HOUR_MS = 3_600_000;
-
-describe("the pass of a console's page", () => {
+describe("a pass of the console", () => {
   const account = async (name: string, password: string) =>
     withAccount("", { name, ntHash: null, password: await hashPassword(password, Buffer.alloc(16, name)) });
-  const usersOf = (text: string) => {
+  const holder = (pass: string, text: string, nowMs = 0, purpose: Purpose = "page") => {
     const users = parseUsers(text);
-    return { find: (name: string) => users.get(name.toLowerCase()) ?? null };
+    const find = (name: string) => users.get(name.toLowerCase()) ?? null;
+    return holderOf(pass, purpose, { find }, nowMs)?.user.name ?? null;
   };
-  const passOf = (text: string) => {
+  const passOf = (text: string, purpose: Purpose = "page") => {
     const [user] = parseUsers(text).values();
-    assert.ok(user);
-    return passFor(user, 0);
+    assert.ok(user?.password);
+    return passFor(byPassword(user, user.password), purpose, GOOD_FOR_MS);
   };
 
   it("is good for its person, wherever the users are the same, for some minutes", async () => {
     const text = await account("Änne", "a word");
     const pass = passOf(text);
-    assert.equal(holderOf(pass, usersOf(text), 60_000)?.name, "Änne");
-    assert.equal(holderOf(pass, usersOf(text), HOUR_MS), null);
-    assert.equal(holderOf(pass, usersOf(await account("Änne", "another")), 60_000), null);
-    assert.equal(holderOf(pass, usersOf(await account("ben", "a word")), 60_000), null);
+    assert.equal(holder(pass, text, GOOD_FOR_MS - 1), "Änne");
+    assert.equal(holder(pass, text, GOOD_FOR_MS), null);
+    assert.equal(holder(pass, await account("Änne", "another")), null);
+    assert.equal(holder(pass, await account("ben", "a word")), null);
   });
 
-  it("ends with a token that is withdrawn", async () => {
+  it("is good for its purpose alone", async () => {
     const text = await account("anna", "a word");
-    const more = withToken(text, "anna", { label: "phone", digest: tokenDigest("token") });
-    assert.equal(holderOf(passOf(more), usersOf(more), 0)?.name, "anna");
-    assert.equal(holderOf(passOf(more), usersOf(text), 0), null);
+    const purposes: Purpose[] = ["page", "session", "file demo:/a", "file demo:/b"];
+    for (const given of purposes)
+      assert.deepEqual(
+        purposes.filter((shown) => holder(passOf(text, given), text, 0, shown) !== null),
+        [given],
+      );
   });
 
-  it("is not given to those of whom nothing secret is kept, nor taken from them", () => {
-    const text = `anna:${"0".repeat(32)}:*\n`;
-    assert.equal(passOf(text), "");
-    const until = Buffer.from(String(HOUR_MS)).toString("base64url");
+  it("is not taken from a user without a password", () => {
+    const until = Buffer.from(String(GOOD_FOR_MS)).toString("base64url");
     for (const seal of ["", "AAAA"])
       assert.equal(
-        holderOf(`${Buffer.from("anna").toString("base64url")}.${until}.${seal}`, usersOf(text), 0),
+        holder(`${Buffer.from("anna").toString("base64url")}.${until}.${seal}`, `anna:${"0".repeat(32)}:*\n`),
         null,
       );
   });

@@ -1,10 +1,18 @@
 import type { EntryView } from "../picture.js";
 import { button, el, keep, table } from "./dom.js";
-import { nextWord, urlOf, watchNode } from "./live.js";
+import { downloadUrl, isElsewhere, nextWord, urlOf, watchNode } from "./live.js";
 import { ask, askText, confirmed, tell } from "./question.js";
 import { bytes, day, pause, visible } from "./words.js";
 
 const at = (path: string) => `path=${encodeURIComponent(path)}`;
+
+async function downloadElsewhere(click: Event, path: string): Promise<void> {
+  if (!isElsewhere()) return;
+  click.preventDefault();
+  const href = await downloadUrl(at(path));
+  if (href === null) tell("The download cannot begin", "No node answers. Try again in a moment.");
+  else el("a", { href, download: true }).click();
+}
 
 /** The shares and what lies in them: look, fetch, put, rename, remove. `here`: "demo:/a/b", empty for the list of shares. */
 export function filesPage(): {
@@ -72,7 +80,7 @@ export function filesPage(): {
           {
             href: `/file?${at(path)}`,
             download: true,
-            click: () => name.setAttribute("href", urlOf(`/file?${at(path)}`)),
+            click: (event: Event) => void downloadElsewhere(event, path),
           },
           visible(entry.name),
         );

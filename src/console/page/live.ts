@@ -41,6 +41,18 @@ export function urlOf(path: string): string {
   return home === "" ? path : `${home}${path}${path.includes("?") ? "&" : "?"}pass=${pass}`;
 }
 
+/** Whether another node than the page's own answers it. */
+export function isElsewhere(): boolean {
+  return home !== "";
+}
+
+/** The address of a download from another node. It stays in the browser's history, so its pass is for this file alone. */
+export async function downloadUrl(query: string): Promise<string | null> {
+  const node = home;
+  const answer = await fetch(urlOf(`/download-pass?${query}`)).catch(() => null);
+  return answer?.ok ? `${node}/file?${query}&pass=${((await answer.json()) as { pass: string }).pass}` : null;
+}
+
 /** Resolves when a node speaks next. */
 export function nextWord(): Promise<void> {
   return new Promise((resolve) => void waiting.push(resolve));
@@ -148,7 +160,8 @@ function originOf(address: string): string {
   return address === "" ? "" : new URL(address).origin;
 }
 
+/** Only the page's own node gives one: there the browser shows the password. */
 async function renewPass(): Promise<void> {
-  const answer = await fetch(urlOf("/pass")).catch(() => null);
+  const answer = await fetch("/pass").catch(() => null);
   if (answer?.ok) pass = ((await answer.json()) as { pass: string }).pass;
 }
