@@ -172,7 +172,7 @@ async function explained(
 }
 
 /** A unary handler from an async function; what it throws travels with its typed detail. */
-function unary<Request, Reply>(
+export function unary<Request, Reply>(
   run: (request: Request, call: ServerUnaryCall<Request, Reply>) => Promise<Reply>,
 ) {
   const answer = async (call: ServerUnaryCall<Request, Reply>): Promise<Reply> => run(call.request, call);

@@ -1,7 +1,7 @@
 import { SMB_COMMANDS, type Who, whoMay } from "../../access/table.js";
 import { Command } from "./header.js";
 import type { Session } from "./session.js";
-import { rightOf, type Tree } from "./trees.js";
+import type { Tree } from "./trees.js";
 
 const NAMES = new Map<number, string>(Object.entries(Command).map(([name, number]) => [number, name]));
 
@@ -15,7 +15,9 @@ export function maySend(session: Session, tree: Tree | null, command: number): b
   const who = whoMaySend(command);
   if (who !== "reader" && who !== "writer") return who === "client";
   if (tree === null) return false;
-  const right = tree.share === null ? "write" : rightOf(session, tree.share);
+  const { node } = session.connection.server;
+  const right =
+    tree.share === null ? "write" : node.rightOf(session.user?.principal ?? "", tree.share.name ?? "");
   if (right === "write" || (right === "read" && who === "reader")) return true;
   noteRefusal(session, tree.share?.name ?? "", command);
   return false;
