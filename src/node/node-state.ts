@@ -15,7 +15,8 @@ import type { Roles } from "./start-roles.js";
 import { build, version } from "./version.js";
 
 /** A node as `GetStatus`, health checks and gauges see it. */
-export interface NodeView extends Pick<Roles, "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts"> {
+export interface NodeView
+  extends Pick<Roles, "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "needsAddress"> {
   readonly config: NodeConfig;
   readonly replica: Replica;
   readonly loopDelay: LoopDelay;

@@ -24,6 +24,7 @@ function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): read
     users,
     guard: users.guard,
     shares: () => replica.state.cluster().shares.filter(({ name }) => names.has(name ?? "")),
+    isDrained: () => replica.state.node(config.name)?.draining === true,
     encrypt,
     minDialect: DIALECTS[minDialect],
     multichannel,

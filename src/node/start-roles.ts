@@ -65,6 +65,8 @@ export interface Roles {
   withheld(): string;
   /** What is wrong with shares that are served all the same. */
   shareDoubts(): readonly string[];
+  /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
+  needsAddress(): boolean;
   /** Clients that were refused a file since others have it. */
   refusedOpens(): readonly RefusedOpen[];
   /** Finishes what runs and gives the sessions away. */
@@ -129,6 +131,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       leaseLeftMs: () => undefined,
       withheld: () => "",
       shareDoubts: fenceProblems,
+      needsAddress: () => false,
       refusedOpens: () => [],
       stop: async () => {
         transfers.stop();
@@ -253,6 +256,7 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(parts),
     ],
+    needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     refusedOpens: () => fileNode.core.refusedOpens.list(),
     async stop() {
       stopped = true;
