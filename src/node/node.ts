@@ -1,15 +1,17 @@
 import { join } from "node:path";
 import { LeaderLog } from "./admin/explain/leader-log.js";
 import { NodeNotes } from "./admin/node-notes.js";
-import { operatorGate } from "./admin/operator-gate.js";
 import { adminHandlers } from "./admin/service.js";
 import { EventRing } from "./admin/event-ring.js";
+import { openAuditLog } from "./audit-log.js";
 import { companionship } from "./companion/of-node.js";
 import { Certificates } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
 import { prepareDataFolder, writePidFile } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { RpcGuard } from "./grpc/guard.js";
+import { policyOf } from "./grpc/policy.js";
 import { GrpcServer } from "./grpc-server.js";
 import { HealthChecks } from "./health.js";
 import { addHealthChecks } from "./health-checks.js";
@@ -125,7 +127,16 @@ async function assemble(
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();
   describeMetrics(meter);
-  const runtime: Runtime = { clock: realClock, random: realRandom, scheduler: realScheduler, log, meter };
+  const audit = openAuditLog(config, { clock: realClock, log, meter });
+  undo.add("audit log", () => audit?.close());
+  const runtime: Runtime = {
+    clock: realClock,
+    random: realRandom,
+    scheduler: realScheduler,
+    log,
+    meter,
+    audit,
+  };
   const loopDelay = new LoopDelay(meter);
   const users = await openUsers(config, runtime);
   undo.add("watching the users file", () => users.close());
@@ -225,9 +236,6 @@ async function assemble(
     leaders,
     transfers: roles.transfers,
     timeoutMs: config.options.proposalTimeoutMs,
-    operatorGate: operatorGate(config.name, config.tls?.operators, (name) =>
-      [...replica.state.members()].some((member) => member.name === name),
-    ),
     nodeState: () => nodeState(view),
     storage,
     usedNumbers: () => storage.metPeers(),
@@ -235,14 +243,16 @@ async function assemble(
   };
   const handlers = {
     ...adminHandlers(admin),
-    ...userHandlers({ ...admin, users, unguarded }, admin.operatorGate),
+    ...userHandlers({ ...admin, users, unguarded }),
   };
   grpc.add({ name: "Admin", definition: services.Admin, handlers });
   metrics = metricsText(meter, view, () => log.droppedLines());
   addHealthChecks(health, view);
-  const grpcPort = await grpc.listen();
+  const guard = new RpcGuard(policyOf(config, replica, rights), runtime);
+  rights.onChange(() => guard.recheck());
+  const grpcPort = await grpc.listen(guard);
   undo.add("links to coordinators", () => roles.hangUp());
-  undo.add("console", await startConsole(config, runtime, users, certificates));
+  undo.add("console", await startConsole(config, runtime, users, certificates, rights));
   // Their sessions are elsewhere by then: the sooner they know, the shorter their pause.
   undo.add("clients", () => grpc.dismissClients());
   undo.add("file node", () => roles.stop());
@@ -273,6 +283,7 @@ async function assemble(
           "the log cannot be opened anew; it goes on in the old file",
         );
       }
+      audit?.reopen();
       void certificates?.look();
       void users.reload();
       void rights.reload();

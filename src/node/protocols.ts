@@ -4,6 +4,7 @@ import { FileServiceForwarder, principalOf } from "../protocols/grpc/pass-on.js"
 import { DIALECTS } from "../protocols/smb/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
+import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
 import { doorAt, type ProtocolParts } from "./door.js";
 
@@ -33,14 +34,23 @@ function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): read
 }
 
 /** It listens with the node's other gRPC services, which start and end its connections. */
-function grpcFileService({ config, runtime, replica, fileNode, grpc, security }: ProtocolParts): Protocol {
+function grpcFileService({
+  config,
+  runtime,
+  replica,
+  fileNode,
+  grpc,
+  security,
+  users,
+}: ProtocolParts): Protocol {
   const forwarder = new FileServiceForwarder(config.name, security);
   const isMember = (name: string) => [...replica.state.members()].some((member) => member.name === name);
   const service = fileServiceHandlers({
     node: fileNode,
     runtime,
-    // Without TLS no caller proves a name, and all are one principal.
-    principalOf: (call) => principalOf(call, isMember) || "anonymous",
+    // Without TLS no caller proves a name, and all but the users of a console are one principal.
+    principalOf: (call) =>
+      (principalOf(call, isMember) ?? consoleUserOf(call, users, runtime.clock.wallMs())) || "anonymous",
     forwarder,
   });
   grpc.add({ name: "FileService", definition: services.FileService, handlers: service.handlers });

@@ -1,4 +1,4 @@
-import type { sendUnaryData, ServerUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
+import type { UntypedServiceImplementation } from "@grpc/grpc-js";
 import { parseHash } from "../protocols/users/passwords.js";
 import { recordOf, stillInFile, userOf } from "../protocols/users/records.js";
 import { checkLabel, checkName, plainName, type Token, type User } from "../protocols/users/users-file.js";
@@ -7,10 +7,9 @@ import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
 import { levelOf } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import type { OperatorGate } from "./admin/operator-gate.js";
+import { unary } from "./admin/service.js";
 
 /** What the calls about users stand on. */
 export interface UsersAdminParts {
@@ -29,25 +28,13 @@ interface Changed {
   readonly what: string;
 }
 
-/** The gRPC handlers, for operators alone. */
-export function userHandlers(parts: UsersAdminParts, gate: OperatorGate): UntypedServiceImplementation {
+/** The gRPC handlers. The authorization table keeps them to operators. */
+export function userHandlers(parts: UsersAdminParts): UntypedServiceImplementation {
   const admin = new UsersAdmin(parts);
-  const unary =
-    <Request, Reply>(method: string, run: (request: Request) => Promise<Reply>) =>
-    (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>) => {
-      const answer = async () => {
-        gate(method, call);
-        return run(call.request);
-      };
-      answer().then(
-        (reply) => callback(null, reply),
-        (error: unknown) => callback(toServiceError(error)),
-      );
-    };
   return {
-    ListUsers: unary("ListUsers", (request: v1.IListRecordsRequest) => admin.list(request)),
-    ChangeUser: unary("ChangeUser", (request: v1.IChangeUserRequest) => admin.change(request)),
-    ImportUsers: unary("ImportUsers", (request: v1.IImportUsersRequest) => admin.import(request)),
+    ListUsers: unary((request: v1.IListRecordsRequest) => admin.list(request)),
+    ChangeUser: unary((request: v1.IChangeUserRequest) => admin.change(request)),
+    ImportUsers: unary((request: v1.IImportUsersRequest) => admin.import(request)),
   };
 }
 

@@ -5,6 +5,7 @@ import { access as rights } from "../../wire/access.js";
 import { body, part, u16, u32, u8 } from "./layout.js";
 import type { Body, Request } from "./request.js";
 import type { ShareRight } from "../../filenode/api.js";
+import { noteRefusal } from "./authorize.js";
 import { closeAll } from "./close.js";
 import type { Session } from "./session.js";
 import { SmbError, Status } from "./errors.js";
@@ -45,7 +46,10 @@ export function treeConnect(request: Request): Body {
     null;
   if (share === null && key !== "IPC$") throw new SmbError(Status.BAD_NETWORK_NAME);
   const right = share === null ? "write" : rightOf(session, share);
-  if (right === "none") throw new SmbError(Status.ACCESS_DENIED);
+  if (right === "none") {
+    noteRefusal(session, share?.name ?? "", request.header.command);
+    throw new SmbError(Status.ACCESS_DENIED);
+  }
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(Status.INSUFFICIENT_RESOURCES);
   const tree: Tree = {
     id: ++session.lastTree,

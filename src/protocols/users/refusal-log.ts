@@ -24,10 +24,11 @@ export class RefusalLog {
   private omitted = 0;
   private windowEndMs = -Infinity;
 
-  constructor(private readonly runtime: Pick<Runtime, "clock" | "log">) {}
+  constructor(private readonly runtime: Pick<Runtime, "clock" | "log" | "audit">) {}
 
   /** `omitted` in a line counts the refusals since the line before that were not logged. */
   note({ protocol, address, user, reason }: Refusal, message = "login refused"): void {
+    this.runtime.audit?.note({ protocol, user, address, action: "login", result: "refused", error: reason });
     const nowMs = this.runtime.clock.monotonicMs();
     if (nowMs >= this.windowEndMs) {
       this.windowEndMs = nowMs + WINDOW_MS;
