@@ -8,7 +8,7 @@ import { companionship } from "./companion/of-node.js";
 import { Certificates } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
-import { prepareDataFolder, writePidFile } from "./data-folder.js";
+import { lockDataFolder, prepareDataFolder, writePidFile } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 import { RpcGuard } from "./grpc/guard.js";
 import { policyOf } from "./grpc/policy.js";
@@ -123,6 +123,7 @@ async function assemble(
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void,
 ): Promise<RunningNode> {
+  undo.add("lock on the data folder", await lockDataFolder(config.data));
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, log);
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();
