@@ -45,7 +45,8 @@ export const journalWorld: World = {
   name: "journal",
   situations: JOURNAL_SITUATIONS,
   seedsForSituations: 100,
-  situationSeeds: [],
+  // Short runs whose settings have those faults; more than are needed, because a change moves what a seed does.
+  situationSeeds: [2144, 2502, 1345, 5445, 4242, 5424, 3086, 4619, 6001, 4788, 1093, 1370, 4858, 2187],
   run: (seed, sink = null) => runCluster(seed, sink, false, false, "journal"),
 };
 
