@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale explore clean
+.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale bench-stores explore clean
 
 .DEFAULT_GOAL := help
 
@@ -58,8 +58,8 @@ sim: build ## the whole cluster in virtual time; SEED=n, SEEDS=n or a-b, SECONDS
 mutants: build ## planted bugs, each of which the simulator must find; MUTANT=name JSON=file
 	@JSON="$(JSON)" MUTANT="$(MUTANT)" $(NODE) dist/test/simulation/mutants-main.js
 
-chaos: build ## real processes, killed, stopped and cut off; SECONDS=n SEED=n FENCE=command|copies JSON=file
-	@SECONDS_MAX="$(SECONDS)" SEED="$(SEED)" JSON="$(JSON)" FENCE="$(FENCE)" $(NODE) dist/test/chaos/main.js
+chaos: build ## real processes, killed, stopped and cut off; SECONDS=n SEED=n FENCE=command|copies STORE=journal|rocksdb|mixed JSON=file
+	@SECONDS_MAX="$(SECONDS)" SEED="$(SEED)" JSON="$(JSON)" FENCE="$(FENCE)" STORE="$(STORE)" $(NODE) dist/test/chaos/main.js
 
 bench: build ## durable operations a second, beside etcd, and whole files, beside Samba; JSON=file
 	@JSON="$(JSON)" $(NODE) dist/bench/main.js
@@ -77,6 +77,9 @@ bench-failover: build ## how long clients wait; KILLS=n MOVES=n CALM=n ONLY=name
 
 bench-scale: build ## a million handles; ONLY=state|live|snapshot|restart JSON=file
 	@JSON="$(JSON)" $(NODE) --expose-gc --max-old-space-size=8000 dist/bench/scale/main.js
+
+bench-stores: build ## the journal beside RocksDB; ROUNDS=n DIR=folder MARKDOWN=file
+	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/stores.js
 
 clean: ## removes what was built and generated
 	rm -rf dist src/gen

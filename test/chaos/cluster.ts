@@ -2,6 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import type { StoreKind } from "../../src/storage/index.js";
 import type { Host } from "../lab/host.js";
 import { Lab } from "../lab/lab.js";
 import { heal, partition } from "../lab/links.js";
@@ -47,7 +48,7 @@ export class ChaosCluster {
   ) {}
 
   /** Makes the hosts and disks; nothing runs yet. Needs root. */
-  static async create(fence: FenceKind): Promise<ChaosCluster> {
+  static async create(fence: FenceKind, stores: ReadonlyMap<string, StoreKind>): Promise<ChaosCluster> {
     const folder = serviceDirectory("holdfast-chaos-");
     // Before the hosts boot: they see the mounts that the machine has then.
     const share = await createDisk(folder, "share", 1024);
@@ -57,7 +58,10 @@ export class ChaosCluster {
       storage: "local",
       shares: [{ name: "demo", path: share.mountPoint }],
       dataDirectory: (name) => join(folder, name, "data"),
-      config: (_, { directory, network }) => ({ fence: fenceConfig(fence, directory, network.checkout) }),
+      config: ({ name }, { directory, network }) => ({
+        fence: fenceConfig(fence, directory, network.checkout),
+        store: stores.get(name),
+      }),
     });
     const nodes = lab.nodes.map((inLab, i): ChaosNode => {
       const { name, host } = inLab;

@@ -1,7 +1,8 @@
 /**
  * `make chaos`: three nodes on hosts of their own, clients that do real work, faults drawn by a seed, and then the
  * checks. Environment: SECONDS_MAX (default 180), SEED, JSON (file for the figures), FAULTS (names, comma-separated),
- * FENCE (copies, command or none; default: one of the first two, drawn by the seed), KEEP=1 (leave files and logs for a look). Bounded: SECONDS_MAX, and at most six minutes for start, end and checks.
+ * FENCE (copies, command or none; default: one of the first two, drawn by the seed),
+ * STORE (journal, rocksdb or mixed; default: mixed, with RocksDB on a node that the seed picks), KEEP=1 (leave files and logs for a look). Bounded: SECONDS_MAX, and at most six minutes for start, end and checks.
  */
 import { NODE_EXIT } from "../../src/node/exit-codes.js";
 import { createInterface } from "node:readline";
@@ -16,11 +17,13 @@ import { FAULTS, type Fault } from "./faults.js";
 import { fenceOf } from "./fences.js";
 import { checkFinished, type Ending } from "./finished.js";
 import type { NodeRow, OpRecord, WorkloadLine } from "./records.js";
+import { storesOf } from "./stores.js";
 
 const seconds = Number(process.env["SECONDS_MAX"] || 180);
 const seed = Number(process.env["SEED"] || Math.floor(performance.timeOrigin) % 1_000_000);
 const wanted = process.env["FAULTS"]?.split(",") ?? FAULTS.map((fault) => fault.name);
 const fence = fenceOf(process.env["FENCE"], seed);
+const stores = storesOf(process.env["STORE"], seed);
 const CLIENTS = 6;
 const SETTLE_MS_MAX = 90_000;
 /** Without faults nobody may be elected for so long. */
@@ -196,9 +199,9 @@ function onSignals(cluster: ChaosCluster): () => void {
 
 async function main(): Promise<number> {
   say(
-    `chaos: seed ${seed}, ${seconds} s, fence ${fence}; replay the same faults with SEED=${seed} FENCE=${fence}`,
+    `chaos: seed ${seed}, ${seconds} s, fence ${fence}, stores ${[...stores.values()].join(" ")}; replay the same faults with SEED=${seed} FENCE=${fence} STORE=${process.env["STORE"] || "mixed"}`,
   );
-  const cluster = await ChaosCluster.create(fence);
+  const cluster = await ChaosCluster.create(fence, stores);
   const stop = onSignals(cluster);
   if (!(await hasNetem(cluster.lab.client)))
     say("this kernel has no netem: packets are lost by a filter and delayed by a token bucket");
@@ -238,7 +241,10 @@ async function main(): Promise<number> {
       );
   }
   if (process.env["JSON"])
-    writeFileSync(process.env["JSON"], JSON.stringify({ seed, seconds, fence, ...verdict }, null, 2));
+    writeFileSync(
+      process.env["JSON"],
+      JSON.stringify({ seed, seconds, fence, stores: Object.fromEntries(stores), ...verdict }, null, 2),
+    );
   say(
     verdict.violations.length === 0
       ? "chaos: nothing was violated"
