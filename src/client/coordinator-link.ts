@@ -35,6 +35,9 @@ const FIRST_ID = 16;
 /** Any call that every node answers at once; its answer is not awaited. */
 const PING: v1.ICoordinatorRequest = { id: 1, query: { stale: true, cluster: {} } };
 
+/** A link has no session, and needs no settings for one. */
+export type LinkSettings = Omit<ClientSettings, "identity" | "handleTimeoutMs"> & Partial<ClientSettings>;
+
 /**
  * Commands and queries to the coordinator on one stream, many at once. When the stream or its node is lost, another
  * coordinator is dialled and what was unanswered is sent again; the caller is told when that may have done it twice.
@@ -42,7 +45,7 @@ const PING: v1.ICoordinatorRequest = { id: 1, query: { stale: true, cluster: {} 
 export class CoordinatorLink {
   readonly #network: ClientNetwork;
   readonly #runtime: Runtime;
-  readonly #settings: ClientSettings;
+  readonly #settings: LinkSettings;
   readonly #endpoints: Endpoints;
   readonly #pauses: Backoff;
   readonly #waiting = new BusyMap<number, Waiting>();
@@ -57,7 +60,7 @@ export class CoordinatorLink {
   #nextId = FIRST_ID;
   #closed = false;
 
-  constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings) {
+  constructor(network: ClientNetwork, runtime: Runtime, settings: LinkSettings) {
     this.#network = network;
     this.#runtime = runtime;
     this.#settings = settings;

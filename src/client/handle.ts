@@ -155,6 +155,9 @@ export class Handle {
   }
 
   /** Locks a range; waits while another client holds it, up to the deadline. */
+  // `Grant` is void for programs that were written before there was an answer, and declare a Promise<void>.
+  lock<Grant extends LockGrant | void = LockGrant>(range: ByteRange, options?: LockOptions): Promise<Grant>;
+  lock(range: ByteRange, options?: LockOptions): Promise<LockGrant>;
   async lock(range: ByteRange, options: LockOptions = {}): Promise<LockGrant> {
     const wanted = copyOf(element(range), { exclusive: options.exclusive !== false });
     return { token: await this.#lock(wanted, options, true) };

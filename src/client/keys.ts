@@ -2,9 +2,8 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { sameBytes } from "../wire/same-bytes.js";
-import { CoordinatorLink } from "./coordinator-link.js";
+import { CoordinatorLink, type LinkSettings } from "./coordinator-link.js";
 import { KeyLease } from "./key-lease.js";
-import type { ClientSettings } from "./options.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** How often a file server asks which coordinators vote: its lease counts on a majority of them. */
@@ -40,7 +39,7 @@ export class ResumeKeys {
   constructor(
     network: ClientNetwork,
     runtime: Runtime,
-    settings: ClientSettings,
+    settings: LinkSettings,
     server: KeyServer,
     onEnd: () => void = () => {},
   ) {

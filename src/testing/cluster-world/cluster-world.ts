@@ -63,6 +63,10 @@ export class ClusterWorld implements ClusterParts {
   readonly locks = new LockExclusion();
   readonly addresses: readonly string[];
   readonly promises = new FilePromises();
+  /** For clients of a program's own, which find these three here. */
+  readonly place: FilePromises["place"] = (name) => this.promises.place(name);
+  readonly appended: FilePromises["appended"] = (value, offset) => this.promises.appended(value, offset);
+  readonly named: FilePromises["named"] = (name, state) => this.promises.named(name, state);
   private readonly checks = new ClusterChecks(this);
   readonly faults: ClusterFaults;
   readonly companions: Companions;

@@ -1,0 +1,20 @@
+import type { Release } from "./declarations.js";
+
+/**
+ * The checks that fail because no one type serves the programs of both releases. "makes": a value that the program
+ * built itself; "uses": what it got from the package. Each is a break: nothing is added here that could be undone.
+ */
+export const GROWN: Readonly<Record<Release, readonly string[]>> = {
+  "0628d62": [
+    // Later programs call `holdBack` and `sendSnapshot`, and read `answers`; a core of one's own lacks them.
+    "makes raft.RaftMember",
+    "makes raft.RaftStatus",
+    "makes raft.RestoreRaft",
+    // An inode that does not come from `newInode` lacks the later attributes.
+    "uses testing.MemoryShare",
+    // Later cases of a program's own may call `space`. Those of `vfsConformance` take a share of either release.
+    "uses testing.VfsCase",
+  ],
+  // `Meter.forget` is optional, so that a meter of 0628d62 will do: a program that calls it writes `forget?.(`.
+  "93b55f2": ["uses client.processRuntime", "uses testing.SimProcess"],
+};
