@@ -14,8 +14,9 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { shorten } from "./shorten.mjs";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
@@ -38,6 +39,9 @@ function build() {
   for (const file of ["index.html", "style.css", "pages.css"])
     cpSync(join(root, page, file), join(root, "dist", page, file));
   removeOrphans();
+  const messages = join("src", "gen", "holdfast.js");
+  writeFileSync(join(root, "dist", messages), shorten(readFileSync(join(root, messages), "utf8")));
+  ignoreInternalDeclarations();
   // Tells two builds apart: equal where the sources and the packages are, whatever else differs.
   const id = digest(["src", "proto", "package-lock.json"]).slice(0, 8);
   writeFileSync(join(root, "dist", "src", "build-id"), `${id}\n`);
@@ -92,6 +96,22 @@ function removeOrphans() {
     const source = copied.replace(/(\.js|\.d\.ts|\.js\.map)$/, ".ts");
     if (!existsSync(copied) && !existsSync(source)) rmSync(file);
   }
+}
+
+/** A package has the declarations that its entry points reach, and no others. */
+function ignoreInternalDeclarations() {
+  const top = join(root, "dist", "src");
+  const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const reached = new Set(Object.values(exports).flatMap(({ types }) => (types ? [join(root, types)] : [])));
+  for (const file of reached)
+    for (const [, target] of readFileSync(file, "utf8").matchAll(/(?:from |import ?\(?)"(\.[^"]+)\.js"/g))
+      reached.add(join(dirname(file), `${target}.d.ts`));
+  const internal = filesIn(top).filter((file) => file.endsWith(".d.ts") && !reached.has(file));
+  // Those of protobufjs are few, and import each other in their own way.
+  const lines = internal
+    .map((file) => `/${relative(top, file).replaceAll(sep, "/")}\n`)
+    .filter((line) => !line.startsWith("/gen/"));
+  writeFileSync(join(top, ".npmignore"), lines.join(""));
 }
 
 function filesIn(folder) {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
+import { declarationsIn } from "../compat/declarations.js";
 import { newFolder, root, runIn, succeed } from "./npm.js";
 
 interface Listing {
@@ -37,6 +38,12 @@ describe("what is packed", function () {
       linksOf(page).filter((path) => !packed.some((each) => each === path || each.startsWith(`${path}/`))),
     );
     assert.deepEqual(missing, []);
+  });
+
+  it("has the declarations that its entry points reach, and no others", () => {
+    const own = packed.filter((path) => path.endsWith(".d.ts") && !path.includes("/protobufjs/"));
+    const reached = Object.keys(declarationsIn(root)).map((path) => `dist/src/${path}`);
+    assert.deepEqual(new Set(own), new Set(reached));
   });
 
   it("has no source maps, since it has no sources", () => {
