@@ -234,6 +234,7 @@ export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
       (stat.directory ? Attribute.DIRECTORY : 0),
     name,
     linkCount: stat.linkCount,
+    ...(stat.archived ? { archived: true } : {}),
   };
 }
 

@@ -11,6 +11,7 @@ export interface MemoryInode {
   unsynced: MemoryWrite[];
   readOnly: boolean;
   marks: number;
+  archived?: boolean;
   mode: number;
   modifiedMs: number;
   modifiedTicks: number;
@@ -108,6 +109,7 @@ export class MemoryShare {
     inode.data = applied(inode.data, change);
     inode.unsynced.push(change);
     inode.modifiedMs = this.wallMs();
+    inode.archived = false;
     inode.modifiedTicks = 0;
   }
 

@@ -120,6 +120,8 @@ export class MemoryVfs implements Vfs {
       const inode = this.must(path);
       if (attributes.readOnly !== undefined) inode.readOnly = attributes.readOnly;
       if (attributes.marks !== undefined) inode.marks = attributes.marks;
+      if (attributes.archived !== undefined || attributes.modifiedMs !== undefined)
+        inode.archived = attributes.archived ?? false;
       if (attributes.createdMs !== undefined) {
         inode.createdMs = attributes.createdMs;
         inode.createdTicks = attributes.createdTicks ?? 0;
@@ -282,6 +284,7 @@ function statOf(inode: MemoryInode): VfsStat {
     createdTicks: inode.createdTicks,
     readOnly: inode.readOnly,
     ...(inode.marks === 0 ? {} : { marks: inode.marks }),
+    ...(inode.archived ? { archived: true } : {}),
     linkCount: inode.links,
     mode: inode.mode,
   };

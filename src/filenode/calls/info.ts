@@ -145,7 +145,8 @@ async function setAttributes(
     await needLevel(core, 2, "changes of several attributes at once");
     const { modified, accessed, created } = request.basic;
     for (const time of [modified, accessed, created]) checkTime(time);
-    change.basic = request.basic;
+    const { archived, ...basic } = request.basic;
+    change.basic = archived && (await core.hasLevel(4)) ? { ...basic, archived } : basic;
   } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,

@@ -40,10 +40,11 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
 function wantedOf(change: v1.SetInfoRequest, { directory }: VfsStat): VfsAttributes {
   if (change.change === "attributes") return attributesOf(change.attributes ?? 0);
   if (change.change === "modifiedMs") return { modifiedMs: change.modifiedMs ?? 0 };
-  const { modified, accessed, created, attributes = 0 } = change.basic ?? {};
+  const { modified, accessed, created, attributes = 0, archived } = change.basic ?? {};
   const kept = directory ? folderAttributesOf : attributesOf;
   return {
     ...(attributes ? kept(attributes) : {}),
+    ...(attributes && !directory ? { archived: archived === true } : {}),
     ...(modified ? { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 } : {}),
     ...(accessed ? { accessedMs: msOf(accessed), accessedTicks: accessed.ticks ?? 0 } : {}),
     ...(created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {}),
@@ -57,14 +58,14 @@ export function msOf({ ms, beforeEpochMs }: v1.IFileTime): number {
 
 // What was set and could not be synced goes back to what it was; if that fails too, the outcome is unknown.
 async function restore(vfs: Vfs, path: string, wanted: VfsAttributes, stat: VfsStat): Promise<void> {
-  const before = { marks: 0, ...stat };
+  const before = { marks: 0, archived: false, ...stat };
   // The time of its last use may be lost.
   const names = (Object.keys(wanted) as (keyof VfsAttributes)[]).filter(
     (name) => name in before,
   ) as (keyof VfsAttributes & keyof VfsStat)[];
   try {
     const now = await vfs.stat(path);
-    if (now === null || names.every((name) => (now[name] ?? 0) === before[name])) return;
+    if (now === null || names.every((name) => Number(now[name] ?? 0) === Number(before[name]))) return;
     await vfs.setAttributes(path, Object.fromEntries(names.map((name) => [name, before[name]])));
   } catch (error) {
     throw outcomeOpen(path, error);

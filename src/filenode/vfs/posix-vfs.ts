@@ -19,7 +19,7 @@ import { type Mount, mountWith } from "../shares/mounts.js";
 import { copyContent } from "./direct-io.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
-import { createdAt, type FileMarks, fileMarks, marked } from "./file-marks.js";
+import { changeOf, type FileMarks, fileMarks, marked, versionAt } from "./file-marks.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { page } from "./page.js";
 import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
@@ -156,12 +156,8 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const what = `set attributes of ${path}`;
     return this.pinned(path, what, async (name, stats) => {
-      const { marks, createdMs, createdTicks } = attributes;
-      if (this.extended !== null && (marks !== undefined || createdMs !== undefined))
-        await this.extended.change(name, {
-          ...(marks === undefined ? {} : { marks }),
-          ...(createdMs === undefined ? {} : { created: createdAt(createdMs, createdTicks) }),
-        });
+      const change = changeOf(attributes);
+      if (Object.keys(change).length > 0) await this.extended?.change(name, change);
       if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
       const { accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
@@ -173,6 +169,8 @@ export class PosixVfs implements Vfs {
             modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
           ),
         );
+      // Last, since the storage may have rounded the time.
+      if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
       await this.syncNamed(name, what);
     });
   }

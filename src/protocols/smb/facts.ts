@@ -21,13 +21,13 @@ export function factsOf(info: v1.IFileInfo | null | undefined): Facts {
   const directory = info?.directory ?? false;
   const size = info?.size ?? 0;
   const writtenMs = (info?.modifiedMs ?? 0) - (info?.beforeEpochMs ?? 0);
+  const kind = directory ? Attribute.DIRECTORY : info?.archived ? 0 : Attribute.ARCHIVE;
   return {
     created: windowsTime((info?.createdMs ?? 0) - (info?.createdBeforeEpochMs ?? 0), info?.createdTicks ?? 0),
     written: windowsTime(writtenMs, info?.modifiedTicks ?? 0),
     size: BigInt(size),
     allocated: BigInt(Math.ceil(size / UNIT) * UNIT),
-    attributes:
-      (directory ? Attribute.DIRECTORY : Attribute.ARCHIVE) | ((info?.attributes ?? 0) & KEPT_ATTRIBUTES),
+    attributes: kind | ((info?.attributes ?? 0) & KEPT_ATTRIBUTES) || Attribute.NORMAL,
     directory,
     number: indexNumberOf(info?.fileId ?? ""),
   };

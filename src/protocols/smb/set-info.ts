@@ -93,6 +93,7 @@ async function setBasic(request: Request, open: Open, data: Buffer): Promise<voi
   if (written !== 0n && (open.access & access.writeAttributes) === 0)
     throw new SmbError(Status.ACCESS_DENIED);
   const change: v1.IBasicInfo = { attributes };
+  if (attributes !== 0 && (attributes & Attribute.ARCHIVE) === 0) change.archived = true;
   if (!UNTOUCHED.has(written)) change.modified = fileTime(written);
   if (!UNTOUCHED.has(accessed)) change.accessed = fileTime(accessed);
   if (!UNTOUCHED.has(created)) change.created = fileTime(created);

@@ -38,6 +38,34 @@ describe("what effects keep on a real share", () => {
     assert.deepEqual(after.kept, before.kept);
   });
 
+  it("a cleared archive attribute lasts until the file changes, by whatever program", async () => {
+    const file = join(root, "f");
+    const archived = async () => {
+      const seen = [await vfs.stat("f"), ...(await vfs.statAll("", Array(20).fill("f")))];
+      return [...new Set(seen.map((each) => each?.archived ?? false))];
+    };
+    const clear = async () => {
+      await vfs.setAttributes("f", { archived: true, modifiedMs: 5_000 });
+      assert.deepEqual(await archived(), [true]);
+    };
+    await writeFile(file, "content");
+    await vfs.setAttributes("f", { marks: Attribute.HIDDEN });
+    const { createdMs } = (await vfs.stat("f")) ?? {};
+    for (const change of [
+      () => writeFile(file, "CONTENT"),
+      () => vfs.setAttributes("f", { archived: false }),
+      () => writeFile(file, "content").then(() => vfs.setAttributes("f", { modifiedMs: 5_000 })),
+    ]) {
+      await clear();
+      await change();
+      assert.deepEqual(await archived(), [false]);
+    }
+    await clear();
+    await vfs.rename("f", "g");
+    const after = await vfs.stat("g");
+    assert.deepEqual([after?.archived, after?.marks, after?.createdMs], [true, Attribute.HIDDEN, createdMs]);
+  });
+
   it("a folder has the attributes with which it is made, and can be filled", async () => {
     const attributes = Attribute.HIDDEN | Attribute.READ_ONLY;
     await performEffect(vfs, {

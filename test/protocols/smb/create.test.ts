@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
 import { Status } from "../../../src/protocols/smb/errors.js";
+import { Command } from "../../../src/protocols/smb/header.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
 import { Attribute } from "../../../src/wire/attributes.js";
 import { quiet } from "../../filenode/world.js";
+import { fixed } from "./client.js";
 import { LinuxClient, requests } from "./linux-client.js";
+import { must, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const OVERWRITE_IF = 5;
@@ -24,6 +27,22 @@ describe("SMB: create", () => {
       const made = await anna.create(`f${attributes}`, { attributes });
       assert.deepEqual([made.status, attributesOf(made)], [0, Attribute.ARCHIVE]);
     }
+  });
+
+  it("keeps the archive attribute cleared until the file is written", async () => {
+    const anna = await client(server);
+    const { file } = await anna.create("f");
+    const seen = async () => attributesOf(await anna.create("f"));
+    const { ARCHIVE, HIDDEN, NORMAL } = Attribute;
+    for (const attributes of [NORMAL, ARCHIVE, HIDDEN]) {
+      const head = fixed(33, { u8_2: 1, u8_3: 4, u32_4: 40, u16_8: 96, b_16: file });
+      const basic = Buffer.alloc(40);
+      basic.writeUInt32LE(attributes, 32);
+      await anna.must(Command.SET_INFO, Buffer.concat([head, basic]));
+      assert.equal(await seen(), attributes);
+    }
+    await must(anna, writeRequest(file, "more"));
+    assert.equal(await seen(), HIDDEN | ARCHIVE);
   });
 
   it("says that ACCESS_SYSTEM_SECURITY takes a privilege", async () => {
