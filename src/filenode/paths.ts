@@ -34,7 +34,9 @@ export function clientPath(path: string): readonly string[] {
   if (path === "") return [];
   if (path.startsWith("/")) throw invalid(path, "is absolute");
   checkText(path);
-  const components = path.split("/");
+  const components = path.split("/", limits.pathDepthMax + 1);
+  if (components.length > limits.pathDepthMax)
+    throw invalid(path, `has more than ${limits.pathDepthMax} parts`);
   for (const component of components) checkComponent(path, component);
   return components;
 }

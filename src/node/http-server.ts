@@ -1,4 +1,5 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { limitPipelining } from "../protocols/pipelining.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 import { parseAddress } from "../wire/address.js";
 import type { HealthChecks } from "./health.js";
@@ -17,9 +18,11 @@ export async function startHttpServer(address: string, sources: HttpSources): Pr
   const parsed = parseAddress(address);
   if (parsed === null)
     throw new NodeExitError(NODE_EXIT.usage, `listen.http is ${address}`, "write host:port");
-  const server = createServer((request, response) => {
-    answer(request, response, sources).catch(() => response.destroy());
-  });
+  const server = createServer(
+    limitPipelining(
+      (request, response) => void answer(request, response, sources).catch(() => response.destroy()),
+    ),
+  );
   server.requestTimeout = 10_000;
   server.headersTimeout = 5_000;
   server.maxHeadersCount = 64;

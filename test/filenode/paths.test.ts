@@ -72,6 +72,8 @@ describe("paths of clients", () => {
     const parts = `${"a".repeat(254)}/`.repeat(16);
     assert.equal(clientPath(`${parts}${"b".repeat(limits.pathBytesMax - parts.length)}`).length, 17);
     refused(`${parts}${"b".repeat(limits.pathBytesMax - parts.length + 1)}`, /longer than 4096/);
+    assert.equal(clientPath(`${"d/".repeat(limits.pathDepthMax - 1)}f`).length, limits.pathDepthMax);
+    refused(`${"d/".repeat(limits.pathDepthMax)}f`, /more than 128 parts/);
   });
 
   it("need a name where something is made or removed", () => {

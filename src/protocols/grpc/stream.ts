@@ -1,7 +1,9 @@
 import type { ServerDuplexStream } from "@grpc/grpc-js";
+import { realScheduler } from "../../runtime/scheduler.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
+import { Turns } from "../turns.js";
 
 /** Calls of one stream that may be under way before no more is read from it, and what they may carry both ways. */
 const UNDER_WAY_MAX = 256;
@@ -26,6 +28,7 @@ export function serveStream(
 
   const regulate = () => {
     const full =
+      turns.isWaiting ||
       underWay >= UNDER_WAY_MAX ||
       bytesUnderWay >= BYTES_UNDER_WAY_MAX ||
       stream.writableLength >= UNSENT_MAX;
@@ -44,11 +47,9 @@ export function serveStream(
     channel.close();
   };
 
-  stream.on("data", (request: v1.FileRequest) => {
+  const turns = new Turns<v1.FileRequest>(realScheduler, regulate, (request) => {
     const bytes = dataOf(request);
-    underWay += 1;
     bytesUnderWay += bytes;
-    regulate();
     void channel.call(request).then((response) => {
       underWay -= 1;
       send(response, () => {
@@ -58,6 +59,12 @@ export function serveStream(
       regulate();
       if (ended && underWay === 0) finish();
     });
+    return 1;
+  });
+  stream.on("data", (request: v1.FileRequest) => {
+    underWay += 1;
+    turns.take(request);
+    regulate();
   });
   const finish = () => {
     if (open) stream.end();

@@ -67,6 +67,8 @@ export class Connection {
   isReading = true;
   /** Messages so far. */
   received = 0;
+  /** The requests in them. */
+  requests = 0;
   /** Runs when responses have gone out, and at the end. */
   onProgress: (() => void) | null = null;
   /** Bytes of requests that are not answered yet. */
@@ -116,6 +118,7 @@ export class Connection {
     if (protocol === Protocol.SMB1 && this.terms === NOTHING_AGREED) return this.serveSmb1(whole);
     const sealer = protocol === Protocol.SEALED ? this.sealer(whole) : null;
     const parts = partsOf(sealer?.seals?.open(whole) ?? whole);
+    this.requests += parts.length;
     const responder = new Responder(this, sealer);
     let chain: Chain = { session: null, tree: null, file: null, refused: 0 };
     for (const [i, part] of parts.entries()) {

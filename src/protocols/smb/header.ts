@@ -97,6 +97,9 @@ export interface Part {
   readonly bytes: Buffer;
 }
 
+/** Requests of one message, which may all be served in one turn of the event loop. Clients send a handful. */
+export const COMPOUND_MAX = 128;
+
 /** The requests of a message. Throws SmbError where they are not well formed. */
 export function partsOf(message: Buffer): Part[] {
   const parts: Part[] = [];
@@ -108,6 +111,8 @@ export function partsOf(message: Buffer): Part[] {
       throw new MalformedMessage("no SMB 2 header");
     parts.push({ header: head, bytes: part(rest, 0, length) });
     if (head.next === 0) return parts;
+    if (parts.length === COMPOUND_MAX)
+      throw new MalformedMessage(`a compound of more than ${COMPOUND_MAX} requests`);
     at += length;
   }
 }

@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { baseName } from "../../wire/paths.js";
 import { SmbError, Status } from "./errors.js";
 import { componentsOf, decodeName, encodeName, wireName } from "./names.js";
 import type { Request } from "./request.js";
@@ -12,12 +13,19 @@ import type { Request } from "./request.js";
 export async function resolvePath(request: Request, name: string): Promise<string> {
   // No character takes less than a byte on the storage; an escaped one takes two here and three there.
   if (name.length > 2 * limits.pathBytesMax) throw new SmbError(Status.OBJECT_NAME_INVALID);
+  const components = componentsOf(name);
+  if (components.length > limits.pathDepthMax) throw new SmbError(Status.OBJECT_NAME_INVALID);
   let path = "";
-  for (const component of componentsOf(name))
-    path =
-      decodeName(component) === component
-        ? childOf(path, component)
-        : await resolveChild(request, path, component);
+  let spelled = "";
+  for (const component of components) {
+    let child = component;
+    if (decodeName(component) !== component) {
+      // In the letters that it has, or each lookup below would match all of it again.
+      if (spelled !== "") spelled = (await statPath(request, spelled))?.path ?? spelled;
+      child = baseName(await resolveChild(request, spelled, component));
+    }
+    [path, spelled] = [childOf(path, child), childOf(spelled, child)];
+  }
   return path;
 }
 

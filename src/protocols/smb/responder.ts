@@ -1,3 +1,4 @@
+import { limits } from "../../wire/limits.js";
 import type { Connection } from "./connection.js";
 import { Status } from "./errors.js";
 import { Command, Flag, HEADER, writeHeader } from "./header.js";
@@ -15,6 +16,7 @@ interface Response {
 /** Collects the responses to one message, and sends them as a compound (MS-SMB2 3.3.4.1.3). */
 export class Responder {
   private readonly ready: Response[] = [];
+  private readyBytes = 0;
 
   constructor(
     private readonly connection: Connection,
@@ -23,12 +25,16 @@ export class Responder {
   ) {}
 
   add(request: Request, body: readonly Uint8Array[]): void {
+    // A frame holds 16 MiB, and what is unsent here does not count against the connection's room.
+    if (this.readyBytes > limits.pieceBytesMax) this.flush();
     this.ready.push({ request, status: request.status, body });
+    for (const piece of body) this.readyBytes += piece.length;
   }
 
   /** Sends the responses collected so far. */
   flush(): void {
     const responses = this.ready.splice(0);
+    this.readyBytes = 0;
     if (responses.length === 0) return;
     const message = this.send(responses);
     for (const { request, status } of responses) {

@@ -4,6 +4,7 @@ import type { Runtime } from "../../runtime/api.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { Door, Protocol } from "../api.js";
+import { Turns } from "../turns.js";
 import type { GuessGuard } from "../users/guess-guard.js";
 import { RefusalLog } from "../users/refusal-log.js";
 import type { Users } from "../users/users.js";
@@ -105,10 +106,16 @@ function serve(server: SmbServer, socket: Socket): Connection {
   // A client that sends faster than it is served, or does not read, waits.
   const flow = () => {
     if (connection.isEnded) return;
-    if (connection.load > limits.smbBytesUnderWayMax || socket.writableNeedDrain) socket.pause();
+    if (connection.load > limits.smbBytesUnderWayMax || socket.writableNeedDrain || turns.isWaiting)
+      socket.pause();
     else socket.resume();
   };
-  const framer = new Framer((message) => void connection.receive(message).then(flow));
+  const turns = new Turns<Buffer>(server.runtime.scheduler, flow, (message) => {
+    const before = connection.requests;
+    void connection.receive(message).then(flow);
+    return connection.requests - before;
+  });
+  const framer = new Framer((message) => turns.take(message));
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEP_ALIVE_MS);
   socket.on("drain", () => {

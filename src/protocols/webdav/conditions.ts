@@ -100,7 +100,7 @@ function seconds(date: string | string[] | undefined): number | null {
 
 /** The bytes that a `Range` header asks of a file: null for all of them. Several ranges are answered by the whole. Throws 416. */
 export function rangeOf(header: string | undefined, size: number): { from: number; to: number } | null {
-  const match = /^bytes=\s*(\d*)\s*-\s*(\d*)\s*$/i.exec(header ?? "");
+  const match = /^bytes= ?(\d*) ?- ?(\d*) ?$/i.exec(header?.replace(/\s+/g, " ") ?? "");
   if (match === null) return null;
   const [, first = "", last = ""] = match;
   if (first === "" && last === "") return null;

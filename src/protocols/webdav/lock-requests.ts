@@ -14,6 +14,9 @@ import {
 import type { Place } from "./places.js";
 import { childNamed, DAV, type Element, elementsOf, writeXml } from "./xml.js";
 
+/** The node that takes a lock over parses its owner again. Clients send a text or one href. */
+export const OWNER_ELEMENTS_MAX = 16;
+
 /** LOCK: a new lock, also on a name that nothing stands under yet; without a body an older one goes on. */
 export async function lock(exchange: Exchange): Promise<void> {
   const body = await exchange.body();
@@ -112,6 +115,8 @@ function wishOf(root: Element): { exclusive: boolean; owner: string } {
   const text = owner === undefined ? "" : writeXml(owner);
   if (Buffer.byteLength(text) > limits.davOwnerBytesMax)
     throw new DavError(400, `the owner has more than ${limits.davOwnerBytesMax} bytes`);
+  if ((text.match(/<(?!\/)/g)?.length ?? 0) > OWNER_ELEMENTS_MAX)
+    throw new DavError(400, `the owner has more than ${OWNER_ELEMENTS_MAX} elements`);
   return { exclusive: scope === "exclusive", owner: text };
 }
 

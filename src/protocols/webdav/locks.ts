@@ -1,3 +1,5 @@
+import { createHash } from "node:crypto";
+import { keepLast } from "../../runtime/keep-last.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { hex } from "../../wire/format.js";
@@ -35,6 +37,9 @@ export interface Lock extends LockNote {
 export const SECONDS_MIN = 60;
 export const SECONDS_MAX = 3600;
 
+/** On one file or directory. Each is told in every entry of a listing below it. */
+export const SHARED_LOCKS_MAX = 64;
+
 const MARK = "webdav-lock ";
 
 /** The note alone, without where the lock is and whose. */
@@ -57,10 +62,24 @@ export function lockOf(view: ClusterView, handle: v1.IHandleRecord): Lock | null
     handle.putsOnly &&
     ((handle.grantedAccess ?? 0) & access.writeData) !== 0 &&
     view.session(handle.sessionId ?? 0)?.clientName?.startsWith(CLIENT_NAME);
-  const note = isOwn ? parseNote(Buffer.from(handle.blob ?? [])) : null;
+  const note = isOwn ? knownNote(Buffer.from(handle.blob ?? [])) : null;
   if (note === null) return null;
   const place = { share: handle.share ?? "", path: handle.path ?? "" };
   return { ...note, place, handle, principal: handle.principal ?? "" };
+}
+
+const NOTES_KEPT = 4_096;
+const notes = new Map<string, LockNote | null>();
+
+/** Each request looks at the locks near it several times, and an owner is XML. */
+function knownNote(blob: Buffer): LockNote | null {
+  const key = createHash("sha256").update(blob).digest("base64");
+  const known = notes.get(key);
+  if (known !== undefined) return known;
+  const note = parseNote(blob);
+  notes.set(key, note);
+  keepLast(notes, NOTES_KEPT);
+  return note;
 }
 
 /** Null for anything that `lockBlob` would not have written. */
@@ -134,10 +153,9 @@ export function checkLocks(
   const touched = changes.flatMap((change) => locksTouched(view, change));
   const mine = (lock: Lock) => tokens.has(lock.token) && lock.principal === principal;
   // Of several shared locks on one thing, one is enough.
+  const own = touched.filter(mine);
   const missing = touched.filter(
-    (lock) =>
-      !mine(lock) &&
-      (lock.exclusive || !touched.some((other) => mine(other) && samePlace(other.place, lock.place))),
+    (lock) => !mine(lock) && (lock.exclusive || !own.some((other) => samePlace(other.place, lock.place))),
   );
   if (missing.length > 0) throw lockedBy(missing, "lock-token-submitted");
 }
@@ -172,6 +190,8 @@ export function checkNewLock(
   const near = [...locksCovering(view, place), ...(wanted.deep ? locksBelow(view, place) : [])];
   const others = near.filter((lock) => lock.token !== except && (lock.exclusive || wanted.exclusive));
   if (others.length > 0) throw lockedBy(others, "no-conflicting-lock");
+  if (near.filter((lock) => lock.token !== except && samePlace(lock.place, place)).length >= SHARED_LOCKS_MAX)
+    throw new DavError(507, `it has ${SHARED_LOCKS_MAX} shared locks already, which is the limit`);
 }
 
 /** A lock as `lockdiscovery` tells it. Its token is its user's alone: a client that has it may write. */

@@ -56,7 +56,8 @@ function lockOf(exchange: Exchange, tokens: ReadonlySet<string>): Lock | undefin
     const place = url === undefined ? null : exchange.urls.placeOf(url);
     return place === null ? [] : [place];
   });
-  for (const place of [exchange.place, ...tagged].map(certainPart)) {
+  const places = [exchange.place, ...tagged].map(certainPart);
+  for (const place of new Map(places.map((each) => [`${each.share}/${each.path}`, each])).values()) {
     const near = [...locksCovering(view, place), ...locksBelow(view, place)];
     const found = near.find((lock) => tokens.has(lock.token));
     if (found !== undefined) return found;

@@ -1,6 +1,7 @@
 import { Attribute } from "../../wire/attributes.js";
 import type { v1 } from "../../wire/index.js";
 import { etagOf, modifiedOf } from "./conditions.js";
+import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { activeLock, type Lock } from "./locks.js";
@@ -23,6 +24,15 @@ export interface Item {
 export interface PropertyName {
   readonly space: string;
   readonly name: string;
+}
+
+/** In one request. A PROPFIND answers each for every file; clients ask for a few dozen. */
+export const PROPERTIES_MAX = 256;
+
+/** Throws 413 for a request that names too many. */
+export function checkCount(properties: readonly unknown[]): void {
+  if (properties.length > PROPERTIES_MAX)
+    throw new DavError(413, `a request names at most ${PROPERTIES_MAX} properties`);
 }
 
 /** What its element holds, or null where the thing has no such property. */

@@ -4,7 +4,7 @@ import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { DavError, NOTHING_THERE, PASSING } from "./errors.js";
-import type { LockNote } from "./locks.js";
+import { lockBlob, type LockNote, noteOf, parseNote } from "./locks.js";
 import { isBelow, parentOf, type Place } from "./places.js";
 
 /** A property that clients made up, as they wrote it. */
@@ -50,9 +50,10 @@ export class PropertyStore {
     try {
       return await closing(await vfs.open(nodeOf(place, directory), { write: false }), async (file) => {
         const { size } = await file.stat();
+        if (size > limits.davPropertiesBytesMax) return NOTHING;
         const pieces: Uint8Array[] = [];
         for (let at = 0; at < size; at += PIECE) pieces.push(await file.read(at, PIECE));
-        return JSON.parse(Buffer.concat(pieces).toString("utf8")) as Kept;
+        return keptOf(JSON.parse(Buffer.concat(pieces).toString("utf8")));
       });
     } catch (error) {
       // Left by a directory of this name that was replaced by a file past this adapter.
@@ -120,6 +121,29 @@ export class PropertyStore {
     const there = await this.read(to, directory);
     if (properties.length > 0 || there.properties.length > 0) await this.write(to, directory, { properties });
   }
+}
+
+type Fields<T> = Partial<Record<keyof T, unknown>> | null | undefined;
+
+/** Any program that can write to the storage may have written it: what `write` would not have is left out. */
+function keptOf(stored: unknown): Kept {
+  const { properties, lapsed } = (stored as Fields<Kept>) ?? {};
+  const valid = Array.isArray(properties) ? properties.filter(isProperty) : [];
+  const { principal, etag, wallMs } = (lapsed as Fields<LapsedLock>) ?? {};
+  const note = lapsed ? parseNote(Buffer.from(lockBlob(noteOf(lapsed as LockNote)))) : null;
+  if (
+    note === null ||
+    typeof principal !== "string" ||
+    typeof etag !== "string" ||
+    typeof wallMs !== "number"
+  )
+    return { properties: valid };
+  return { properties: valid, lapsed: { ...note, principal, etag, wallMs } };
+}
+
+function isProperty(stored: unknown): stored is DeadProperty {
+  const { space, name, xml } = (stored as Fields<DeadProperty>) ?? {};
+  return [space, name, xml].every((field) => typeof field === "string");
 }
 
 function under(path: string): string {

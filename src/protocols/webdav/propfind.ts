@@ -2,12 +2,24 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { DavError } from "./errors.js";
 import { type Exchange, XML_HEAD, XML_TYPE } from "./exchange.js";
 import type { Info } from "./files.js";
-import { locksCovering } from "./locks.js";
+import { locksAt, locksCovering } from "./locks.js";
 import { statusLine } from "./multistatus.js";
 import { childOf, type Place } from "./places.js";
-import { element, type Item, needsSpace, type PropertyName, propertyXml, USUAL_NAMES } from "./properties.js";
+import {
+  checkCount,
+  element,
+  type Item,
+  needsSpace,
+  type PropertyName,
+  propertyXml,
+  USUAL_NAMES,
+} from "./properties.js";
 import { stream } from "./streaming.js";
 import { childNamed, DAV, elementsOf, escaped } from "./xml.js";
+
+/** A listing goes out in parts of so many characters or so much work; others have their turn in between. */
+const PART_LENGTH = 256 * 1024;
+const PART_MS = 5;
 
 /** What is asked of each thing: these names; `all`: also what clients have set; `namesOnly`: no values. */
 interface Question {
@@ -47,9 +59,9 @@ function questionOf(exchange: Exchange, body: Buffer): Question {
   if (root.space !== DAV || root.name !== "propfind") throw new DavError(400, "the body is no propfind");
   const asked = (name: string): PropertyName[] => {
     const found = childNamed(root, name);
-    return found === undefined
-      ? []
-      : elementsOf(found).map(({ space, name: each }) => ({ space, name: each }));
+    const named = found === undefined ? [] : elementsOf(found);
+    checkCount(named);
+    return named.map(({ space, name: each }) => ({ space, name: each }));
   };
   if (childNamed(root, "propname")) return { ...everything, namesOnly: true };
   if (childNamed(root, "allprop"))
@@ -72,13 +84,22 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
   }
   // Most folders have nothing kept beside their files: then it is not looked for file by file.
   const kept = await server.properties.namesIn(place);
+  const { clock, scheduler } = server.runtime;
   for await (const page of files.list(place)) {
-    const parts: string[] = [];
+    const inherited = locksCovering(server.view, place).filter((lock) => lock.deep);
+    let part = "";
+    let sinceMs = clock.monotonicMs();
     for (const info of page) {
       const name = info.name ?? "";
-      parts.push(await response(exchange, question, childOf(place, name), info, kept.has(name)));
+      const child = childOf(place, name);
+      const locks = [...locksAt(server.view, child), ...inherited];
+      part += await response(exchange, question, child, info, kept.has(name), locks);
+      if (part.length < PART_LENGTH && clock.monotonicMs() - sinceMs < PART_MS) continue;
+      yield part;
+      await new Promise<void>((resolve) => scheduler.soon(resolve));
+      [part, sinceMs] = ["", clock.monotonicMs()];
     }
-    yield parts.join("");
+    yield part;
   }
 }
 
@@ -99,6 +120,7 @@ async function response(
   place: Place,
   info: Info,
   mayHaveDead = place.share !== "",
+  locks = locksCovering(exchange.server.view, place),
 ): Promise<string> {
   const { files, server } = exchange;
   const directory = info.directory ?? false;
@@ -106,7 +128,7 @@ async function response(
     place,
     info,
     dead: mayHaveDead ? (await server.properties.read(place, directory)).properties : [],
-    locks: locksCovering(server.view, place),
+    locks,
     space:
       directory && place.share !== "" && question.names.some(needsSpace)
         ? await files.space(place.share)

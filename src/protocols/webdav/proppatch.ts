@@ -3,7 +3,7 @@ import { msOfSeconds } from "./conditions.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { statusLine } from "./multistatus.js";
-import { element, liveProperty, type PropertyName, WINDOWS } from "./properties.js";
+import { checkCount, element, liveProperty, type PropertyName, WINDOWS } from "./properties.js";
 import type { DeadProperty } from "./property-store.js";
 import { childNamed, DAV, type Element, elementsOf, escaped, textIn, writeXml, XML } from "./xml.js";
 
@@ -71,6 +71,7 @@ function stepsOf(root: Element): Step[] {
       : elementsOf(prop).map((property) => ({ set: each.name === "set", property }));
   });
   if (steps.length === 0) throw new DavError(400, "the propertyupdate names no property");
+  checkCount(steps);
   return steps;
 }
 

@@ -14,6 +14,7 @@ import { limits } from "../../wire/limits.js";
 import { shareKey } from "../../wire/share-key.js";
 import type { Door, Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
+import { limitPipelining } from "../pipelining.js";
 import type { GuessGuard } from "../users/guess-guard.js";
 import type { LoggedIn, Users } from "../users/users.js";
 import type { Certificate } from "./certificate.js";
@@ -144,7 +145,7 @@ class WebDav {
     this.http = certificate === null ? createServer(options) : certificate.serve(createTlsServer(options));
     this.http.timeout = silenceMs;
     this.http.on("timeout", (socket) => this.fellSilent(socket));
-    const serve = (request: IncomingMessage, response: ServerResponse) => void this.serve(request, response);
+    const serve = limitPipelining((request, response) => void this.serve(request, response));
     this.http.on("request", serve);
     // Whether a body is wanted is decided before it is sent.
     this.http.on("checkContinue", serve);

@@ -1,3 +1,4 @@
+import { limits } from "../../wire/limits.js";
 import { DavError } from "./errors.js";
 import type { Origin } from "./origin.js";
 import { namesOf, type Place, sameName } from "./places.js";
@@ -75,6 +76,8 @@ export class Urls {
   private placeAt(names: readonly string[]): Place {
     if (names.some((name) => name.startsWith(RESERVED))) throw new DavError(404, "nothing is there");
     const [share = "", ...parts] = names;
+    if (parts.length > limits.pathDepthMax)
+      throw new DavError(414, `a path has at most ${limits.pathDepthMax} components`);
     return { share: this.shareOf(share), path: parts.join("/") };
   }
 }

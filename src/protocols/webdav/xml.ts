@@ -6,6 +6,9 @@ import { DavError } from "./errors.js";
 export const DAV = "DAV:";
 export const XML = "http://www.w3.org/XML/1998/namespace";
 
+/** An element's namespace and language are written out wherever it goes, though the body names them once. Characters, for all. */
+export const XML_EXPANDED_MAX = 512 * 1024;
+
 /** An element with what is in it. Comments and instructions are left out. */
 export interface Element {
   readonly space: string;
@@ -28,17 +31,27 @@ export function parseXml(body: Buffer, charset?: string): Element {
   const open: Element[] = [];
   let root: Element | undefined;
   let count = 0;
+  let attributes = 0;
+  let expanded = 0;
   parser.on("error", (error) => {
     throw new DavError(400, `the body is no XML: ${error.message}`);
   });
   parser.on("doctype", () => {
     throw new DavError(403, "a document type is not taken", { element: "no-external-entities" });
   });
+  parser.on("attribute", () => {
+    if (++attributes > limits.xmlElementsMax)
+      throw new DavError(400, `the body has more than ${limits.xmlElementsMax} attributes`);
+  });
   parser.on("opentag", (tag) => {
     count += 1;
     if (count > limits.xmlElementsMax || open.length >= limits.xmlDepthMax)
       throw new DavError(400, `the body has more than ${limits.xmlElementsMax} elements, or too deep ones`);
     const element = elementOf(tag, open.at(-1)?.language ?? "");
+    expanded += element.language.length;
+    for (const { space } of [element, ...element.attributes]) expanded += space.length;
+    if (expanded > XML_EXPANDED_MAX)
+      throw new DavError(413, `the namespaces of all elements have more than ${XML_EXPANDED_MAX} characters`);
     open.at(-1)?.children.push(element);
     root ??= element;
     open.push(element);

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { Status } from "../../../src/protocols/smb/errors.js";
+import { Command, COMPOUND_MAX } from "../../../src/protocols/smb/header.js";
+import { limits } from "../../../src/wire/limits.js";
+import { type Asked, fixed } from "./client.js";
+import { must, writeRequest } from "./requests.js";
+import { client, SmbWorld } from "./world.js";
+
+const ECHO: Asked = { command: Command.ECHO, body: fixed(4), credits: 1_000 };
+
+describe("SMB: large messages", () => {
+  const ready = async () => {
+    const anna = await client(await new SmbWorld().server());
+    await anna.ask(ECHO);
+    return anna;
+  };
+
+  it("a compound beyond the limit ends the connection", async () => {
+    const anna = await ready();
+    const statuses = async (count: number) =>
+      new Set((await anna.ask(...Array<Asked>(count).fill(ECHO))).map(({ status }) => status));
+    assert.deepEqual(
+      [await statuses(COMPOUND_MAX), await statuses(COMPOUND_MAX + 1)],
+      [new Set([0]), new Set([-1])],
+    );
+  });
+
+  it("the responses to a compound of large reads go out in several messages", async () => {
+    const anna = await ready();
+    const { file } = await anna.create("f");
+    await must(anna, writeRequest(file, "x", limits.pieceBytesMax));
+    const read = {
+      command: Command.READ,
+      body: fixed(49, { u32_4: limits.pieceBytesMax, b_16: file }),
+      charge: 16,
+    };
+    for (const { status } of await anna.ask(read, read, read, read)) assert.equal(status, 0);
+    assert.ok(anna.messages.every(({ length }) => length < 3 * limits.pieceBytesMax));
+  });
+
+  it("a path beyond the deepest is refused", async () => {
+    const anna = await ready();
+    for (const name of ["d", "\uf022"]) {
+      const status = async (depth: number) => (await anna.create(Array(depth).fill(name).join("\\"))).status;
+      assert.equal(await status(limits.pathDepthMax), Status.OBJECT_PATH_NOT_FOUND);
+      assert.equal(await status(limits.pathDepthMax + 1), Status.OBJECT_NAME_INVALID);
+    }
+  });
+});
