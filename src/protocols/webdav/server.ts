@@ -17,6 +17,7 @@ import { enforceHeaderTimeout } from "../header-timeout.js";
 import { limitPipelining } from "../pipelining.js";
 import type { GuessGuard } from "../users/guess-guard.js";
 import type { LoggedIn, Users } from "../users/users.js";
+import { auditRequest, authorize, needsNoLogin } from "./access.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
@@ -211,12 +212,13 @@ class WebDav {
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = "", socket } = request;
     let urls: Urls | null = null;
+    let exchange: Exchange | null = null;
     this.running += 1;
     this.pending.set(socket, response);
     try {
       if (this.draining) response.setHeader("connection", "close");
       allowOrigins(this.parts.corsOrigins ?? [], ALLOW, request, response);
-      if (method === "OPTIONS") return options(response);
+      if (needsNoLogin(method)) return options(response);
       const origin = this.origins.of(request);
       const user = await this.login.of(request, origin.address);
       this.logins.set(socket, user);
@@ -231,7 +233,9 @@ class WebDav {
         () => this.abandoned.has(socket),
         () => !view.takesSessions() && view.addressOf() !== undefined,
       );
-      await this.run(new Exchange(this.server, request, response, user, urls, files), handler);
+      exchange = new Exchange(this.server, request, response, user, urls, files);
+      authorize(exchange, this.parts.node.rightOf(user.principal, urls.place.share));
+      await this.run(exchange, handler);
     } catch (thrown) {
       this.refuse(request, response, thrown, urls);
     } finally {
@@ -241,6 +245,8 @@ class WebDav {
         this.logins.delete(socket);
       }
       if (this.running === 0) this.quiet();
+      const { audit } = this.parts.runtime;
+      if (audit !== undefined && exchange !== null) auditRequest(audit, exchange);
       const status = response.headersSent ? String(response.statusCode) : "none";
       this.parts.runtime.meter.count("webdav_requests", 1, {
         method: METHODS[method] ? method : "other",
