@@ -264,7 +264,9 @@ export class Connection {
 
   /** Ends the connection once every request that has arrived has its response. */
   closeGracefully(): Promise<void> {
-    this.closing ??= closeGracefully(this);
+    if (this.closing !== null) return this.closing;
+    this.closing = closeGracefully(this);
+    this.server.onClosing?.();
     return this.closing;
   }
 

@@ -11,6 +11,7 @@ import type { Users } from "../users/users.js";
 import { Clients } from "./clients.js";
 import { Connection, type Wire } from "./connection.js";
 import { LeftOpens } from "./opens.js";
+import { SteppingAside } from "./stepping-aside.js";
 import { Framer, frameOf } from "./frames.js";
 
 /** What the connections of a node share. */
@@ -34,6 +35,10 @@ export interface SmbServer {
   readonly leftOpens: LeftOpens;
   /** The node stops: it takes no new connections, and closes the others gracefully. */
   draining: boolean;
+  /** An operator has drained the node, so the virtual IP is about to leave it, or has. */
+  readonly isDrained?: () => boolean;
+  /** Told when the graceful close of a connection has begun. */
+  onClosing?: () => void;
 }
 
 /** A client whose machine is gone is noticed after this and a few questions more. */
@@ -57,23 +62,35 @@ export function smbProtocol(
     draining: false,
   };
   const links = new Map<Connection, Socket>();
-  const drain = async () => {
-    if (!server.draining) door.close();
-    server.draining = true;
+  const closeAll = async () => {
+    door.close();
     await Promise.all([...links.keys()].map((connection) => connection.closeGracefully()));
+  };
+  const drain = () => {
+    server.draining = true;
+    return closeAll();
+  };
+  const start = () =>
+    door.listen((socket) => {
+      if (server.draining || links.size >= limits.smbConnectionsMax) return void socket.destroy();
+      const connection = serve(server, socket);
+      links.set(connection, socket);
+      socket.once("close", () => {
+        links.delete(connection);
+        connection.end();
+      });
+    });
+  const aside = new SteppingAside(parts.runtime, {
+    shut: closeAll,
+    open: async () => (server.draining ? undefined : start()),
+  });
+  server.onClosing = () => {
+    if (!server.draining && parts.isDrained?.()) aside.begin();
   };
   return {
     name: "smb",
-    start: () =>
-      door.listen((socket) => {
-        if (server.draining || links.size >= limits.smbConnectionsMax) return void socket.destroy();
-        const connection = serve(server, socket);
-        links.set(connection, socket);
-        socket.once("close", () => {
-          links.delete(connection);
-          connection.end();
-        });
-      }),
+    start,
+    needsAddress: () => [...links.keys()].some(({ isClosing, isEnded }) => isClosing && !isEnded),
     prepareStop: () => void drain(),
     drain,
     close() {
