@@ -2,6 +2,7 @@ import { BusyMap } from "../../runtime/busy-map.js";
 import type { Timer } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import type { Client } from "./clients.js";
+import { maySend, whoMaySend } from "./authorize.js";
 import { handlerOf } from "./commands.js";
 import { Credits } from "./credits.js";
 import { Dialect } from "./dialects.js";
@@ -197,11 +198,11 @@ export class Connection {
     const { session } = chain;
     const sign = session?.signOf(this);
     if (request.signed && sign && !sealer && !isSigned(part, sign)) return Status.ACCESS_DENIED;
-    if (NEEDS_NO_SESSION.has(header.command)) return Status.SUCCESS;
+    if (whoMaySend(header.command) === "anybody") return Status.SUCCESS;
     if (!session?.user) return Status.USER_SESSION_DELETED;
     if (!sealer && (!request.signed || this.server.encrypt)) return Status.ACCESS_DENIED;
     if (chain.tree === null && !NEEDS_NO_TREE.has(header.command)) return Status.NETWORK_NAME_DELETED;
-    return Status.SUCCESS;
+    return maySend(session, chain.tree, header.command) ? Status.SUCCESS : Status.ACCESS_DENIED;
   }
 
   /** The session that another connection of the client has, and that this one is to join. */
@@ -290,9 +291,4 @@ export class Connection {
   }
 }
 
-const NEEDS_NO_SESSION: ReadonlySet<number> = new Set([
-  Command.NEGOTIATE,
-  Command.SESSION_SETUP,
-  Command.ECHO,
-]);
 const NEVER_ASYNC: ReadonlySet<number> = new Set([Command.NEGOTIATE, Command.SESSION_SETUP]);
