@@ -45,7 +45,7 @@ const consoleSchema = z.strictObject({
     .array(z.string().min(1).max(64))
     .min(1)
     .max(256)
-    .describe("Names of the people in `users` who may come in, and change the cluster there."),
+    .describe("Names of the users who may come in, and change the cluster there."),
 });
 
 /** Every field of a node's configuration file. docs/configuration.md is made from it. */
@@ -105,10 +105,10 @@ export const configSchema = z.strictObject({
     .min(1)
     .optional()
     .describe(
-      "The file of the people who use the shares over SMB and WebDAV. `holdfast users` writes it; the same on every node.",
+      "A file of users besides those in the cluster; the same on every node. See [users.md](users.md).",
     ),
-  smb: smbSchema.optional().describe("Serves the shares over SMB too, to the people in `users`."),
-  dav: davSchema.optional().describe("Serves the shares over WebDAV too, to the people in `users`."),
+  smb: smbSchema.optional().describe("Serves the shares over SMB too, to users with a password."),
+  dav: davSchema.optional().describe("Serves the shares over WebDAV too, to users with a password or token."),
   console: consoleSchema
     .optional()
     .describe("Serves the console for browsers, as `holdfast console` does on an operator's own computer."),

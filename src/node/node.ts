@@ -20,7 +20,7 @@ import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "./admin/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { openNodeStorage } from "./open-storage.js";
-import { followUsers, openUsers } from "./open-users.js";
+import { closeStoreToOthers, followUsers, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { isCrashArmed } from "../filenode/crash-points.js";
@@ -165,6 +165,7 @@ async function assemble(
   const storage = await openNodeStorage(config, runtime, () => space.ranOut());
   undo.add("database", () => storage.close());
   storage.onFailure((error) => fatal(diskFailure(config, error)));
+  closeStoreToOthers(config, log);
   undo.add("pid file", writePidFile(config.data));
   log.info({ roles: config.roles, options: config.options }, "starting");
   // It passes crash points, which are meant for real calls.

@@ -1,6 +1,8 @@
+import { chmodSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { Users } from "../protocols/users/users.js";
 import type { Replica } from "../replica/api.js";
-import type { Runtime } from "../runtime/api.js";
+import type { Log, Runtime } from "../runtime/api.js";
 import { EventKind } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { type NodeConfig, unguardedAddress } from "./config.js";
@@ -13,6 +15,20 @@ export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<U
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
     throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "mend it", error);
+  }
+}
+
+/** The store holds the users' hashes, and a data directory that an operator made may be open to all users of the host. */
+export function closeStoreToOthers({ data }: NodeConfig, log: Log): void {
+  const folder = join(data, "db");
+  try {
+    const { mode } = statSync(folder);
+    if ((mode & 0o007) !== 0) chmodSync(folder, mode & 0o7770);
+  } catch (error) {
+    log.warn(
+      { error: String(error), next: `chmod o-rwx ${folder}` },
+      "other users of this host may read the store",
+    );
   }
 }
 

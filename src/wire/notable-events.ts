@@ -7,6 +7,7 @@ export const NOTABLE_KINDS: readonly string[] = [
   "cluster",
   "share",
   "member",
+  "user",
   "node-up",
   "node-down",
   "node-left",
