@@ -53,7 +53,7 @@ export interface Meter {
   /** Sets a gauge. */
   gauge(name: string, value: number, labels?: Record<string, string>): void;
   /** Removes the gauge with these labels: its subject is gone. */
-  forget(name: string, labels: Record<string, string>): void;
+  forget?(name: string, labels: Record<string, string>): void;
   /** Adds an observation to a histogram; durations in milliseconds. */
   observe(name: string, value: number, labels?: Record<string, string>): void;
 }

@@ -134,7 +134,7 @@ export class PeerLink {
     while (this.#connected && !this.#congested && !this.#queue.empty)
       this.#stream?.write(this.#queue.take().frame);
     this.#drop(reason, true);
-    this.#context.meter.forget("peer_connected", this.#labels);
+    this.#context.meter.forget?.("peer_connected", this.#labels);
   }
 
   #dial(): void {
