@@ -25,20 +25,20 @@ export class View {
   readonly text = (text: string | null | undefined): string =>
     this.mayRead(text) ? (text ?? "") : "(about a share that you may not use)";
 
-  readonly session = (session: v1.ISessionRecord): v1.ISessionRecord => ({ ...session, resumeToken: NONE });
-
-  /** The blob may be a WebDAV lock's token; the other three let a client replay, take over or acknowledge in its place. */
-  readonly handle = (handle: v1.IHandleRecord): v1.IHandleRecord => {
-    const leaseKey = masked(handle.leaseKey);
-    if (handle.principal === this.subject.principal) return { ...handle, leaseKey };
-    return { ...handle, blob: NONE, createGuid: NONE, appInstance: null, leaseKey, leaseRequest: null };
+  readonly session = (session: v1.ISessionRecord): v1.ISessionRecord => {
+    const shown = { ...session, resumeToken: NONE };
+    return session.principal === this.subject.principal ? shown : this.withoutGuid(shown);
   };
 
-  readonly lease = (lease: v1.ILeaseRecord): v1.ILeaseRecord => ({
-    ...lease,
-    key: masked(lease.key),
-    parentKey: masked(lease.parentKey),
-  });
+  /** The blob may be a WebDAV lock's token; the others let a client replay, take over or acknowledge in its place. */
+  readonly handle = (handle: v1.IHandleRecord): v1.IHandleRecord => {
+    const shown = this.withoutGuid({ ...handle, leaseKey: masked(handle.leaseKey) });
+    if (handle.principal === this.subject.principal) return shown;
+    return { ...shown, blob: NONE, createGuid: NONE, appInstance: null, leaseRequest: null };
+  };
+
+  readonly lease = (lease: v1.ILeaseRecord): v1.ILeaseRecord =>
+    this.withoutGuid({ ...lease, key: masked(lease.key), parentKey: masked(lease.parentKey) });
 
   /** The shares of a foreign file server are not ours. */
   readonly node = (node: v1.INodeRecord): v1.INodeRecord => {
@@ -62,7 +62,7 @@ export class View {
   };
 
   readonly event = (whole: v1.IEvent): v1.IEvent => {
-    const event = { ...whole, text: this.text(whole.text) };
+    const event = this.withoutGuid({ ...whole, text: this.text(whole.text) });
     const { session, handle, effect, nodeRecord, failover, leaseBreak, pendingDone } = event;
     if (failover) return { ...event, failover: this.failover(failover) };
     if (session) return { ...event, session: this.session(session) };
@@ -91,7 +91,14 @@ export class View {
 
   /** The description of a put may hold the file's content. */
   private readonly effect = (effect: v1.IEffectRecord): v1.IEffectRecord =>
-    effect.key ? effect : { ...effect, description: NONE, parentKey: masked(effect.parentKey) };
+    effect.key
+      ? effect
+      : this.withoutGuid({ ...effect, description: NONE, parentKey: masked(effect.parentKey) });
+
+  /** A session under another client's guid could acknowledge its oplock breaks: their keys follow from the handle ids. */
+  private withoutGuid<Shown extends { clientGuid?: Uint8Array | null }>(record: Shown): Shown {
+    return this.subject.is("operator") ? record : { ...record, clientGuid: masked(record.clientGuid) };
+  }
 
   private pendingDone({ pendingId, result }: v1.IPendingDone): v1.IPendingDone {
     return {
