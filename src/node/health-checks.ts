@@ -20,10 +20,9 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
       text: errors.length === 0 ? `fsync p99 ${fsyncP99Ms.toFixed(1)} ms` : errors.join("; "),
     };
   });
-  health.add("ready", "not-stopping", () => ({
-    ok: !view.stopping(),
-    text: view.stopping() ? "stopping" : "running",
-  }));
+  health.add("ready", "not-stopping", () =>
+    onceAnswered(view, { ok: !view.stopping(), text: view.stopping() ? "stopping" : "running" }),
+  );
   health.add("ready", "takes-part", () => {
     const { waitsFor } = replica.status();
     return { ok: waitsFor === "", text: waitsFor || "member of a cluster" };
@@ -57,7 +56,15 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
     const ok = replica.state.node(view.config.name)?.status === v1.NodeStatus.NODE_UP;
     return { ok, text: ok ? "up" : "not registered as up" };
   });
-  health.add("ready", "not-cordoned", () => cordonCheck(view.config.name, [...replica.state.nodes()]));
+  health.add("ready", "not-cordoned", () =>
+    onceAnswered(view, cordonCheck(view.config.name, [...replica.state.nodes()])),
+  );
+}
+
+/** A planned departure sends the virtual IP away only when the graceful close of connections has ended, which takes seconds at most. */
+export function onceAnswered(view: Pick<NodeView, "needsAddress">, result: CheckResult): CheckResult {
+  if (result.ok || !view.needsAddress()) return result;
+  return { ok: true, warns: true, text: `closing SMB connections; ${result.text}` };
 }
 
 /**

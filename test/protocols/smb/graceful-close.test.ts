@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { onceAnswered } from "../../../src/node/health-checks.js";
 import { Status } from "../../../src/protocols/smb/errors.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
+import { ADDRESS_LEAVES_WITHIN_MS } from "../../../src/protocols/smb/stepping-aside.js";
 import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
 import { quiet } from "../../filenode/world.js";
 import { overSocket, type SmbTalker } from "./client.js";
@@ -9,14 +11,30 @@ import { client, SmbWorld } from "./world.js";
 
 const MAKE_DIRECTORY = { disposition: 2, options: 1, access: 0x1200a9 };
 
-async function served() {
+class Listener extends SimDoor {
+  isOpen = false;
+  /** So many attempts to listen fail. */
+  failures = 0;
+
+  override async listen(...handler: Parameters<SimDoor["listen"]>): Promise<void> {
+    if (this.failures-- > 0) throw new Error("the port is taken");
+    await super.listen(...handler);
+    this.isOpen = true;
+  }
+
+  override close(): void {
+    this.isOpen = false;
+  }
+}
+
+async function served(isDrained = false) {
   const world = new SmbWorld();
   const server = await world.server();
-  const door = new SimDoor();
-  const protocol = smbProtocol(server, door);
+  const door = new Listener();
+  const protocol = smbProtocol({ ...server, isDrained: () => isDrained }, door);
   await protocol.start();
   const [anna] = await overSocket(door);
-  return { world, server, protocol, anna };
+  return { world, server, protocol, anna, door };
 }
 
 /** Makes one directory after the other until the connection ends; returns those whose response came. */
@@ -83,5 +101,55 @@ describe("SMB: a node that stops gracefully", () => {
     await world.until(leaving ?? assert.fail());
     await world.until(keepBusy(anna, "later"));
     assert.ok(anna.closed);
+  });
+});
+
+describe("SMB: the virtual IP of a node that stops or is drained", () => {
+  /** The node has told its sessions that they move, and has closed their connections. */
+  async function moved(isDrained: boolean) {
+    const { world, door, anna, protocol } = await served(isDrained);
+    await world.server("n2");
+    await world.until(world.nodes.get("n1")?.node.prepareStop(() => "n2") ?? assert.fail());
+    assert.ok(anna.closed);
+    const pass = async (ms: number) => {
+      world.time.advance(ms);
+      await quiet();
+    };
+    return { door, protocol, pass };
+  }
+
+  it("stays until the requests in flight have their responses", async () => {
+    const { world, protocol, anna } = await served();
+    const view = { needsAddress: () => protocol.needsAddress?.() === true };
+    const isReady = () => onceAnswered(view, { ok: false, text: "stopping" }).ok;
+    assert.equal(isReady(), false);
+    world.commitMs = 700;
+    const making = anna.create("slow", MAKE_DIRECTORY);
+    const draining = protocol.drain();
+    await world.until(anna.create("", OPEN_DIRECTORY));
+    assert.equal(isReady(), true);
+    await world.until(draining);
+    assert.deepEqual([(await making).status, isReady()], [0, false]);
+  });
+
+  it("has left a drained node before that accepts clients again", async () => {
+    const { door, pass } = await moved(true);
+    await pass(ADDRESS_LEAVES_WITHIN_MS - 100);
+    assert.equal(door.isOpen, false);
+    door.failures = 1;
+    await pass(100);
+    await pass(ADDRESS_LEAVES_WITHIN_MS);
+    assert.equal(door.isOpen, true);
+  });
+
+  it("a node that stops meanwhile does not listen again", async () => {
+    const { door, protocol, pass } = await moved(true);
+    await protocol.drain();
+    await pass(ADDRESS_LEAVES_WITHIN_MS);
+    assert.equal(door.isOpen, false);
+  });
+
+  it("a transfer moves no address, and keeps no client out", async () => {
+    assert.equal((await moved(false)).door.isOpen, true);
   });
 });
