@@ -27,7 +27,10 @@ const handlers: Readonly<Record<Exclude<Command, typeof Command.CANCEL>, Handler
   [Command.WRITE]: write,
   [Command.LOCK]: lock,
   [Command.IOCTL]: ioctl,
-  [Command.ECHO]: () => emptyBody.write({}),
+  [Command.ECHO]: ({ connection }) => {
+    for (const session of connection.sessions.values()) session.noteEcho();
+    return emptyBody.write({});
+  },
   [Command.QUERY_DIRECTORY]: queryDirectory,
   [Command.CHANGE_NOTIFY]: changeNotify,
   [Command.QUERY_INFO]: queryInfo,

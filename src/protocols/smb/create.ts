@@ -19,6 +19,7 @@ import { admitPipe, Pipe, SHARE_SERVICE } from "./pipes.js";
 import { replayedCreate } from "./replays.js";
 import type { Body, Request } from "./request.js";
 import { resolvePath } from "./resolve-path.js";
+import { whileOthersReturn } from "./returning.js";
 import type { Session } from "./session.js";
 import { SmbError, Status } from "./errors.js";
 import { ALL_ACCESS, rightOf, type Tree } from "./trees.js";
@@ -142,7 +143,8 @@ async function createNew(request: Request, asked: Asked, path: string, wishes: W
   };
   return holdingBreaks(request, keyOf(lease), async () => {
     // The guid tells what a replay is; under a request id of its own it would be another create.
-    const { reply, gone } = await request.ask({ open }, { once: !replay, waits: true, replay }).then(
+    const ask = () => request.ask({ open }, { once: !replay, waits: true, replay });
+    const { reply, gone } = await whileOthersReturn(request, ask).then(
       (response) => ({ reply: response.open ?? {}, gone: null }),
       (error: unknown) => replayedCreate(request, open, error),
     );

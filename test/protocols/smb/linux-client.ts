@@ -9,7 +9,7 @@ import type { SmbWorld } from "./world.js";
 export const Disposition = { OPEN: 1, CREATE: 2, OPEN_IF: 3 } as const;
 const DELETE = 0x10000;
 const DIRECTORY = 1;
-const DELETE_ON_CLOSE = 0x1000;
+export const DELETE_ON_CLOSE = 0x1000;
 const LEASE = 0xff;
 const PERSISTENT = 2;
 const RWH = 7;
@@ -121,10 +121,10 @@ export class LinuxClient {
     return { id: Buffer.alloc(0), name, guid: this.draw(), key };
   }
 
-  create({ name, guid, key }: File, disposition: number = Disposition.OPEN_IF): Asked {
+  create({ name, guid, key }: File, disposition: number = Disposition.OPEN_IF, options = 0): Asked {
     const durable = Buffer.concat([Buffer.of(0, 0, 0, 0, this.flags, 0, 0, 0), Buffer.alloc(8), guid]);
     const contexts = context.list(["RqLs", leaseOf(key, RWH)], ["DH2Q", durable]);
-    const body = createBody(name, { access: 0x13019f, disposition, oplock: LEASE, contexts });
+    const body = createBody(name, { access: 0x13019f, disposition, options, oplock: LEASE, contexts });
     return { command: Command.CREATE, body };
   }
 
@@ -136,13 +136,17 @@ export class LinuxClient {
     return file;
   }
 
-  /** Answers the status in hex. */
-  async reclaim(file: File, name = file.name): Promise<string> {
+  reconnect(file: File, name = file.name): Asked {
     const back = Buffer.concat([file.id, file.guid, Buffer.of(this.flags, 0, 0, 0)]);
     const contexts = context.list(["RqLs", leaseOf(file.key, RWH)], ["DH2C", back]);
-    const { value } = await this.timed(this.smb.create(name, { oplock: LEASE, contexts }));
-    if (value.status === 0) file.id = value.file;
-    return outcome([value]);
+    return { command: Command.CREATE, body: createBody(name, { oplock: LEASE, contexts }) };
+  }
+
+  /** Answers the status in hex. */
+  async reclaim(file: File, name = file.name): Promise<string> {
+    const { value } = await this.timed(this.smb.ask(this.reconnect(file, name)));
+    if (outcome(value) === "0") file.id = Buffer.from(value[0]?.body.subarray(64, 80) ?? []);
+    return outcome(value);
   }
 
   /** From now on it acknowledges each lease break of this connection. */
