@@ -48,6 +48,9 @@ export const limits = {
   /** Files that a node has open in a folder that it holds: they go on record in one entry (semantics.md C7). */
   heldFilesMax: 64,
   locksPerHandleMax: 10_000,
+  /** From cluster level 4 on. Each change of a file's locks looks at all of them, and tries all that wait again. */
+  locksPerFileMax: 10_000,
+  waitingLocksPerFileMax: 512,
   lockElementsMax: 64,
   keysMax: 5_000_000,
   /** Commands in one Batch. */

@@ -128,22 +128,40 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
     if (holder !== null) {
       if (element.failImmediately)
         return fail(ErrorCode.LOCK_NOT_GRANTED, `range ${lock.offset}+${lock.length} is locked`);
-      return parkLock(tx, attempt, `a lock on ${handle.share}:${handle.path}`);
+      return queueLock(tx, attempt, `a lock on ${handle.share}:${handle.path}`);
     }
     if (isBehind(tx, attempt, lock)) {
       if (element.failImmediately)
         return fail(ErrorCode.LOCK_NOT_GRANTED, `others wait for range ${lock.offset}+${lock.length}`);
-      return parkLock(tx, attempt, `its turn at ${handle.share}:${handle.path}`);
+      return queueLock(tx, attempt, `its turn at ${handle.share}:${handle.path}`);
     }
     taken.push(lock);
   }
   if (taken.length > limits.locksPerHandleMax)
     return fail(ErrorCode.LIMIT_EXCEEDED, `a handle has at most ${limits.locksPerHandleMax} locks`);
+  if (isFileFull(tx, handle, elements.length))
+    return fail(ErrorCode.LIMIT_EXCEEDED, `a file has at most ${limits.locksPerFileMax} locks`);
   if (!isPrepared(tx, attempt)) return prepare(tx, attempt);
   setLocks(tx, handle, taken);
   storeBucket(tx, handle, command);
   tx.touchHandle(handle);
   return lockResult(handle);
+}
+
+function isFileFull(tx: Tx, handle: HandleRow, more: number): boolean {
+  if (levelOf(tx.store.cluster.r) < 4 || tx.store.handles.lockCount + more <= limits.locksPerFileMax)
+    return false;
+  const handles = tx.store.handles.ofFile(handle.share, handle.fileId);
+  return handles.reduce((sum, other) => sum + other.locks.length, more) > limits.locksPerFileMax;
+}
+
+/** Parks a lock that has to wait for other clients. */
+function queueLock(tx: Tx, attempt: LockAttempt, waitsFor: string): v1.ICommandResult {
+  const { share, fileId } = attempt.handle;
+  const isFull = tx.store.pending.ofFile(share, fileId).length >= limits.waitingLocksPerFileMax;
+  if (attempt.parked === null && isFull && levelOf(tx.store.cluster.r) >= 4)
+    return fail(ErrorCode.LIMIT_EXCEEDED, `at most ${limits.waitingLocksPerFileMax} calls wait for one file`);
+  return parkLock(tx, attempt, waitsFor);
 }
 
 function conflictingHolder(
