@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { usersDiffer } from "../../../src/cli/commands/status.js";
+import { openToAnybody, usersDiffer } from "../../../src/cli/commands/status.js";
 import type { StatusRow } from "../../../src/admin/status.js";
 import { demoPassword } from "../../../src/cli/demo-user.js";
 import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
@@ -163,5 +163,22 @@ describe("guessing passwords", () => {
       time.advance(1_000);
     }
     assert.equal((await Promise.all(waiting)).length, 64);
+  });
+});
+
+describe("the status of a cluster with users", () => {
+  it("warns where a node has no TLS", () => {
+    const warning = (...rows: object[]) =>
+      openToAnybody(
+        rows.map((row, i) => ({
+          node: `n${i + 1}`,
+          error: null,
+          certificateDaysLeft: null,
+          ...row,
+        })) as never,
+      );
+    assert.match(warning({ hasUsers: true }, {}) ?? "", /anybody who reaches n1, n2 can administer/);
+    assert.equal(warning({}, {}), null);
+    assert.equal(warning({ hasUsers: true, certificateDaysLeft: 9 }, { error: "gone" }), null);
   });
 });
