@@ -121,8 +121,8 @@ class WebDav {
   private readonly sockets = new Set<Socket>();
   /** By connection: the response that is being worked on. */
   private readonly pending = new Map<Socket, ServerResponse>();
-  /** By connection: whose request that is. */
-  private readonly logins = new Map<Socket, LoggedIn>();
+  /** Whose each running request is. Pipelined requests of one connection may be of several logins. */
+  private readonly logins = new Map<IncomingMessage, { readonly socket: Socket; readonly user: LoggedIn }>();
   private endRevoking = (): void => {};
   private running = 0;
   private quiet = (): void => {};
@@ -193,7 +193,7 @@ class WebDav {
 
   /** An upload, a download or a copy of a tree may go on for hours. */
   private cutRevoked(): void {
-    for (const [socket, user] of this.logins) {
+    for (const { socket, user } of this.logins.values()) {
       if (this.parts.users.honours(user)) continue;
       this.abandoned.add(socket);
       socket.destroy();
@@ -221,7 +221,7 @@ class WebDav {
       if (needsNoLogin(method)) return options(response);
       const origin = this.origins.of(request);
       const user = await this.login.of(request, origin.address);
-      this.logins.set(socket, user);
+      this.logins.set(request, { socket, user });
       const handler = handlerOf(method);
       urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
       const client = { principal: user.principal, address: origin.address, user };
@@ -240,10 +240,8 @@ class WebDav {
       this.refuse(request, response, thrown, urls);
     } finally {
       this.running -= 1;
-      if (this.pending.get(socket) === response) {
-        this.pending.delete(socket);
-        this.logins.delete(socket);
-      }
+      if (this.pending.get(socket) === response) this.pending.delete(socket);
+      this.logins.delete(request);
       if (this.running === 0) this.quiet();
       const { audit } = this.parts.runtime;
       if (audit !== undefined && exchange !== null) auditRequest(audit, exchange);
