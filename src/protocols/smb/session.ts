@@ -26,8 +26,8 @@ export class Session {
   private readonly signs = new WeakMap<Connection, Sign>();
   private firstSign: Sign | null = null;
   private closed = false;
-  /** When it took the place of a previous session; null: it has not. */
-  returnedMs: number | null = null;
+  /** It has taken the place of a previous session. */
+  private hasReturned = false;
   private channel: FileChannel | null = null;
   private patient: Caller | null = null;
 
@@ -97,13 +97,13 @@ export class Session {
       closesOrphans: true,
     };
     await this.patient.call({ attach: { open } });
-    if (previousSessionId !== 0) this.returnedMs = server.runtime.clock.monotonicMs();
+    this.hasReturned = previousSessionId !== 0;
     this.user = user;
   }
 
   /** An echo is all that an idle client sends: the file node learns from it which handles of before are forgotten. */
   noteEcho(): void {
-    if (this.returnedMs !== null) void this.channel?.call({ ping: {} });
+    if (this.hasReturned) void this.channel?.call({ ping: {} });
   }
 
   private onNotice(notice: v1.INotice): void {
