@@ -24,6 +24,8 @@ import {
 import { until } from "../until.js";
 import { GuardedNode, TOKEN, WITHIN_MS } from "./guarded-node.js";
 
+const CHROMIUM = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
+
 describe("a node without TLS", function () {
   this.timeout(120_000);
   let at: GuardedNode;
@@ -92,6 +94,7 @@ describe("a node without TLS", function () {
         await at.rpc("operator", "Admin/ScheduleNode", { node: "n1" });
         await at.rpc("operator", "Admin/ChangeUser", { name: "x", action: "passwd", passwordHash: "secret" });
         await at.rpc("operator", "Admin/ListNodes");
+        await at.rpc("operator", "Admin/Transfer");
         await at.rpc("operator", "Admin/SaveSnapshot");
         await at.rpc("operator", "Coordinator/Execute", { removeNode: { node: "n1" } });
       }, "grpc");
@@ -252,6 +255,44 @@ describe("a node without TLS", function () {
       assert.ok(existsSync(join(at.folder, "plans", "a")));
       const others = Object.keys(CONSOLE_ROUTES).filter((route) => !/^GET \/(pass|file|)$/.test(route));
       assert.deepEqual(await admitted(page, "plans:/b"), others);
+    });
+
+    it("whose page downloads from another node with a pass for the file", async function () {
+      const playwright = await import("playwright-core").catch(() => null);
+      if (playwright === null || !existsSync(CHROMIUM)) {
+        process.stdout.write(`\nSKIPPED: a download with a pass: there is no ${CHROMIUM}\n`);
+        return this.skip();
+      }
+      const args = ["--disable-gpu", "--disable-background-networking", "--disable-component-update"];
+      const browser = await playwright.chromium.launch({ executablePath: CHROMIUM, args });
+      try {
+        // The node calls itself localhost: to a page from 127.0.0.1 that is another node.
+        const own = at.consoleOrigin;
+        const page = await browser.newPage({
+          httpCredentials: { username: "chief", password: PASSWORD, origin: own },
+        });
+        page.setDefaultTimeout(WITHIN_MS);
+        const hasPass = page.waitForResponse(`${own}/pass`);
+        await page.goto(`${own}/`);
+        await (await hasPass).finished();
+        await page.getByText("n1").first().waitFor();
+        await page.route(`${own}/**`, (route) => route.abort());
+        // A page that becomes visible connects again.
+        await page.evaluate(
+          'document.dispatchEvent(new Event("visibilitychange")); location.hash = "files/plans%3A%2F"',
+        );
+        await page.getByText("Live from n1").waitFor();
+        const [download] = await Promise.all([
+          page.waitForEvent("download"),
+          page.getByRole("link", { name: "a", exact: true }).click(),
+        ]);
+        assert.equal(await text(await download.createReadStream()), "a");
+        const { hostname, searchParams } = new URL(download.url());
+        assert.equal(hostname, "localhost");
+        assert.equal((await ask("", `GET /folder?pass=${searchParams.get("pass")}`)).status, 403);
+      } finally {
+        await browser.close();
+      }
     });
 
     it("whose live picture ends with the pass, and with the password", async () => {

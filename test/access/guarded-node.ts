@@ -130,6 +130,10 @@ export class GuardedNode {
     return `localhost:${this.ports.grpc}`;
   }
 
+  get consoleOrigin(): string {
+    return `http://127.0.0.1:${this.ports.console}`;
+  }
+
   pems(name: Name): { ca: Buffer; cert: Buffer; key: Buffer } {
     const read = (file: string) => readFileSync(join(this.folder, "certs", file));
     return { ca: read("ca.crt"), cert: read(`${name}.crt`), key: read(`${name}.key`) };

@@ -34,12 +34,13 @@ export class RpcGuard {
     const call = served as Call;
     const [, service = "", method = ""] = path.split("/");
     const who = whoMay(RPCS[service], method);
-    const subject = new Subject(provenName(call), call.getPeer(), this.policy, this.runtime.audit);
+    const audit = isProbe(method, call.request) ? undefined : this.runtime.audit;
+    const subject = new Subject(provenName(call), call.getPeer(), this.policy, audit);
     call.subject = subject;
     const refusal = subject.refusal(who, method);
     if (refusal !== null) return this.refuse(who, refusal, call, answer);
     if (who !== "operator") return handle(call, answer);
-    const note = (error?: Ending | null) => this.note(subject, method, call.request, error);
+    const note = (error?: Ending | null) => audit?.note(entryOf(subject, method, call.request, error));
     if (answer !== undefined)
       return handle(call, (error, reply) => {
         note(error);
@@ -71,12 +72,17 @@ export class RpcGuard {
     if (answer === undefined) call.emit("error", toServiceError(refusal));
     else answer(toServiceError(refusal));
   }
+}
 
-  private note(subject: Subject, action: string, request: unknown, ending?: Ending | null): void {
-    const { principal: user, address } = subject;
-    const details = detailsOf(request as Record<string, unknown>);
-    this.runtime.audit?.note({ protocol: "grpc", user, address, action, details, ...resultOf(ending) });
-  }
+/** An open console asks again and again whether it is an operator, by a transfer of nothing. That is no action. */
+function isProbe(method: string, request: unknown): boolean {
+  return method === "Transfer" && Object.keys(detailsOf(request as Record<string, unknown>)).length === 0;
+}
+
+function entryOf(subject: Subject, action: string, request: unknown, ending?: Ending | null): AuditEntry {
+  const { principal: user, address } = subject;
+  const details = detailsOf(request as Record<string, unknown>);
+  return { protocol: "grpc", user, address, action, details, ...resultOf(ending) };
 }
 
 function resultOf(ending: Ending | null | undefined): Pick<AuditEntry, "result" | "error"> {
