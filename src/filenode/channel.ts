@@ -8,7 +8,7 @@ import { auditCall } from "./audit.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
 import { dispatch } from "./calls/dispatch.js";
-import { orphansOf } from "./calls/orphans.js";
+import { heardFrom, orphansOf } from "./calls/orphans.js";
 import { endPassing } from "./calls/passing.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
 import { withConfiguredShare } from "./calls/share-names.js";
@@ -99,6 +99,7 @@ export class Channel implements SessionChannel {
   }
 
   private run(request: v1.IFileRequest, id: number): Promise<Reply> | Reply {
+    if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     if (request.ping) return this.ping();
     if (request.attach) return this.attach(request.attach);
     if (request.cancel) return this.cancel(request.cancel);

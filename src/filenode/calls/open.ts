@@ -144,7 +144,11 @@ export async function reconnectCall(
   request: v1.IReconnectRequest,
 ): Promise<Reply> {
   core.admit(call.session);
-  call.session.orphans?.reclaiming(request.handleId);
+  const reclaim = () => reconnect(core, call, request);
+  return call.session.orphans?.reclaiming(request.handleId, reclaim) ?? reclaim();
+}
+
+async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<Reply> {
   await mayTakeUp(core, call.session, request);
   if (request.byId) await needLevel(core, 2, "handles that are named by their id alone");
   const path = await pathKnown(core, call.session, request);
@@ -154,9 +158,7 @@ export async function reconnectCall(
     call.deadlineMs,
     (answer) => takeHandle(core, call.session, answer),
   );
-  const reply = await reconnected(core, call.session, result);
-  call.session.orphans?.reclaiming(request.handleId);
-  return reply;
+  return reconnected(core, call.session, result);
 }
 
 /** The state compares names byte by byte: it gets the path as it has it, or had it before this client renamed the file. */
