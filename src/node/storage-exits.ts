@@ -69,7 +69,7 @@ function rolledBackExit(name: string, folder: string, broken: InvariantError): N
 
 /** What an operator does when a majority has forgotten what it had acknowledged. */
 const OLDER_MAJORITY =
-  'stop all nodes, keep their folders, and put the newest copy of each back before they start again; without one see "Older copies" in docs/operations.md';
+  'stop all nodes, keep their folders, and put the newest copy of each back before they start again; without one see "Older copies" in docs/recovery.md';
 
 /** Two histories, both of them committed: only a majority of older copies can have made the second one. */
 function olderMajorityExit(name: string, folder: string, broken: InvariantError): NodeExitError {
