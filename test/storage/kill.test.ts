@@ -44,7 +44,7 @@ const STORES = [
 for (const options of STORES)
   describe(`node storage on ${options.store}, for real`, function () {
     this.timeout(180_000);
-    const base = mkdtempSync(join(tmpdir(), "holdfast-journal-crash-"));
+    const base = mkdtempSync(join(tmpdir(), "holdfast-kill-"));
     after(() => rmSync(base, { recursive: true, force: true }));
 
     it("keeps all that it acknowledged when the process is killed in full flight, ten times over", async () => {
