@@ -234,8 +234,11 @@ function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access,
   });
   if (wishes.reconnect !== null) Object.assign(open, connection.server.leftOpens.take(open.id));
   const outlives = reply.kind !== v1.HandleKind.PLAIN && wishes.durable !== null && !unasked;
+  const breakFollows = open.isReconnected || !session.client.leases.has(open.leaseKey);
   const contexts = writeContexts([
-    ...(granted !== null && !isOplock ? [leaseContext(granted, lease?.parentKey ?? null, version)] : []),
+    ...(granted !== null && !isOplock
+      ? [leaseContext(breakFollows ? beforeBreak(granted) : granted, lease?.parentKey ?? null, version)]
+      : []),
     ...(outlives ? [durableContext(open.kind, reply.timeoutMs ?? 0, wishes.durable?.guid !== null)] : []),
     ...(wishes.maximalAccess ? [accessContext(tree.access)] : []),
     ...(wishes.onDiskId && wishes.reconnect === null
@@ -248,6 +251,14 @@ function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access,
     oplock: granted === null || unasked ? Oplock.NONE : isOplock ? levelOf(granted.state ?? 0) : Oplock.LEASE,
     contexts,
   });
+}
+
+/**
+ * Linux ignores a break whose epoch it knows from a create response: it would go on caching, and others would wait for the
+ * break's timeout. So a response that the notification follows has the epoch of before.
+ */
+function beforeBreak(grant: v1.ILeaseGrant): v1.ILeaseGrant {
+  return grant.breakInProgress ? { ...grant, epoch: ((grant.epoch ?? 0) - 1) & 0xffff } : grant;
 }
 
 function newOpen(session: Session, tree: Tree, id: Buffer): Open {
