@@ -1,4 +1,5 @@
-import { statSync } from "node:fs";
+import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { type ReadUsers, readUsersFileSync } from "../protocols/users/read-file.js";
 import { plainName, plainPrincipal } from "../protocols/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
@@ -7,7 +8,7 @@ import { nullLog } from "../runtime/null.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
-import { dataFolderProblem } from "./data-folder.js";
+import { dataFolderProblem, storeProblem } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
 
 /** The principal of every gRPC client where there is no `tls`. */
@@ -38,9 +39,10 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       certificates.problem() || `its certificates are good for ${Math.floor(certificates.daysLeft())} days`,
     );
   // Only a warning: the node may run as another user than this check.
-  const data = dataFolderProblem(config.data);
+  const data = dataFolderProblem(config.data) ?? storeProblem(config.data, config.store);
   const warnings = [
     ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
+    ...auditProblem(config),
     ...(users?.latin1
       ? [
           `users file ${config.users} is not UTF-8 and is read as Latin-1: check the names with holdfast users list`,
@@ -50,6 +52,23 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
     ...openToAnybody(config),
   ];
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+/** Whether this user could append to the audit log, as far as that shows without making it. */
+function auditProblem({ audit, data }: NodeConfig): string[] {
+  if (audit === undefined) return [];
+  const { file } = audit;
+  // A start makes the data directory first.
+  if (dirname(file) === data && !existsSync(data)) return [];
+  try {
+    const there = statSync(file, { throwIfNoEntry: false });
+    if (there?.isDirectory()) return [`audit.file ${file} is a directory`];
+    if (there === undefined) accessSync(dirname(file), constants.W_OK | constants.X_OK);
+    else accessSync(file, constants.W_OK);
+    return [];
+  } catch (error) {
+    return [`audit.file ${file} cannot be opened: ${(error as Error).message}`];
+  }
 }
 
 /** Reads the certificate of WebDAV and the users file. */

@@ -97,7 +97,7 @@ export const configSchema = z.strictObject({
     .enum(["journal", "rocksdb"])
     .optional()
     .describe(
-      "The store of a new data directory; default: `journal`. With `rocksdb`, a RocksDB directory is not migrated to the journal.",
+      "The store of a new data directory; default: `journal`. An existing directory keeps its store.",
     ),
   shares: z.array(shareSchema).default([]).describe("What file nodes serve. The same on all nodes."),
   users: z

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkedConfig } from "../../src/node/check-config.js";
@@ -60,6 +60,17 @@ describe("holdfast node --check", () => {
     const shares = [{ name: "plans", path: "." }];
     assert.deepEqual(warnings({ shares }), []);
     assert.deepEqual(warnings({ shares, users: "users" }), [`${OPEN} and use share plans. Set tls`]);
+  });
+
+  it("warns of a store and an audit log that a start could not open, and makes neither", () => {
+    const ofAudit = (file: string) => warnings({ audit: { file } }).join();
+    for (const file of ["audit", "data/audit", "users"]) assert.equal(ofAudit(file), "", file);
+    assert.match(ofAudit("none/audit"), /^audit.file .* cannot be opened: ENOENT/);
+    assert.match(ofAudit("users/audit"), /^audit.file .* cannot be opened: ENOTDIR/);
+    assert.match(ofAudit("."), /is a directory/);
+    assert.deepEqual(readdirSync(folder).sort(), ["node.json", "users"]);
+    writeFileSync(join(folder, "db"), "");
+    assert.match(warnings({ data: "." }).join(), /^data directory .*db/);
   });
 
   it("warns of a users file in Latin-1, and of a data directory that cannot be made", () => {
