@@ -22,6 +22,7 @@ export interface RevocationParts {
 const LOOK_EVERY_MS = 250;
 /** Then other work has its turn. */
 const SLICE_MS = 5;
+const SLICE_HANDLES = 1_000;
 
 /**
  * Ends the sessions of this node whose login is revoked, and closes the handles that their principal could not open any more,
@@ -117,11 +118,14 @@ export class Revocation {
     which: (handle: HandleRecord) => boolean,
     reason: string,
   ): Promise<boolean> {
-    const { replica } = this.parts;
+    const { runtime, replica } = this.parts;
     const commands: v1.ICommand[] = [];
-    for (const handle of replica.state.handlesOfSession(session))
+    let seen = 0;
+    for (const handle of replica.state.handlesOfSession(session)) {
       if (LIVE.has(handle.state) && which(handle))
         commands.push({ forceClose: { handleId: handle.id, reason, whenIdle: true } });
+      if (++seen % SLICE_HANDLES === 0) await sleep(runtime.scheduler, 0);
+    }
     for (let from = 0; from < commands.length; from += limits.batchCommandsMax)
       await replica.propose({ batch: { commands: commands.slice(from, from + limits.batchCommandsMax) } });
     return commands.length > 0;

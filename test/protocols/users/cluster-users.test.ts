@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import { followUsers } from "../../../src/node/open-users.js";
+import { followUsers, ignoredUsers } from "../../../src/node/open-users.js";
 import { UsersAdmin, type UsersAdminParts } from "../../../src/node/users-admin.js";
 import { byNtlm, sealLogin } from "../../../src/protocols/users/logins.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../../../src/protocols/users/passwords.js";
@@ -146,7 +146,10 @@ describe("users in the cluster", () => {
     const refusal = /without tls anybody who reaches 192.0.2.1:7401/;
     await assert.rejects(open.change({ name: "anna", action: "passwd", ntHash: HASH }), refusal);
     await assert.rejects(open.import({ users: [{ name: "ben" }] }), refusal);
+    const config = { listen: { grpc: "192.0.2.1:7401" }, cluster: { members: [] } } as never;
+    assert.match(ignoredUsers(config, parts.replica.state), /users cannot log in/);
     await open.change({ name: "anna", action: "remove" });
+    assert.equal(ignoredUsers(config, parts.replica.state), "");
     assert.equal(users.find("anna"), null);
   });
 
