@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { Metadata } from "@grpc/grpc-js";
 import { connectKeys } from "../../src/client/index.js";
+import { FORWARDED_FOR, ON_BEHALF_OF } from "../../src/protocols/grpc/pass-on.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { until } from "../until.js";
@@ -144,6 +146,23 @@ describe("what a caller is shown", function () {
       /connect-src 'self' https:\/\/localhost:\d+;/,
     );
     keys.close();
+  });
+
+  it("has the audit log believe a member alone about where a call came from", async () => {
+    const claim = new Metadata();
+    claim.set(ON_BEHALF_OF, Buffer.from("reader"));
+    claim.set(FORWARDED_FOR, "192.0.2.1:1");
+    for (const name of ["n1", "stranger"] as const)
+      await (await at.session(name, claim)).call({ remove: { share: "plans", path: "claimed" } });
+    const lines = () => at.audited().filter(({ path }) => path === "/claimed");
+    await until("both are written", WITHIN_MS, () => lines().length === 2);
+    assert.deepEqual(
+      lines().map(({ user, address }) => [user, address === "192.0.2.1:1"]),
+      [
+        ["reader", true],
+        ["stranger", false],
+      ],
+    );
   });
 
   it("follows the rights of the moment, on a watch that runs", async () => {

@@ -120,7 +120,7 @@ describe("connections of a file node", () => {
         `localhost:${port}`,
         "Stat",
         {},
-        { metadata: new Metadata(), getDeadline: () => Infinity },
+        { metadata: new Metadata(), getDeadline: () => Infinity, getPeer: () => "192.0.2.1:1" },
       );
     await ask();
     server.forceShutdown();

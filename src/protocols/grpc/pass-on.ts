@@ -13,6 +13,9 @@ export const FORWARDED = "holdfast-forwarded-by";
 /** The name that the caller of a passed on call has proved to the node that passes it on; absent without TLS. */
 export const ON_BEHALF_OF = "holdfast-on-behalf-of-bin";
 
+/** Where the caller of a passed on call is, for the audit log. Believed together with its name. */
+export const FORWARDED_FOR = "holdfast-forwarded-for";
+
 /** Passes unary calls on to the node that owns their session. One connection a node, kept. */
 export class FileServiceForwarder {
   private readonly owners = new Map<string, Owner>();
@@ -30,13 +33,14 @@ export class FileServiceForwarder {
     address: string,
     method: string,
     request: object,
-    call: { readonly metadata: Metadata; getDeadline(): Date | number },
+    call: { readonly metadata: Metadata; getDeadline(): Date | number; getPeer(): string },
   ): Promise<Reply> {
     const definition = services.FileService[method];
     if (definition === undefined)
       throw new HoldfastError(ErrorCode.INTERNAL, `FileService has no method ${method}`);
     const passed = call.metadata.clone();
     passed.set(FORWARDED, this.node);
+    passed.set(FORWARDED_FOR, call.getPeer());
     // Whatever the caller itself has put there proves nothing.
     passed.remove(ON_BEHALF_OF);
     const proven = provenName(call);

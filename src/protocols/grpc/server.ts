@@ -6,11 +6,12 @@ import type {
   UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import type { Runtime } from "../../runtime/api.js";
+import { provenName } from "../../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
-import { FORWARDED, type FileServiceForwarder } from "./pass-on.js";
+import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder } from "./pass-on.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 
@@ -51,11 +52,13 @@ export function fileServiceHandlers(parts: FileServiceParts): {
   close(): void;
 } {
   const unary = new UnaryCalls(parts.node, parts.runtime);
-  const peerOf = (call: { readonly metadata: Metadata; getPeer(): string }): PeerInfo => ({
-    principal: parts.principalOf(call),
-    address: call.getPeer(),
-    protocol: "grpc",
-  });
+  const peerOf = (call: { readonly metadata: Metadata; getPeer(): string }): PeerInfo => {
+    const principal = parts.principalOf(call);
+    // Only a member's call has another principal than its certificate.
+    const isPassedOn = (provenName(call) ?? principal) !== principal;
+    const [from = call.getPeer()] = isPassedOn ? call.metadata.get(FORWARDED_FOR) : [];
+    return { principal, address: String(from), protocol: "grpc" };
+  };
 
   /** A call inside a session: `wrap` makes the stream's form of the request, `pick` takes the reply out of the answer. */
   const inSession =
