@@ -33,7 +33,10 @@ function build() {
   if (!existsSync(compiler)) install();
   rmSync(stamp, { force: true });
   run(process.execPath, join(root, "scripts", "gen-proto.mjs"));
-  run(process.execPath, compiler, "-p", ".");
+  // Apart, because comments belong in the declarations, where editors show them, and only make the JavaScript larger.
+  run(process.execPath, compiler, "-p", ".", "--emitDeclarationOnly");
+  const plain = ["--noCheck", "--declaration", "false", "--removeComments"];
+  run(process.execPath, compiler, "-p", ".", ...plain, "--tsBuildInfoFile", join("dist", ".tsbuildinfo-js"));
   // The console's page runs in browsers, whose types the rest must not see.
   run(process.execPath, compiler, "-p", page);
   for (const file of ["index.html", "style.css", "pages.css"])
