@@ -4,6 +4,7 @@ import { promisify } from "node:util";
 import { closing } from "../../runtime/closing.js";
 import type { StateCounts } from "../../state/view.js";
 import { chunkCrc } from "../../storage/index.js";
+import { realFiles, syncFolder } from "../../storage/journal/files.js";
 import { fromSnapshotMeta } from "../../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeConfig } from "../config.js";
@@ -61,6 +62,7 @@ export async function restoreSnapshot(
     await storage.close();
     ownedLike(making, config.data);
     renameSync(making, join(config.data, "db"));
+    syncFolder(realFiles, config.data);
     return result;
   } catch (error) {
     await storage.close();
