@@ -125,6 +125,8 @@ export class Guest {
     directory: string,
   ) {
     this.shared = join(directory, "shared");
+    // One listener for each command that runs.
+    machine.setMaxListeners(0);
   }
 
   /** Boots a guest. This process must be in the lab's network, as it is once a `Lab` has started. */

@@ -46,5 +46,6 @@ address add $GUEST_ADDRESS/24 dev uplink
 link set uplink up
 END
 # nc ignores SIGCHLD, and its children would inherit that.
-busybox nc -ll -p "$GUEST_PORT" -e /usr/bin/env --default-signal /bin/bash &
+# Each -l lengthens the listen queue, which has to hold all commands that start at once.
+busybox nc -llllllllllllllll -p "$GUEST_PORT" -e /usr/bin/env --default-signal /bin/bash &
 wait
