@@ -49,8 +49,10 @@ function partsOf(ns: bigint): { seconds: bigint; nanoseconds: bigint } {
 const wholeMilliseconds: SetTimes = (path, accessedNs, modifiedNs) =>
   utimes(path, inSeconds(accessedNs), inSeconds(modifiedNs));
 
+const FIRST_DATE_MS = -8.64e15;
+
 /** A little more than the millisecond that is meant, never less. A number below zero would be taken for now. */
 function inSeconds(ns: bigint): number | Date {
   const ms = Number(ns / NS_PER_MS);
-  return ms < 0 ? new Date(ms) : (ms + 0.002) / 1000;
+  return ms < 0 ? new Date(Math.max(ms, FIRST_DATE_MS)) : (ms + 0.002) / 1000;
 }

@@ -28,6 +28,7 @@ const BYTES_WITH_TIME = 12;
 const BYTES_MAX = 20;
 /** In the longest form, for a time of creation that was not set. */
 const NO_TIME = -(2n ** 63n);
+const TIME_MAX = 2n ** 63n - 1n;
 const TICKS_PER_MS = 10_000n;
 
 /** Marks in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
@@ -125,7 +126,8 @@ export function marked(stat: VfsStat, { marks: value, created, archived }: Marks
   return { ...told, createdMs: Number(ms), createdTicks: Number(created - ms * TICKS_PER_MS) };
 }
 
-/** A time of creation as marks have it. */
+/** A time of creation as marks have it. One that does not fit becomes the nearest that does, as with the storage's own times. */
 function createdAt(ms: number, ticks = 0): bigint {
-  return BigInt(ms) * TICKS_PER_MS + BigInt(ticks);
+  const time = BigInt(ms) * TICKS_PER_MS + BigInt(ticks);
+  return time > TIME_MAX ? TIME_MAX : time < -TIME_MAX ? -TIME_MAX : time;
 }

@@ -66,6 +66,14 @@ describe("what effects keep on a real share", () => {
     assert.deepEqual([after?.archived, after?.marks, after?.createdMs], [true, Attribute.HIDDEN, createdMs]);
   });
 
+  it("a time of creation beyond 64 bits becomes the nearest one, and leaves no effect pending", async () => {
+    await writeFile(join(root, "f"), "");
+    for (const sign of [1, -1]) {
+      await vfs.setAttributes("f", { createdMs: sign * Number.MAX_SAFE_INTEGER });
+      assert.equal(Math.round(((await vfs.stat("f"))?.createdMs ?? 0) / 1e12), sign * 922);
+    }
+  });
+
   it("a folder has the attributes with which it is made, and can be filled", async () => {
     const attributes = Attribute.HIDDEN | Attribute.READ_ONLY;
     await performEffect(vfs, {
