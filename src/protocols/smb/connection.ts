@@ -225,7 +225,7 @@ export class Connection {
       if (thrown instanceof MalformedMessage) throw thrown;
       request.status = statusOf(thrown);
       // A session that has left this node ends the connection first: no client sees that status.
-      if (request.status === Status.INTERNAL_ERROR && !this.ended)
+      if (request.status === Status.INTERNAL_ERROR && !(thrown instanceof SmbError) && !this.ended)
         this.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
       if (request.header.command === Command.CREATE) request.chain.refused = request.status;
       return errorResponse(this, thrown instanceof SmbError ? thrown.data : undefined);
