@@ -10,9 +10,18 @@ export function limitPipelining(serve: RequestListener): RequestListener {
   return (request, response) => {
     const { socket } = request;
     const count = (unanswered.get(socket) ?? 0) + 1;
-    if (count > PIPELINED_MAX || socket.destroyed) return void socket.destroy();
+    if (count > PIPELINED_MAX || socket.destroyed) return cutOff(socket);
     unanswered.set(socket, count);
     response.once("finish", () => unanswered.set(socket, (unanswered.get(socket) ?? 1) - 1));
     serve(request, response);
   };
+}
+
+/** What `onIncoming` answers for an upgrade: the parser stops there. */
+const STOP = 2;
+
+/** Node would go on through the 2,000 requests that one read may hold. It has no public way to stop that. */
+function cutOff(socket: Socket & { parser?: { onIncoming: unknown } | null }): void {
+  if (socket.parser) socket.parser.onIncoming = () => STOP;
+  socket.destroy();
 }
