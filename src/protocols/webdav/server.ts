@@ -9,7 +9,7 @@ import type { Socket } from "node:net";
 import type { FileNode, Vfs } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
-import { HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { shareKey } from "../../wire/share-key.js";
 import type { Door, Protocol } from "../api.js";
@@ -332,6 +332,8 @@ function handlerOf(method: string): Handler {
 function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
   const error = thrown instanceof HoldfastError && PASSING.has(thrown.code) ? givenUp(thrown) : thrown;
   if (error instanceof DavError) return error;
+  // Its lock or open file was closed under it. The repeat finds out what holds now.
+  if (error instanceof HoldfastError && error.code === ErrorCode.FILE_CLOSED) return null;
   if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
   if (!(error instanceof NoAnswer)) return new DavError(500, "this request failed by a fault of the server");
   // A cordoned node forwards the repeat to another node, so there it is no outage.

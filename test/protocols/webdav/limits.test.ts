@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { PIPELINED_MAX } from "../../../src/protocols/pipelining.js";
@@ -8,8 +10,9 @@ import { SHARED_LOCKS_MAX } from "../../../src/protocols/webdav/locks.js";
 import { PROPERTIES_MAX } from "../../../src/protocols/webdav/properties.js";
 import { parseXml, XML_EXPANDED_MAX } from "../../../src/protocols/webdav/xml.js";
 import { limits } from "../../../src/wire/limits.js";
-import { ask, hrefsIn, LOCK_BODY } from "./ask.js";
-import { DavWorld } from "./dav-world.js";
+import { until } from "../../until.js";
+import { ask, hrefsIn, lock, LOCK_BODY } from "./ask.js";
+import { DavWorld, PASSWORD } from "./dav-world.js";
 
 const times = (count: number, make: (i: number) => string) =>
   Array.from({ length: count }, (_, i) => make(i));
@@ -78,6 +81,22 @@ describe("WebDAV at its limits", function () {
         socket.write("OPTIONS / HTTP/1.1\r\nHost: h\r\n\r\n".repeat(count));
       });
     assert.deepEqual([await answered(PIPELINED_MAX), await answered(10 * PIPELINED_MAX)], [true, false]);
+  });
+
+  it("an upload whose lock ends meanwhile gets no 500, and its repeat is judged anew", async () => {
+    const token = await lock(`${url}/f`);
+    const headers = { if: `(<${token}>)` };
+    const upload = request(`${url}/f`, { method: "PUT", auth: `anna:${PASSWORD}`, headers, agent: false });
+    const outcome = once(upload, "response");
+    const isStaged = () =>
+      readdirSync(world.share, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile())
+        .length > 1;
+    upload.write("new");
+    await until("it has begun", 30_000, () => isStaged());
+    await ask("UNLOCK", `${url}/f`, { headers: { "lock-token": `<${token}>` } });
+    upload.end();
+    await assert.rejects(outcome, /socket hang up/);
+    assert.equal((await ask("PUT", `${url}/f`, { body: "new", headers })).status, 412);
   });
 
   it("stored properties that no node has written spoil no listing", async () => {
