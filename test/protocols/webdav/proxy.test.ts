@@ -86,12 +86,12 @@ describe("WebDAV behind a reverse proxy", () => {
     const from = async (address: string, more: object) =>
       (await ask("HEAD", `${url}/demo/box/a`, { headers: { "x-forwarded-for": address }, ...more })).status;
     for (let i = 0; i < 5; i++) assert.equal(await from("192.0.2.7", { password: "stale" }), 401);
-    // The guard's pause is the only timer of exactly one second in a request.
+    // The guard's pause is the only timer of exactly one second that is not periodic.
     const { scheduler } = world.runtime;
     const after = scheduler.after.bind(scheduler);
     let pauses = 0;
-    scheduler.after = (ms, run) => {
-      if (ms === 1_000) pauses += 1;
+    scheduler.after = (ms, run, kind) => {
+      if (ms === 1_000 && kind !== "routine") pauses += 1;
       return after(ms, run);
     };
     assert.equal(await from("192.0.2.8", { user: "ben" }), 200);
