@@ -52,6 +52,12 @@ export function levelOf(state: number): number {
   return state & LeaseBit.read ? Oplock.LEVEL_2 : Oplock.NONE;
 }
 
+/**
+ * Linux answers the loss of write caching by sending the locks that it has cached, once. If it is still storing the new id of a
+ * reclaimed handle, it sends the old one or nothing, and the locks are lost. So such a break waits for a pause in its reclaims.
+ */
+export const AFTER_RECLAIM_MS = 250;
+
 /** The cluster takes back a part of a lease. */
 export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak): void {
   const { client } = session;
@@ -59,6 +65,10 @@ export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak): void {
   const name = key.toString("hex");
   const creating = client.creating.get(name);
   if (creating?.isNew) return void creating.held.push(() => onLeaseBreak(session, notice));
+  const { clock, scheduler } = session.connection.server.runtime;
+  const waitMs = (client.reclaimedMs ?? -Infinity) + AFTER_RECLAIM_MS - clock.monotonicMs();
+  if (waitMs > 0 && notice.ackRequired && (notice.current ?? 0) & LeaseBit.write)
+    return void scheduler.after(waitMs, () => onLeaseBreak(session, notice));
   const lease = client.leases.get(name);
   const [open] = lease?.opens ?? [];
   const epoch = notice.epoch ?? 0;

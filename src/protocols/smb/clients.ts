@@ -9,6 +9,8 @@ export interface Client {
   readonly leases: Map<string, Lease>;
   /** Creates under way by the lease that they ask for. */
   readonly creating: Map<string, Creating>;
+  /** When it last got a handle back; null: never. */
+  reclaimedMs: number | null;
 }
 
 /** A break as a client was told of it. */
@@ -43,6 +45,7 @@ export class Clients {
       connections: [],
       leases: new Map(),
       creating: new Map(),
+      reclaimedMs: null,
     };
     this.byGuid.set(name, client);
     client.connections.push(connection);

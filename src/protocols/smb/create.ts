@@ -234,7 +234,10 @@ function opened(request: Request, reply: v1.IOpenReply, { lease, wishes, access,
   });
   if (wishes.reconnect !== null) Object.assign(open, connection.server.leftOpens.take(open.id));
   const outlives = reply.kind !== v1.HandleKind.PLAIN && wishes.durable !== null && !unasked;
-  const breakFollows = open.isReconnected || !session.client.leases.has(open.leaseKey);
+  if (open.isReconnected && open.kind === v1.HandleKind.PERSISTENT)
+    session.client.reclaimedMs = connection.server.runtime.clock.monotonicMs();
+  const breakFollows =
+    open.isReconnected || session.client.leases.get(open.leaseKey)?.told?.epoch !== granted?.epoch;
   const contexts = writeContexts([
     ...(granted !== null && !isOplock
       ? [leaseContext(breakFollows ? beforeBreak(granted) : granted, lease?.parentKey ?? null, version)]

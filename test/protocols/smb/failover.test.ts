@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/breaks.js";
 import { Command } from "../../../src/protocols/smb/header.js";
 import { Status } from "../../../src/protocols/smb/errors.js";
 import { context, fixed, leaseOf, SmbClient } from "./client.js";
@@ -60,6 +61,7 @@ describe("SMB: a client goes on when its node has died", () => {
     assert.equal(read.body.subarray(16).toString(), "chapter 1");
 
     // Somebody else wanted the file meanwhile: the client is told now, and gives up what it caches.
+    world.time.advance(AFTER_RECLAIM_MS);
     const [notice] = again.notices;
     assert.equal(notice?.header.command, Command.OPLOCK_BREAK);
     assert.deepEqual(notice?.body.subarray(8, 24), KEY);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/breaks.js";
 import { Status } from "../../../src/protocols/smb/errors.js";
 import { Command } from "../../../src/protocols/smb/header.js";
 import { OTHERS_RETURN_WITHIN_MS } from "../../../src/protocols/smb/returning.js";
@@ -170,7 +171,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
   });
 
   for (const told of ["before", "after"])
-    it(`a break that began ${told} the failover has a newer epoch than the reclaimed lease, as Linux demands`, async () => {
+    it(`a break that began ${told} the failover follows the reclaim after a pause and with a newer epoch, as Linux needs it`, async () => {
       const file = await linux.open("f");
       linux.smb.onNotice = () => {};
       if (told === "after") await failOver();
@@ -180,7 +181,9 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
       const epochs: number[] = [];
       linux.smb.onNotice = ({ body }) => void epochs.push(body.readUInt16LE(2));
       const [response] = (await linux.timed(linux.smb.ask(linux.reconnect(file)))).value;
-      await quiet();
+      await pass(AFTER_RECLAIM_MS - 1);
+      assert.deepEqual(epochs, [], "the client has time to store the handle's new id");
+      await pass(1);
       const body = response?.body ?? assert.fail();
       const lease = body.subarray(body.indexOf(file.key));
       assert.equal(lease.readUInt32LE(20), BREAK_IN_PROGRESS);
