@@ -1,124 +1,147 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { connect } from "../../src/client/index.js";
-import { CLUSTER_NAME } from "../lab/addresses.js";
-import { Guest, type GuestJob } from "../lab/guest/guest.js";
+import { Guest } from "../lab/guest/guest.js";
 import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
-import { mount, PROGRAMS } from "./client.js";
+import { describeBasics } from "./basics.js";
+import { onStorage, PACKAGES } from "./client.js";
+import { isClean, type Outage, unlistedErrors } from "./errors.js";
+import { type Round, UNANSWERED } from "./programs.js";
+import { lockedByRival } from "./rival.js";
+import { withSlowCommits } from "./slow-commits.js";
+import { Workload } from "./workload.js";
+import { Writer } from "./writer.js";
 
 const KILLS = 10;
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
 
-/**
- * Locks a file, then writes and syncs one record for each line of input, and prints its number. It repeats after EAGAIN, which
- * the client raises by itself (docs/smb.md); any other error ends it.
- */
-const WRITER = String.raw`
-  use Fcntl qw(:DEFAULT :flock); use IO::Handle; $| = 1;
-  sysopen(my $file, "/mnt/records", O_RDWR | O_CREAT) or die "open: $!";
-  flock($file, LOCK_EX) or die "flock: $!";
-  for (my $n = 0; <STDIN>; $n++) {
-    until (sysseek($file, 8 * $n, 0) && syswrite($file, sprintf("%7d\n", $n)) && $file->sync) {
-      $!{EAGAIN} or die "write: $!";
-      select(undef, undef, undef, 0.05);
-    }
-    print "$n\n";
-  }`;
-
-describe("a Linux mount of the virtual IP keeps its bytes and its lock", function () {
+describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and locks", function () {
   this.timeout(600_000);
-  const lab = useLab({ storage: "local", virtualIp: true }, PROGRAMS);
-  let writer: GuestJob;
-  let ended = "";
-  const acknowledged = { count: 0, atMs: 0, longestMs: 0 };
+  const lab = useLab({ storage: "local", virtualIp: true }, PACKAGES);
+  let guest: Guest;
+  let workload: Workload;
+  let writers: Writer[] = [];
+  let outages: Outage[];
 
   before(async () => {
-    const guest = await Guest.start(lab().network, { kernel: "uml" });
+    guest = await Guest.start(lab().network, { kernel: "uml" });
     await lab().untilReady();
-    await mount(guest, CLUSTER_NAME, "/mnt");
-    writer = guest.spawn(["perl", "-e", WRITER], { timeoutMs: Infinity });
-    writer.result.then(
-      ({ stderr }) => (ended = `the writer has ended: ${stderr}`),
-      () => undefined,
-    );
-    writer.stdio.on("data", () => {
-      const nowMs = performance.now();
-      acknowledged.count += 1;
-      acknowledged.longestMs = Math.max(acknowledged.longestMs, nowMs - acknowledged.atMs);
-      acknowledged.atMs = nowMs;
-      setTimeout(() => writer.stdio.writable && writer.stdio.write("\n"), 20);
-    });
-    writer.stdio.write("\n");
-    await writes();
+    workload = await Workload.mount(lab(), guest);
+    writers = ["plain", "sealed"].map((name) => new Writer(guest, `/${name}`, `${name}-records`));
+    await writersGoOn();
   });
 
-  after(() => writer.stdio.end());
-
-  async function writes(): Promise<void> {
-    const before = acknowledged.count;
-    await until("the writer goes on", WITHIN_MS, () => ended !== "" || acknowledged.count >= before + 3);
-    assert.equal(ended, "");
-  }
-
-  /** Strikes the host with the virtual IP, and answers the longest time between two acknowledgements. */
-  async function stallOf(
-    strike: (node: LabNode) => Promise<unknown>,
-    repair: (node: LabNode) => unknown,
-  ): Promise<number> {
-    await lab().untilReady();
-    const node = await until("a host has the virtual IP", WITHIN_MS, () => lab().virtualIpOwner());
-    await writes();
-    acknowledged.longestMs = 0;
-    await strike(node);
-    await writes();
-    const stallMs = Math.round(acknowledged.longestMs);
-    await repair(node);
-    await lab().untilReady();
-    const { count } = acknowledged;
-    const records = Array.from({ length: count }, (_, n) => `${`${n}`.padStart(7)}\n`).join("");
-    const stored = readFileSync(node.host.path(`${lab().mountPoint}/demo/records`), "utf8");
-    assert.equal(stored.slice(0, records.length), records);
-    return stallMs;
-  }
-
-  afterEach(async () => {
-    const rival = await connect({ nodes: lab().endpoints, deadlineMs: WITHIN_MS });
-    const handle = await rival.open("demo:/records", { access: "read" });
-    assert.equal(await handle.tryLock({ offset: 0, length: 1 }), false, "the mount still has its lock");
-    await rival.close();
+  after(() => {
+    for (const writer of writers) writer.end();
   });
 
-  it(`through ${KILLS} kills`, async () => {
-    const stalls: number[] = [];
-    for (let kill = 0; kill < KILLS; kill++)
-      stalls.push(
-        await stallOf(
-          (node) => node.kill(),
-          (node) => node.start(),
-        ),
-      );
-    console.log(`      stalls in ms: ${stalls.join(" ")}`);
-    assert.ok(Math.max(...stalls) <= KILL_STALL_MS);
-  });
+  const writersGoOn = () => Promise.all(writers.map((writer) => writer.progress()));
+  const guestMs = async () => Number(await guest.must(["date", "+%s%3N"]));
+  const owner = () => until("a host has the virtual IP", WITHIN_MS, () => lab().virtualIpOwner());
 
   async function must(...words: string[]): Promise<void> {
     const { code, stdout, stderr } = await lab().cli(...words);
     assert.equal(code, 0, stdout + stderr);
   }
 
-  const FAULTS: Record<string, Parameters<typeof stallOf>> = {
-    "a graceful restart": [(node) => node.stop(), (node) => node.start()],
-    "a drain": [({ name }) => must("drain", name), ({ name }) => must("uncordon", name)],
-    "a silent host": [(node) => node.die(), (node) => node.thaw()],
-  };
-  for (const [name, fault] of Object.entries(FAULTS))
-    it(`through ${name}`, async () => {
-      const stallMs = await stallOf(...fault);
-      console.log(`      stall: ${stallMs} ms`);
-      assert.ok(stallMs <= STALL_MS);
-    });
+  /** The work has to go on before the repair. */
+  async function outage(strike: () => Promise<unknown>, repair: () => unknown): Promise<void> {
+    await workload.progress();
+    const fromMs = await guestMs();
+    await strike();
+    await writersGoOn();
+    await workload.progress();
+    await repair();
+    await lab().untilReady();
+    await workload.reconnected();
+    outages.push({ fromMs, toMs: await guestMs() });
+  }
+
+  async function workThrough(faults: () => Promise<unknown>, stallMs: number): Promise<Round[]> {
+    outages = [];
+    for (const writer of writers) writer.longestMs = 0;
+    let rounds: Round[] = [];
+    const names = writers.map(({ name }) => name);
+    const lostLocks = await lockedByRival(lab(), names, async () => (rounds = await workload.during(faults)));
+    const succeeded = rounds.filter(isClean);
+    const calls = rounds.flatMap((round) => round.calls);
+    const longestMs = calls.reduce((ms, { fromMs, toMs }) => Math.max(ms, toMs - fromMs), 0);
+    const writersMs = Math.max(...writers.map((writer) => writer.longestMs));
+    console.log(
+      `      ${succeeded.length} of ${rounds.length} rounds without an error; longest call ${Math.round(longestMs)} ms, longest record ${Math.round(writersMs)} ms`,
+    );
+    const problems = rounds.flatMap((round) => unlistedErrors(round, outages));
+    for (const round of succeeded) problems.push(await workload.check(round));
+    for (const { fromMs, toMs, line } of calls) if (toMs - fromMs > stallMs) problems.push(`stall: ${line}`);
+    if (writersMs > stallMs) problems.push(`stall: a record took ${writersMs} ms`);
+    assert.equal(problems.filter((problem) => problem !== "").join("\n"), "");
+    assert.deepEqual(lostLocks, []);
+    for (const { name, acknowledged } of writers)
+      assert.equal(readFileSync(onStorage(lab(), name), "utf8").slice(0, acknowledged.length), acknowledged);
+    return rounds;
+  }
+
+  function assertAllAnswered(rounds: readonly Round[]): void {
+    const unanswered = rounds.filter(({ result }) => result.stdout.includes(UNANSWERED));
+    assert.deepEqual(
+      unanswered.map(({ name }) => name),
+      [],
+    );
+  }
+
+  describeBasics(lab, () => guest);
+
+  it("through slow commits", () => withSlowCommits(lab(), () => workThrough(async () => {}, STALL_MS)));
+
+  it(`through ${KILLS} kills`, () =>
+    workThrough(async () => {
+      for (let kill = 0; kill < KILLS; kill++) {
+        const node = await owner();
+        await outage(
+          () => node.kill(),
+          () => node.start(),
+        );
+      }
+    }, KILL_STALL_MS));
+
+  it("through a rolling restart", async () => {
+    const restartAll = async () => {
+      // The host with the virtual IP goes first, for as long as it is one that has not had its turn.
+      for (const left = new Set(lab().nodes); left.size > 0; ) {
+        const serving = await owner();
+        const node = left.has(serving) ? serving : ([...left][0] as LabNode);
+        left.delete(node);
+        await outage(
+          () => node.stop(),
+          () => node.start(),
+        );
+      }
+    };
+    assertAllAnswered(await workThrough(restartAll, STALL_MS));
+  });
+
+  it("through a drain", async () => {
+    const node = await owner();
+    const drain = async () => {
+      await must("drain", node.name);
+      await node.untilReady();
+      await until("the virtual IP has left", WITHIN_MS, async () => (await owner()) !== node);
+    };
+    assertAllAnswered(await workThrough(() => outage(drain, () => must("uncordon", node.name)), STALL_MS));
+  });
+
+  it("through a silent host", async () => {
+    const node = await owner();
+    await workThrough(
+      () =>
+        outage(
+          () => node.die(),
+          () => node.thaw(),
+        ),
+      STALL_MS,
+    );
+  });
 });

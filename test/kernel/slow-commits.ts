@@ -1,0 +1,18 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Lab } from "../lab/lab.js";
+
+/** Holds up every commit for longer than a request may take without an interim response, and for less than an election. */
+export async function withSlowCommits(lab: Lab, work: () => Promise<unknown>): Promise<void> {
+  const served = await lab.virtualIpOwner();
+  const others = lab.nodes.filter((node) => node !== served);
+  let isOver = false;
+  const working = work().finally(() => (isOver = true));
+  working.catch(() => undefined);
+  while (!isOver) {
+    for (const signal of ["SIGSTOP", "SIGCONT"] as const) {
+      for (const node of others) node.process?.kill(signal);
+      await sleep(signal === "SIGSTOP" ? 40 : 20);
+    }
+  }
+  await working;
+}

@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import type { Guest, GuestJob } from "../lab/guest/guest.js";
+import { WITHIN_MS } from "../lab/processes.js";
+import { until } from "../until.js";
+import { LISTED } from "./errors.js";
+
+const PAUSE_MS = 100;
+
+/**
+ * Locks a file, then writes and syncs one record for each line of input, and prints its number. It repeats after the errors
+ * that the client raises by itself, so one that lasts shows as a stall; any other error ends it.
+ */
+const WRITER = String.raw`
+  use Fcntl qw(:DEFAULT :flock); use IO::Handle; $| = 1;
+  sysopen(my $file, $ARGV[0], O_RDWR | O_CREAT) or die "open: $!";
+  flock($file, LOCK_EX) or die "flock: $!";
+  for (my $n = 0; <STDIN>; $n++) {
+    until (sysseek($file, 8 * $n, 0) && syswrite($file, sprintf("%7d\n", $n)) && $file->sync) {
+      grep { $!{$_} } qw(${LISTED.join(" ")}) or die "write: $!";
+      select(undef, undef, undef, 0.05);
+    }
+    print "$n\n";
+  }`;
+
+/** A program in the guest that keeps one file open and locked through all faults. */
+export class Writer {
+  /** The longest time that a record has taken. */
+  longestMs = 0;
+  #count = 0;
+  #askedMs = 0;
+  #ended = "";
+  readonly #job: GuestJob;
+
+  constructor(
+    guest: Guest,
+    point: string,
+    readonly name: string,
+  ) {
+    this.#job = guest.spawn(["perl", "-e", WRITER, `${point}/${name}`], { timeoutMs: Infinity });
+    this.#job.result.then(
+      ({ stderr }) => (this.#ended = `the writer of ${name} has ended: ${stderr}`),
+      () => undefined,
+    );
+    this.#job.stdio.on("data", () => {
+      this.#count += 1;
+      this.longestMs = Math.max(this.longestMs, performance.now() - this.#askedMs);
+      setTimeout(() => this.#ask(), PAUSE_MS);
+    });
+    this.#ask();
+  }
+
+  /** What the file has to begin with. */
+  get acknowledged(): string {
+    return Array.from({ length: this.#count }, (_, n) => `${`${n}`.padStart(7)}\n`).join("");
+  }
+
+  /** Waits for a record that was begun after this call. */
+  async progress(): Promise<void> {
+    const before = this.#count;
+    await until(
+      `the writer of ${this.name} goes on`,
+      WITHIN_MS,
+      () => this.#ended || this.#count >= before + 2,
+    );
+    assert.equal(this.#ended, "");
+  }
+
+  end(): void {
+    this.#job.stdio.end();
+  }
+
+  #ask(): void {
+    this.#askedMs = performance.now();
+    if (this.#job.stdio.writable) this.#job.stdio.write("\n");
+  }
+}
