@@ -1,6 +1,7 @@
 import { Attribute } from "../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import { access } from "../wire/access.js";
 import type { VfsFile, VfsStat } from "./api.js";
 import type { NodeCore } from "./core.js";
@@ -72,6 +73,26 @@ export function dropHandle(core: NodeCore, handle: OpenHandle): void {
   handle.closed = true;
   if (handle.session.handles.get(handle.key) === handle) handle.session.handles.delete(handle.key);
   handle.hold?.handles.delete(handle);
+  release(core, handle);
+}
+
+/** The same for all of a session. They are closed at once; their files are let go a slice in each turn of the event loop. */
+export function dropHandles(core: NodeCore, session: OwnedSession): void {
+  const handles = [...session.handles.values()];
+  session.handles.clear();
+  for (const handle of handles) {
+    handle.closed = true;
+    handle.hold?.handles.delete(handle);
+  }
+  const releaseFrom = (from: number): void => {
+    const to = from + limits.closesPerEntryMax;
+    for (const handle of handles.slice(from, to)) release(core, handle);
+    if (to < handles.length) core.options.runtime.scheduler.after(1, () => releaseFrom(to));
+  };
+  releaseFrom(0);
+}
+
+function release(core: NodeCore, handle: OpenHandle): void {
   handle.openFile.tail.changed();
   // Until then the handle counts: a lock of the file, or a move of its end, has to wait for what still runs.
   void handle.running.drained().then(() => {

@@ -4,7 +4,7 @@ import { v1 } from "../wire/index.js";
 import type { NodeCore } from "./core.js";
 import { resolve } from "./effect-runs.js";
 import { fenceTakenOver } from "./fence-takeover.js";
-import { dropHandle } from "./handles.js";
+import { dropHandle, dropHandles } from "./handles.js";
 import { idKey } from "./ids.js";
 import { OwnedSession } from "./sessions.js";
 
@@ -66,10 +66,6 @@ export function dropSession(core: NodeCore, session: OwnedSession): void {
   if (core.sessions.get(session.id) !== session) return;
   core.sessions.delete(session.id);
   core.pauses.left(session.id);
-}
-
-function dropHandles(core: NodeCore, session: OwnedSession): void {
-  for (const handle of [...session.handles.values()]) dropHandle(core, handle);
 }
 
 // A session without effects is ready at once in the state; only a fence may still be wanted.

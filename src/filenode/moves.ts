@@ -12,7 +12,10 @@ import { unattended } from "./unattended.js";
 export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
   const known = core.sessions.get(record.id ?? 0);
   const isNew = known === undefined || known.epoch < (record.epoch ?? 0);
-  if (core.owns(record)) {
+  if (record.replacedBy && record.replacedBy === record.id) {
+    // It has ended, and is on record only until its handles have closed.
+    if (known !== undefined) dropSession(core, known);
+  } else if (core.owns(record)) {
     if (isNew) loadSession(core, record);
     if (isNew && record.singleCalls && !record.connected) void unattended(core, record.id ?? 0);
   } else if (known !== undefined && isNew) {

@@ -1,7 +1,10 @@
 import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import { bytesOf } from "./ids.js";
 import type { Store, TimedRow } from "./store.js";
+import { doomOf } from "./steps/doomed.js";
 import { takeoverCommands } from "./steps/takeover.js";
+import type { HandleRow } from "./tables/handle-row.js";
 import { LeaseRow } from "./tables/leases.js";
 import { KeyRow } from "./tables/resume-keys.js";
 import type { SessionRow } from "./tables/sessions.js";
@@ -11,6 +14,7 @@ import type { SessionRow } from "./tables/sessions.js";
  * handles in one go would hold a leader for a tenth of a second and more. What is left is due at the next tick.
  */
 const LOOKS_MAX = 20_000;
+const EFFECTS_WAIT_MS = 1_000;
 
 /**
  * Commands that time makes due, up to `limit`. The same again until they are applied: a proposal may be lost with its
@@ -25,17 +29,48 @@ export function dueCommands(store: Store, nowMs: number, limit: number): v1.ICom
     if (row === null) break;
     if (row.gone) continue;
     looks += "handles" in row ? row.handles.size : 1;
-    seen.push([row, collect(row, nowMs, limit, commands)]);
+    seen.push([row, collect(store, row, nowMs, limit, commands)]);
   }
   for (const [row, nextMs] of seen) store.deadlines.schedule(row, nextMs);
   return commands;
 }
 
 /** Adds what is due for the row; answers when to look at it again. */
-function collect(row: TimedRow, nowMs: number, limit: number, commands: v1.ICommand[]): number {
+function collect(store: Store, row: TimedRow, nowMs: number, limit: number, commands: v1.ICommand[]): number {
   if (row instanceof LeaseRow) return collectBreak(row, nowMs, commands);
   if (row instanceof KeyRow) return collectKey(row, nowMs, commands);
-  return collectSession(row, nowMs, limit, commands);
+  if (collectDoomed(store, row, limit, commands)) return nowMs;
+  if (!row.isOver || row.liveHandles <= limits.closesPerEntryMax)
+    return collectSession(row, nowMs, limit, commands);
+  // What is left of it waits for effects.
+  row.sweep = "wanted";
+  return nowMs + EFFECTS_WAIT_MS;
+}
+
+/**
+ * The next doomed handles. Goes on where the last call stopped, and round again until a whole round finds none: a proposal
+ * may be lost. False when there is nothing more to look for.
+ */
+function collectDoomed(store: Store, session: SessionRow, limit: number, commands: v1.ICommand[]): boolean {
+  if (session.r.ends.length === 0 || session.sweep === "done") return false;
+  if (session.sweep === "wanted") session.sweep = { rest: session.handles.values(), found: false };
+  const { sweep } = session;
+  for (let looks = 0; looks < LOOKS_MAX && commands.length < limit; looks++) {
+    const next = sweep.rest.next();
+    if (next.done) {
+      session.sweep = sweep.found ? "wanted" : "done";
+      return sweep.found;
+    }
+    if (doomOf(store, next.value) === null) continue;
+    sweep.found = true;
+    commands.push(expiryOf(next.value));
+  }
+  return true;
+}
+
+function expiryOf(handle: HandleRow): v1.ICommand {
+  const { id, connection } = handle;
+  return { expireHandle: { handleId: bytesOf(id), connection, deadlineMs: handle.deadlineMs() } };
 }
 
 function collectBreak(lease: LeaseRow, nowMs: number, commands: v1.ICommand[]): number {
@@ -67,9 +102,7 @@ function collectSession(session: SessionRow, nowMs: number, limit: number, comma
     if (deadlineMs === 0) continue;
     nextMs = Math.min(nextMs, deadlineMs);
     if (deadlineMs > nowMs || commands.length >= limit) continue;
-    commands.push({
-      expireHandle: { handleId: bytesOf(handle.id), connection: handle.connection, deadlineMs },
-    });
+    commands.push(expiryOf(handle));
   }
   return nextMs;
 }

@@ -44,6 +44,8 @@ export const limits = {
   /** The cluster gives sessions numbers below this, front ends propose numbers above it: so the two never collide. */
   proposedSessionIdMin: 2 ** 48,
   handlesPerSessionMax: 200_000,
+  /** Handles of one session that close in the entry that ends its connection, its server or itself; more close in batches. */
+  closesPerEntryMax: 1_000,
   handlesMax: 2_000_000,
   /** Files that a node has open in a folder that it holds: they go on record in one entry (semantics.md C7). */
   heldFilesMax: 64,

@@ -310,6 +310,11 @@ describe("a node's console", function () {
       await kept.close().catch(() => undefined);
       await newest.close();
       await holder.close();
+      // So many close in batches, and would move the list under the next test.
+      await until("the holder's files are closed", 2 * WITHIN_MS, async () => {
+        const { sessions } = await askAny({ endpoints: nodes, timeoutMs: WITHIN_MS }, "ListSessions", {});
+        return !sessions?.some(({ clientName }) => clientName === "holder");
+      });
     });
 
     it("goes on at another node when its own dies: at the same place, with the same question open", async () => {

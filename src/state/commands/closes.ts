@@ -6,7 +6,7 @@ import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
 import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
-import { closeHandle, closeHandle as close } from "../steps/closing.js";
+import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
@@ -133,6 +133,7 @@ export function expireHandle(tx: Tx, command: Decoded<v1.IExpireHandle>): v1.ICo
   if (handle === undefined || handle.state !== v1.HandleState.HANDLE_OPEN)
     return fail(ErrorCode.UNKNOWN_HANDLE, `handle ${shortHex(id)} is not open`);
   moveIfWaiting(tx, handle.session);
+  if (closeDoomed(tx, handle)) return {};
   const deadline = handle.deadlineMs();
   const same = handle.connection === command.connection && deadline === command.deadlineMs;
   if (handle.isConnected || !same) return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} was resumed`);

@@ -6,6 +6,7 @@ import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
 import { levelOf } from "../level.js";
 import { takeOverApplication } from "../steps/app-instance.js";
+import { closeDoomed } from "../steps/closing.js";
 import { enterSession } from "../steps/fence.js";
 import { openIdentity, reconnectIdentity } from "../steps/identity.js";
 import { askedKey, clientsKey } from "../steps/lease-rows.js";
@@ -60,7 +61,7 @@ function resumeRepeated(tx: Tx, session: SessionRow, result: v1.ICommandResult):
   if (!open || open.status !== v1.OpenResult.Status.DONE || !handle?.isOpen || handle.session !== session)
     return result;
   if (!handle.isConnected) {
-    if (!handle.replayEligible) return result;
+    if (!handle.replayEligible || closeDoomed(tx, handle)) return result;
     resumeHandle(tx, session, handle, { keepReplayEligible: true });
   }
   // What it says of the file is of now, and so must its revision be: news from between would take back the end of its tail.
@@ -167,7 +168,7 @@ function resumedNow(
   result: v1.ICommandResult,
 ): v1.ICommandResult {
   const handle = tx.store.handles.byId.get(idOf(result.open?.handle?.id));
-  if (!handle?.isOpen || handle.session !== session) return result;
+  if (!handle?.isOpen || handle.session !== session || closeDoomed(tx, handle)) return result;
   const resumed = handle.isConnected ? null : reconnect(tx, session, command);
   if (resumed?.error) return resumed;
   // What it says of the file is of now, and so must its revision be.
@@ -179,6 +180,7 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
   const handle = find(tx, command);
   if (handle === null) return notFound("no such handle");
   moveIfWaiting(tx, handle.session);
+  if (closeDoomed(tx, handle)) return notFound("no such handle");
   if (handle.state === v1.HandleState.HANDLE_PENDING)
     return fail(ErrorCode.FILE_NOT_AVAILABLE, "the create of this handle is still under way", {
       retryAfterMs: 200,

@@ -6,7 +6,8 @@ import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
 import { levelOf } from "../level.js";
 import { endSession } from "../steps/closing.js";
-import { closeAtDisconnect } from "../steps/disconnecting.js";
+import { closeFragile } from "../steps/disconnecting.js";
+import { closesLater, type Doom, DOOMS } from "../steps/doomed.js";
 import { enterSession, checkNode } from "../steps/fence.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
 import { inheritPause, noteExpiry } from "../steps/pauses.js";
@@ -162,7 +163,7 @@ function endFirst(
 function replace(tx: Tx, session: SessionRow, previous: SessionRow): void {
   moveIfWaiting(tx, previous);
   markDisconnected(tx, previous);
-  closeAtDisconnect(tx, previous);
+  closeFragile(tx, previous, DOOMS.disconnected);
   for (const pending of tx.store.pending.ofSession(previous.r.id))
     finishPending(tx, pending, fail(ErrorCode.CANCELLED, `session ${previous.r.id} was replaced`));
   noteReturn(tx, previous, "back");
@@ -190,7 +191,7 @@ function denied(): v1.ICommandResult {
  */
 export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1.ICommandResult {
   const session = tx.store.sessions.byId.get(command.sessionId);
-  if (session === undefined || session.client !== idOf(command.clientGuid))
+  if (session === undefined || session.isOver || session.client !== idOf(command.clientGuid))
     return fail(ErrorCode.UNKNOWN_SESSION, `session ${command.sessionId} is unknown, expired or closed`, {
       next: "open a new session",
     });
@@ -243,7 +244,7 @@ function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSessio
     // The owner has not noticed that the earlier connection broke.
     markDisconnected(tx, session);
   }
-  closeAtDisconnect(tx, session);
+  closeFragile(tx, session, DOOMS.disconnected);
   r.connected = true;
   r.connection++;
   r.deadlineMs = 0;
@@ -264,7 +265,7 @@ export function disconnectSession(tx: Tx, command: Decoded<v1.IDisconnectSession
       `connection ${command.connection} of session ${session.r.id} is not the present one`,
     );
   markDisconnected(tx, session);
-  closeAtDisconnect(tx, session);
+  closeFragile(tx, session, DOOMS.disconnected);
   tx.emitSession(EventKind.sessionDisconnected, "", session, `session ${session.r.id} lost its client`);
   return sessionResult(session);
 }
@@ -278,7 +279,7 @@ export function closeSession(tx: Tx, command: Decoded<v1.ICloseSession>): v1.ICo
   if (!(session instanceof SessionRow)) return failed(session);
   const result = sessionResult(session);
   noteReturn(tx, session, "back");
-  endSession(tx, session, "disconnect", "its session was closed");
+  end(tx, session, DOOMS.closed);
   tx.emitSession(EventKind.sessionClosed, "", session, `session ${session.r.id} closed`);
   return result;
 }
@@ -297,8 +298,24 @@ export function expireSession(tx: Tx, command: Decoded<v1.IExpireSession>): v1.I
   if (r.connected || !same) return fail(ErrorCode.NO_CHANGE, `session ${r.id} was taken up again`);
   if (tx.nowMs < r.deadlineMs)
     return fail(ErrorCode.NO_CHANGE, `session ${r.id} has ${r.deadlineMs - tx.nowMs} ms left`);
+  const { isOver } = session;
   noteExpiry(tx, session);
-  endSession(tx, session, "expired", "its client did not come back in time");
-  tx.emitSession(EventKind.sessionExpired, "", session, `session ${r.id} expired`);
+  end(tx, session, DOOMS.expired);
+  if (!isOver) tx.emitSession(EventKind.sessionExpired, "", session, `session ${r.id} expired`);
   return {};
+}
+
+/** With too many handles for one entry the session stays, unknown to its client, and expires when few are left. */
+function end(tx: Tx, session: SessionRow, doom: Doom): void {
+  if (!closesLater(tx, session, session.liveHandles, doom)) {
+    endSession(tx, session, doom.reason, doom.text);
+    return;
+  }
+  const { r } = session;
+  markDisconnected(tx, session);
+  r.replacedBy = r.id;
+  r.frozenBy = "";
+  r.deadlineMs = tx.nowMs;
+  for (const pending of tx.store.pending.ofSession(r.id))
+    finishPending(tx, pending, fail(ErrorCode.CANCELLED, doom.text));
 }

@@ -12,6 +12,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
 import { markDeleted, noteChanged, parentKeyOf } from "./changes.js";
+import { doomOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
 import { announceLocks, otherNodesOn } from "./file-locks.js";
 import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
@@ -44,11 +45,13 @@ const DELETES: Record<CloseReason, boolean> = {
 export function closeHandle(
   tx: Tx,
   handle: HandleRow,
-  reason: CloseReason,
-  text: string,
+  asked: CloseReason,
+  askedText: string,
   unmodified = false,
 ): EffectRow | null {
   if (!handle.isInPlace) return null;
+  // Whatever closes a doomed handle, the reason is the end that it did not outlive.
+  const { reason, text } = doomOf(tx.store, handle) ?? { reason: asked, text: askedText };
   if (handle.pendingId !== 0) {
     const pending = tx.store.pending.byId.get(handle.pendingId);
     if (pending !== undefined)
@@ -63,6 +66,19 @@ export function closeHandle(
   entomb(tx, handle, effect, reason === "client" ? "" : text);
   report(tx, handle, reason, text);
   return effect;
+}
+
+/** Closes a handle ahead of its batch if it is doomed. True: it was. */
+export function closeDoomed(tx: Tx, handle: HandleRow): boolean {
+  const doom = doomOf(tx.store, handle);
+  if (doom !== null) closeHandle(tx, handle, doom.reason, doom.text);
+  return doom !== null;
+}
+
+/** The same for those among several. */
+export function closeAllDoomed(tx: Tx, handles: readonly HandleRow[]): void {
+  const doomed = handles.filter((handle) => doomOf(tx.store, handle) !== null);
+  for (const handle of doomed.sort(byHandleId).slice(0, limits.closesPerEntryMax)) closeDoomed(tx, handle);
 }
 
 // A client that writes has seen the answer of the create, so a handle that may be replayed was not written through.

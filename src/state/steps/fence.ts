@@ -27,7 +27,7 @@ export function enterSession(
 ): SessionRow | v1.IErrorDetail {
   const id = fence?.sessionId ?? 0;
   const session = tx.store.sessions.byId.get(id);
-  if (session === undefined)
+  if (session === undefined || session.isOver)
     return errorDetail(ErrorCode.UNKNOWN_SESSION, `session ${id} is unknown, expired or closed`, {
       next: "open a new session",
     });

@@ -11,7 +11,7 @@ import { shareBits } from "../tables/small-fields.js";
 import { fail, type Tx } from "../tx.js";
 import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
-import { closeHandle } from "./closing.js";
+import { closeAllDoomed, closeHandle } from "./closing.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
@@ -73,6 +73,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const aspirant = aspirantOf(session, command);
   const share = command.share;
   const path = command.path;
+  const fileId = command.observed?.exists ? command.observed.fileId : "";
+  closeAllDoomed(tx, tx.store.handles.onFile(share, path, fileId));
   const effect = effectBeforeOpen(tx, command);
   if (effect !== null) return { waitFor: effectText(effect) };
   if (isSizeOutdated(tx, command, outcome))
@@ -81,7 +83,6 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     };
   if (changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
-  const fileId = command.observed?.exists ? command.observed.fileId : "";
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
   if (command.closeMyOrphans && attempt.parked === null) closeOrphans(tx, session, share, path, fileId);

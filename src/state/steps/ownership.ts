@@ -1,14 +1,14 @@
-import { v1 } from "../../wire/index.js";
+import type { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import type { FailoverRow, NodeRow } from "../tables/records.js";
 import { FailoverRow as Failover, failoverRecord } from "../tables/records.js";
 import { DISCONNECTS_KEPT, type SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { limits } from "../../wire/limits.js";
-import { closeHandle } from "./closing.js";
+import { closeFragile } from "./disconnecting.js";
+import { DOOMS } from "./doomed.js";
 import { tellOwner } from "./effect-rows.js";
 import { nodeGone } from "./locking.js";
-import { byHandleId } from "./order.js";
 import { keyCandidates, placeNumber, placeText, sessionCandidates } from "./placement.js";
 
 /** What moved. */
@@ -43,7 +43,7 @@ export function moveSession(
   r.frozenBy = "";
   // A client that settles elsewhere after a takeover is still on its way back from it.
   r.movedBy = r.failoverId;
-  closeFragile(tx, session);
+  closeFragile(tx, session, DOOMS.lost);
   r.takenOver = fence || tx.store.effects.sessionHasAny(r.id);
   if (!r.takenOver) tx.wakeSession(session);
   tx.touchSession(session);
@@ -65,16 +65,6 @@ function owesFence(tx: Tx, session: SessionRow, to: string): boolean {
   if (to === r.owner || session.liveHandles === 0) return false;
   if (tx.store.nodes.get(to)?.r.labels?.["fence"] !== "copy-on-takeover") return false;
   return r.takenOver || !(tx.store.nodes.get(r.owner)?.up ?? false);
-}
-
-/** What does not survive its server ends with it; nothing is deleted because of that. */
-function closeFragile(tx: Tx, session: SessionRow): void {
-  if (session.fragile === 0) return;
-  const fragile = [...session.handles].filter(
-    (handle) => handle.isOpen && handle.kind !== v1.HandleKind.PERSISTENT,
-  );
-  for (const handle of fragile.sort(byHandleId))
-    closeHandle(tx, handle, "lost", "its server is gone, and it was not persistent");
 }
 
 /** The session's client is away from now on; its handles' deadlines follow from the note. */

@@ -69,6 +69,8 @@ export class SessionRow extends Row {
   handleTimeoutMinMs = Number.POSITIVE_INFINITY;
   slots: Map<number, SlotRow> | null = null;
   scheduledMs = Number.POSITIVE_INFINITY;
+  /** How far a leader has looked for doomed handles. Like the deadlines, it may differ between members. */
+  sweep: "wanted" | "done" | { readonly rest: Iterator<HandleRow>; found: boolean } = "wanted";
 
   constructor(readonly r: SessionRecord) {
     super();
@@ -88,6 +90,11 @@ export class SessionRow extends Row {
     const notes = this.r.disconnects;
     for (const note of notes) if ((note.connection ?? 0) >= connection) return note.atMs ?? 0;
     return 0;
+  }
+
+  /** Closed or expired: it is kept only until its handles have closed. */
+  get isOver(): boolean {
+    return this.r.replacedBy === this.r.id;
   }
 
   /** Handles that are not tombstones. */

@@ -59,6 +59,8 @@ export function sessionState(
       state: `It is frozen by operation ${session.frozenBy}, which is moving it: calls wait.`,
       next: `holdfast ops wait ${session.frozenBy}`,
     };
+  if (session.replacedBy === id)
+    return { state: "It has ended; its handles close in batches.", next: `holdfast explain session ${id}` };
   if (session.replacedBy !== 0)
     return {
       state: `Session ${session.replacedBy} of the same client replaced it; its handles wait ${span(left)} more to be resumed from there.`,
