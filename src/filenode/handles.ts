@@ -1,5 +1,6 @@
 import { Attribute } from "../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { withoutBirth } from "../wire/file-ids.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { access } from "../wire/access.js";
@@ -164,7 +165,9 @@ async function openExpected(handle: OpenHandle, onStale: () => void): Promise<Vf
   const write = (handle.access & (access.writeData | access.appendData)) !== 0;
   const file = await handle.vfs.open(handle.path, { write, onStale });
   const stat = await file.stat();
-  if (stat.fileId === handle.record.fileId) return isNamed(handle) ? file : syncingName(handle, file);
+  // In a new cluster, a host without birth times may have opened it before the nodes had agreed on file ids.
+  const isSame = [stat.fileId, withoutBirth(stat.fileId)].includes(handle.record.fileId ?? "");
+  if (isSame) return isNamed(handle) ? file : syncingName(handle, file);
   await file.close();
   throw new HoldfastError(
     OPEN_FILE_REPLACED,

@@ -94,7 +94,7 @@ describe("a share on mounts of several kinds", function () {
   it("keeps a handle through a failover to a host that is not told when files were made", () =>
     mounted({ n2: 0, n3: 0 }, async (cluster) => {
       await cluster.untilReady(["n1"]);
-      const session = await connect({ nodes: [cluster.node("n1").grpc, cluster.node("n2").grpc] });
+      const session = await connect({ nodes: [cluster.node("n1").grpc] });
       try {
         const open = await session.open("demo:/report.txt", { disposition: "open-if", access: "all" });
         await open.write(0, new TextEncoder().encode("precious"));

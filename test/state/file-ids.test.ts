@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
-import { World } from "./harness.js";
+import { effectOf, World } from "./harness.js";
 
 const { FILE_IDS_BIRTH, FILE_IDS_CHANGING, FILE_IDS_NUMBER } = v1.FileIds;
 
@@ -57,6 +57,21 @@ describe("what the identity of a file is in a share", () => {
       ["55-0"],
     );
     world.restart();
+  });
+
+  it("leaves no birth time in a handle whose open was in flight during the change", () => {
+    const world = new World({ level: 4 });
+    const alice = world.client("alice");
+    const create = world.openCommand(alice, { path: "new", disposition: v1.Disposition.CREATE });
+    const effect = effectOf(world.ok(create));
+    world.ok(choose(FILE_IDS_NUMBER));
+    const done = { node: "n1", nodeIncarnation: 1, effectId: effect?.id ?? 0, fileId: "8-abc" };
+    assert.equal(world.ok({ finishEffect: done }).open?.handle?.fileId, "8-0");
+    world.refused(
+      world.openCommand(alice, { path: "f", observed: seen(world, "7-abc") }),
+      ErrorCode.NOT_READY,
+    );
+    assert.equal(world.opened(alice, { path: "f", observed: seen(world, "7-0") }).fileId, "7-0");
   });
 
   it("answers calls that wait with a word to come again, since they hold the old identity", () => {

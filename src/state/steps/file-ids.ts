@@ -1,6 +1,7 @@
 import { ErrorCode } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
+import { levelOf } from "../level.js";
 import { fail, type Tx } from "../tx.js";
 import { finishPending } from "./parking.js";
 
@@ -17,6 +18,12 @@ export function chooseFileIds(tx: Tx, share: string, wanted: v1.FileIds): v1.Fil
   if (births && isServed(tx, share)) return v1.FileIds.FILE_IDS_CHANGING;
   if (births) leaveBirthsOut(tx, share);
   return v1.FileIds.FILE_IDS_NUMBER;
+}
+
+/** What a file's id is today. A node may have seen the file just before the share went over to numbers alone. */
+export function presentFileId(tx: Tx, share: string, fileId: string): string {
+  const byNumber = tx.store.share(share)?.fileIds === v1.FileIds.FILE_IDS_NUMBER;
+  return byNumber && levelOf(tx.store.cluster.r) >= 4 ? withoutBirth(fileId) : fileId;
 }
 
 function isServed(tx: Tx, share: string): boolean {

@@ -9,6 +9,7 @@ import { noteChangedBy } from "./changes.js";
 import { buryTombstone } from "./closing.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
+import { presentFileId } from "./file-ids.js";
 import { endHold } from "./folder-hold.js";
 import { appendMark, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
@@ -38,7 +39,9 @@ const FINISHERS: Record<v1.EffectKind, Finisher> = {
 };
 
 /** Records the outcome of an effect, and with it the answer of the call that began it, in one entry (semantics.md C4). */
-export function finishEffect(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
+export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffect): v1.ICommandResult {
+  const fileId = presentFileId(tx, effect.r.share, reported.fileId ?? "");
+  const outcome = fileId === (reported.fileId ?? "") ? reported : { ...reported, fileId };
   const session = tx.store.sessions.byId.get(effect.r.sessionId);
   const handle = handleOfEffect(tx, effect);
   // The effect must be out of the way before its names are open to others again.

@@ -13,6 +13,7 @@ import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
 import { closeAllDoomed, closeHandle } from "./closing.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
+import { presentFileId } from "./file-ids.js";
 import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
@@ -81,7 +82,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     return {
       refuse: fail(ErrorCode.NOT_READY, `${share}:${path} was written meanwhile`, { retryAfterMs: 1 }),
     };
-  if (changedSince(tx, share, path, command.observed?.revision ?? 0))
+  const isOldId = presentFileId(tx, share, fileId) !== fileId;
+  if (isOldId || changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
