@@ -56,8 +56,9 @@ export class Subject {
 }
 
 function refusalOf(who: Who, what: string, name: string): HoldfastError {
-  const denied = (text: string, next: string) =>
-    new HoldfastError(ErrorCode.PERMISSION_DENIED, `${what} ${text}`, { next });
+  // On a Raft link, PERMISSION_DENIED means that the node's disk is refused, and ends it. A new member may only be unknown here yet.
+  const code = who === "peer" ? ErrorCode.ACCESS_DENIED : ErrorCode.PERMISSION_DENIED;
+  const denied = (text: string, next: string) => new HoldfastError(code, `${what} ${text}`, { next });
   if (who === "operator")
     return denied(
       `is for operators, and the certificate of ${name} is none of an operator's`,

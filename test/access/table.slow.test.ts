@@ -110,7 +110,7 @@ describe("each row of the authorization table", function () {
       await check(path, RPCS[service]?.[method] ?? "nobody", [...ROLES, "n1"], async (name) => {
         const { error } = await at.rpc(name, path, { fromRevision: 1 }, 1);
         assert.doesNotMatch(error?.message ?? "", /serves no method/);
-        return error?.code !== PERMISSION_DENIED;
+        return error?.code !== (service.endsWith("Peer") ? ACCESS_DENIED : PERMISSION_DENIED);
       });
     }
   });

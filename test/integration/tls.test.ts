@@ -279,12 +279,15 @@ describe("a cluster with TLS", function () {
     cluster.startNode("n3", "--set", `tls.cert=${cert}`, "--set", `tls.key=${key}`);
     await until("the refusal is logged by a peer", 60_000, () =>
       ["n1", "n2"].some((name) =>
-        /refused a peer link.*|the certificate is .*alice/.test(
-          readFileSync(join(cluster.node(name).data, "log"), "utf8"),
-        ),
+        /alice.*refused a peer link/.test(readFileSync(join(cluster.node(name).data, "log"), "utf8")),
       ),
     );
-    assert.equal((await fetch(`http://${node.http}/readyz`)).ok, false);
+    await until("it has heard of the refusal", 60_000, () =>
+      /ACCESS_DENIED.*alice.*peer link is down/.test(readFileSync(join(node.data, "log"), "utf8")),
+    );
+    const ready = await until("it responds", 60_000, () => fetch(`http://${node.http}/readyz`));
+    assert.equal(ready.ok, false);
+    assert.ok(cluster.isRunning("n3"));
     await cluster.kill("n3");
     cluster.startNode("n3");
     await cluster.untilReady(["n3"]);
