@@ -75,12 +75,11 @@ describe("the configuration files in deploy/", function () {
   this.timeout(3 * WITHIN_MS);
   const lab = useLab({
     storage: "local",
-    // As shipped, but for the two paths.
+    // As shipped, but for the two paths and TLS, with which test/deploy runs them.
     config(node, { mountPoint }) {
       const text = readFileSync(join(CHECKOUT, "deploy", `${node.name}.yaml`), "utf8");
-      return parse(
-        text.replace("/var/lib/holdfast", node.data).replace("/srv/holdfast", mountPoint),
-      ) as object;
+      const moved = text.replace("/var/lib/holdfast", node.data).replace("/srv/holdfast", mountPoint);
+      return { ...(parse(moved) as object), tls: undefined };
     },
   });
 
