@@ -82,9 +82,10 @@ describe("a share on mounts of several kinds", function () {
         told,
         /left to n1, n3, since changes of n[13].* are seen late here.*mount-n2 .*attr_timeout=0/,
       );
-      const ready = await fetch(`http://${cluster.node("n2").http}/readyz?verbose`);
-      assert.equal(ready.status, 503);
-      assert.match(await ready.text(), /not held: share demo .*left to/);
+      await until("the lease of n2 has run out", 60_000, async () => {
+        const ready = await fetch(`http://${cluster.node("n2").http}/readyz?verbose`);
+        return /not held: share demo .*left to/.test(await ready.text()) && ready.status === 503;
+      });
       for (const name of ["n1", "n3"]) assert.equal(await saidOf(cluster, name), "");
       await remount("n2", 0);
       await until("n2 is well", 60_000, async () => (await saidOf(cluster, "n2")) === "");

@@ -82,8 +82,9 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     return {
       refuse: fail(ErrorCode.NOT_READY, `${share}:${path} was written meanwhile`, { retryAfterMs: 1 }),
     };
-  const isOldId = presentFileId(tx, share, fileId) !== fileId;
-  if (isOldId || changedSince(tx, share, path, command.observed?.revision ?? 0))
+  if (presentFileId(tx, share, fileId) !== fileId)
+    return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} has another id now`, { retryAfterMs: 1 }) };
+  if (changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
