@@ -14,7 +14,7 @@ A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000
 options.leaseMs=2000\`): \`name\`, \`data\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, and what stands
 below \`dav\`, \`listen\`, \`advertise\`, \`tls\` and \`options\`.
 
-Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. What has to be given below \`smb\`, \`dav\`, \`console\` or \`tls\`
+Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. What required below \`smb\`, \`dav\`, \`console\` or \`tls\`
 has to be only where one of its fields is. This page is made from the program: \`scripts/configuration-page.mjs\`.
 
 | field | default, and what it may be | |
@@ -36,8 +36,7 @@ function rows(path, schema) {
 }
 
 function value(field, required) {
-  const given =
-    field.default === undefined ? (required ? "has to be given" : "none") : written(field.default);
+  const given = field.default === undefined ? (required ? "required" : "none") : written(field.default);
   const bounds =
     field.enum !== undefined
       ? field.enum.map(written).join(", ")

@@ -39,7 +39,7 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
 
 /**
  * A session's login was revoked. Its client is cut off at once. Its handles close once nothing of it runs: a write that landed
- * later would land in the file of whoever has it next. Throws if the log does not take that now.
+ * later would land in the file of the next client. Throws if the log does not take that now.
  */
 export async function endRevoked(core: NodeCore, session: OwnedSession): Promise<void> {
   session.ending += 1;

@@ -229,7 +229,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
 }
 
 /**
- * The gRPC address at which other hosts reach this cluster without TLS; undefined: there is none. Whoever reaches it can read the
+ * The gRPC address at which other hosts reach this cluster without TLS; undefined: there is none. Any client there can read the
  * state and write the log, as an operator or as a member, so such a cluster can neither keep hashes nor believe them.
  */
 export function unguardedAddress({
