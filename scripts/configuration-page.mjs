@@ -14,8 +14,8 @@ A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000
 options.leaseMs=2000\`): \`name\`, \`data\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, and what stands
 below \`dav\`, \`listen\`, \`advertise\`, \`tls\` and \`options\`.
 
-Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. What required below \`smb\`, \`dav\`, \`console\` or \`tls\`
-has to be only where one of its fields is. This page is made from the program: \`scripts/configuration-page.mjs\`.
+Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. A required field below \`smb\`, \`dav\`, \`console\` or \`tls\`
+is needed only if that section is set. This page is made from the program: \`scripts/configuration-page.mjs\`.
 
 | field | default, and what it may be | |
 | --- | --- | --- |
