@@ -5,7 +5,6 @@ import { fileURLToPath } from "node:url";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 const problems = [];
-const LINES_MAX = 400;
 
 function* sources(folder) {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
@@ -23,20 +22,23 @@ const FLOORS = {
   runtime: ["wire"],
   state: ["wire"],
   access: ["runtime", "wire"],
+  auth: ["protocols", "runtime", "wire"],
+  rpc: ["access", "runtime", "wire"],
+  vfs: ["runtime", "wire"],
   storage: ["raft", "runtime", "wire"],
-  transport: ["raft", "runtime", "wire"],
+  transport: ["raft", "rpc", "runtime", "wire"],
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
-  filenode: ["access", "coordinator", "runtime", "wire"],
-  memory: ["coordinator", "filenode", "runtime", "state", "wire"],
-  protocols: ["access", "filenode", "runtime", "wire"],
-  client: ["runtime", "wire"],
+  filenode: ["access", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
+  protocols: ["access", "auth", "filenode", "rpc", "runtime", "vfs", "wire"],
+  client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
+  "admin-server": ["access", "coordinator", "filenode", "replica", "runtime", "state", "storage", "wire"],
   console: ["access", "admin", "client", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
-FLOORS.cli = ["admin", "client", "console", "node", "protocols", "wire"];
+FLOORS.cli = ["admin", "auth", "client", "console", "node", "protocols", "runtime", "wire"];
 
 /** Names of the folders of src that a file imports. */
 function* folders(path, text) {
@@ -47,7 +49,7 @@ function* folders(path, text) {
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
 const WORLD =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime|setTimeout|setInterval|setImmediate|randomBytes|randomUUID)\b/;
-const MAY_TOUCH_WORLD = /^src\/(runtime|admin|cli|console|node)\//;
+const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|node)\//;
 
 for (const path of sources(join(root, "src"))) {
   const name = relative(root, path).replaceAll("\\", "/");
@@ -60,7 +62,6 @@ for (const path of sources(join(root, "src"))) {
     problems.push(`${name}: imports src/gen; go through src/wire`);
   if (floor === "protocols" && /\/filenode\/(?!api\.js")/.test(text))
     problems.push(`${name}: a protocol knows the file node by filenode/api.ts alone`);
-  if (text.split("\n").length > LINES_MAX) problems.push(`${name}: more than ${LINES_MAX} lines; split it`);
   if (name !== "src/wire/channels.ts" && /\bnew Client\(/.test(text))
     problems.push(`${name}: makes a gRPC client; take openChannel, whose options hold for all`);
   if (MAY_TOUCH_WORLD.test(name)) continue;

@@ -18,8 +18,8 @@ import { against, type Claim, cpuPerGb, eachMs, print, type Series, writeMarkdow
 import { listings } from "./listings.js";
 import { opensAndCloses } from "./opens.js";
 import { type Run, run } from "./run.js";
-import { hashPassword, ntHash } from "../../src/protocols/users/passwords.js";
-import { withAccount } from "../../src/protocols/users/users-file.js";
+import { hashPassword, ntHash } from "../../src/auth/users/passwords.js";
+import { withAccount } from "../../src/auth/users/users-file.js";
 import { PASSWORD, type Samba, signedClient, startSamba } from "./samba.js";
 
 const megabytes = Number(process.env["MEGABYTES"] || 1_000);

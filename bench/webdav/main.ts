@@ -17,8 +17,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { hashPassword } from "../../src/protocols/users/passwords.js";
-import { withAccount } from "../../src/protocols/users/users-file.js";
+import { hashPassword } from "../../src/auth/users/passwords.js";
+import { withAccount } from "../../src/auth/users/users-file.js";
 import { against, print, type Series, writeMarkdown } from "../files/figures.js";
 import { run } from "../files/run.js";
 import { startHoldfast } from "../holdfast-cluster.js";

@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { editUsersFile } from "./commands/users-edit.js";
-import { hashPassword, ntHash } from "../protocols/users/passwords.js";
-import { parseUsers, withAccount } from "../protocols/users/users-file.js";
+import { hashPassword, ntHash } from "../auth/users/passwords.js";
+import { parseUsers, withAccount } from "../auth/users/users-file.js";
 
 /** Beside the folders of the nodes. */
 export const USERS_FILE = "users";

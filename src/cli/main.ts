@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import { logVerbosity, setLogVerbosity } from "@grpc/grpc-js";
 import { CommanderError } from "commander";
 import { HoldfastError } from "../wire/errors.js";
-import { typedPaths } from "../node/admin/typed-paths.js";
+import { typedPaths } from "../wire/typed-paths.js";
 import { EXIT, exitCodeOf } from "./exit-codes.js";
 import { printable } from "../wire/format.js";
 import { buildProgram } from "./program.js";

@@ -12,7 +12,7 @@ export async function nodeConfig(file: string): Promise<NodeConfig> {
 
 /** What ends a node with a code of its own is an error like others here. */
 export async function inOurWords<T>(run: () => Promise<T>): Promise<T> {
-  const { NodeExitError } = await import("../node/exit-codes.js");
+  const { NodeExitError } = await import("../runtime/exit-codes.js");
   try {
     return await run();
   } catch (thrown) {

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { version } from "../node/version.js";
+import { version } from "../runtime/version.js";
 import { completionFor, shells } from "./completion.js";
 import { printable } from "../wire/format.js";
 import { addMoves, addOperations, addSchedule } from "./program/changes.js";

@@ -2,7 +2,7 @@ import { type EventEmitter, setMaxListeners } from "node:events";
 import { createSecureContext } from "node:tls";
 import { type Client, connectivityState, credentials, Metadata } from "@grpc/grpc-js";
 import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
-import { dialDirect, type TwoWayCall, type TwoWayMethod } from "../runtime/direct-dial.js";
+import { dialDirect, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
 import type { Clock } from "../runtime/api.js";
 import { type ChannelSecurity, noSecurity, openChannel, whenConnected } from "../wire/channels.js";
 import { HoldfastError } from "../wire/errors.js";

@@ -4,7 +4,7 @@ import { ErrorCode } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { useOf } from "./calls/rights.js";
 import type { Target } from "./calls/target.js";
-import type { OpenHandle } from "./sessions.js";
+import type { OpenHandle } from "./sessions/sessions.js";
 
 type Client = Pick<AuditEntry, "protocol" | "user" | "address">;
 

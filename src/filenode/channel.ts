@@ -14,9 +14,9 @@ import { type Resumed, resumeSession } from "./calls/resume.js";
 import { withConfiguredShare } from "./calls/share-names.js";
 import { targetOf } from "./calls/target.js";
 import type { NodeCore } from "./core.js";
-import { connectedSession } from "./load-session.js";
+import { connectedSession } from "./sessions/load-session.js";
 import { sameBytes } from "../wire/same-bytes.js";
-import type { OwnedSession, PassingRead, SessionChannel } from "./sessions.js";
+import type { OwnedSession, PassingRead, SessionChannel } from "./sessions/sessions.js";
 
 const LEAVING_MS = 100;
 

@@ -4,21 +4,22 @@ import { Signal } from "../runtime/signal.js";
 import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { NodeLease, PeerInfo, ShareRight, Vfs } from "./api.js";
+import type { NodeLease, PeerInfo, ShareRight } from "./api.js";
+import type { Vfs } from "../vfs/api.js";
 import { Spellings } from "./calls/spelling.js";
-import { EffectRuns } from "./effect-runs.js";
-import { FolderHolds } from "./folder-holds.js";
-import { KernelGate } from "./kernel-gate.js";
-import { Listings } from "./listings.js";
-import { OpenFiles } from "./open-file.js";
+import { EffectRuns } from "./effects/runs.js";
+import { FolderHolds } from "./files/delegations.js";
+import { KernelGate } from "../vfs/kernel-gate.js";
+import { Listings } from "./files/listings.js";
+import { OpenFiles } from "./files/open-file.js";
 import { filenodeLimits } from "./options.js";
-import { PageCache } from "./page-cache.js";
-import { Pauses } from "./pauses.js";
-import { RefusedOpens } from "./refused-opens.js";
-import { PendingCalls } from "./pending-calls.js";
-import type { OpenHandle, OwnedSession } from "./sessions.js";
-import { ShareChanges } from "./share-changes.js";
-import { Staging } from "./staging.js";
+import { PageCache } from "./files/page-cache.js";
+import { Pauses } from "./sessions/pauses.js";
+import { RefusedOpens } from "./files/refused-opens.js";
+import { PendingCalls } from "./sessions/pending-calls.js";
+import type { OpenHandle, OwnedSession } from "./sessions/sessions.js";
+import { ShareChanges } from "./files/share-changes.js";
+import { Staging } from "./files/staging.js";
 
 /** What a file node stands on. */
 export interface FileNodeOptions {

@@ -63,9 +63,6 @@ export type CrashPoint = (typeof crashPoints)[number];
 
 const armed = parse(process.env["HOLDFAST_CRASH_AT"]);
 
-/** This process was told to die at some point. */
-export const isCrashArmed = armed !== null;
-
 function parse(setting: string | undefined): { readonly name: string; left: number } | null {
   if (setting === undefined || setting === "") return null;
   const [name, count] = setting.split(":");

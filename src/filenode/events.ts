@@ -1,16 +1,16 @@
 import { EventKind } from "../coordinator/api.js";
 import { v1 } from "../wire/index.js";
 import type { NodeCore } from "./core.js";
-import { endEffect } from "./effect-runs.js";
-import { handleClosing, sessionEnding } from "./endings.js";
-import { effectFinished, fileLocks, handleReleased, leaseGranted, prepare } from "./file-events.js";
-import { dropHandle } from "./handles.js";
+import { endEffect } from "./effects/runs.js";
+import { handleClosing, sessionEnding } from "./sessions/endings.js";
+import { effectFinished, fileLocks, handleReleased, leaseGranted, prepare } from "./files/file-events.js";
+import { dropHandle } from "./files/handles.js";
 import { idKey } from "./ids.js";
-import { dropSession } from "./load-session.js";
-import { handleMoved, movesSoon, sessionMoved } from "./moves.js";
-import { sessionFrozen } from "./release.js";
-import type { OpenHandle } from "./sessions.js";
-import { sweep } from "./sweep.js";
+import { dropSession } from "./sessions/load-session.js";
+import { handleMoved, movesSoon, sessionMoved } from "./sessions/moves.js";
+import { sessionFrozen } from "./sessions/release.js";
+import type { OpenHandle } from "./sessions/sessions.js";
+import { sweep } from "./effects/sweep.js";
 
 /** How long an effect that no call here waits for is left to a repeat of its call. */
 const ABANDONED_MS = 1000;

@@ -4,14 +4,14 @@ import type { v1 } from "../wire/index.js";
 import type { FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
 import { Channel } from "./channel.js";
 import { type FileNodeOptions, NodeCore } from "./core.js";
-import { endEffect, endUnfinished } from "./effect-runs.js";
+import { endEffect, endUnfinished } from "./effects/runs.js";
 import { onEvent } from "./events.js";
-import { prepare, questionOf } from "./file-events.js";
-import { endCalls, type NextOwner, prepareLeaving, sendAway } from "./leaving.js";
-import { dropClosed, dropSession } from "./load-session.js";
-import { sessionMoved } from "./moves.js";
-import { sessionFrozen } from "./release.js";
-import { sweep } from "./sweep.js";
+import { prepare, questionOf } from "./files/file-events.js";
+import { endCalls, type NextOwner, prepareLeaving, sendAway } from "./sessions/leaving.js";
+import { dropClosed, dropSession } from "./sessions/load-session.js";
+import { sessionMoved } from "./sessions/moves.js";
+import { sessionFrozen } from "./sessions/release.js";
+import { sweep } from "./effects/sweep.js";
 
 export type { FileNodeOptions } from "./core.js";
 

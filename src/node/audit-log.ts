@@ -3,7 +3,7 @@ import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink } from "../runtime/log-sink.js";
 import { shorten } from "../wire/text.js";
 import type { NodeConfig } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /** Lines that wait for the disk; further ones are dropped. */
 export const AUDIT_BUFFER_BYTES_MAX = 4 * 1024 * 1024;

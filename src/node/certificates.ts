@@ -6,8 +6,8 @@ import type { Log, Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
 import { type ChannelSecurity, securityOf } from "../wire/channels.js";
 import type { NodeConfig } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
-import type { MakeTlsServer } from "./grpc/connections.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import type { MakeTlsServer } from "../rpc/server/connections.js";
 
 type Tls = NonNullable<NodeConfig["tls"]>;
 

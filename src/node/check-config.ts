@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import { type ReadUsers, readUsersFileSync } from "../protocols/users/read-file.js";
-import { plainName, plainPrincipal } from "../protocols/users/users-file.js";
+import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
+import { plainName, plainPrincipal } from "../auth/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
@@ -9,7 +9,7 @@ import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataFolderProblem, storeProblem } from "./data-folder.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /** The principal of every gRPC client where there is no `tls`. */
 const ANONYMOUS = "anonymous";

@@ -2,11 +2,11 @@ import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { parseDocument } from "yaml";
 import type { z } from "zod";
-import { plainPrincipal } from "../protocols/users/users-file.js";
+import { plainPrincipal } from "../auth/users/users-file.js";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
 import { shareKey } from "../wire/share-key.js";
 import { configSchema } from "./config-schema.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
 import { findPath } from "./paths.js";
 

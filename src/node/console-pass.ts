@@ -1,7 +1,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { Metadata } from "@grpc/grpc-js";
-import { byPassword, type LoggedIn } from "../protocols/users/logins.js";
-import type { Users } from "../protocols/users/users.js";
+import { byPassword, type LoggedIn } from "../auth/users/logins.js";
+import type { Users } from "../auth/users/users.js";
 
 /** Longer than it takes to find another node, and than the clocks of hosts differ. Pages ask for a new one each minute. */
 export const GOOD_FOR_MS = 5 * 60_000;

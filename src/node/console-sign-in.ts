@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Credential } from "../access/table.js";
 import { type Entry, isOwnPage, refuse, type Visitor } from "../console/entry.js";
-import { plainName } from "../protocols/users/users-file.js";
-import type { LoggedIn, Users } from "../protocols/users/users.js";
+import { plainName } from "../auth/users/users-file.js";
+import type { LoggedIn, Users } from "../auth/users/users.js";
 import { DavError } from "../protocols/webdav/errors.js";
 import { Login } from "../protocols/webdav/login.js";
 import type { Clock } from "../runtime/index.js";

@@ -6,7 +6,7 @@ import { ConsoleServer } from "../console/server.js";
 import { connectOver, GrpcClientNetwork, type Session } from "../client/index.js";
 import { ON_BEHALF_OF } from "../protocols/grpc/pass-on.js";
 import { enforceHeaderTimeout } from "../protocols/header-timeout.js";
-import type { Users } from "../protocols/users/users.js";
+import type { Users } from "../auth/users/users.js";
 import type { Runtime } from "../runtime/index.js";
 import { every } from "../runtime/wait.js";
 import { noSecurity } from "../wire/channels.js";
@@ -15,7 +15,7 @@ import type { Certificates } from "./certificates.js";
 import type { NodeConfig } from "./config.js";
 import { SESSION_PASS } from "./console-pass.js";
 import { SignIn } from "./console-sign-in.js";
-import { Listeners } from "./listeners.js";
+import { Listeners } from "../rpc/listeners.js";
 import type { Rights } from "./rights.js";
 
 /** The label by which others know where a node serves the console. */

@@ -12,7 +12,7 @@ import {
 import { dirname, join } from "node:path";
 import { lockDirectory, rocksProblem, type StoreKind, storeOf } from "../storage/index.js";
 import { makeFolder } from "../storage/journal/files.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { storageExit } from "./storage-exits.js";
 
 /** Makes the folder of a node and checks that it can be written. */

@@ -1,12 +1,13 @@
-import type { FileNode, Vfs } from "../filenode/api.js";
+import type { FileNode } from "../filenode/api.js";
+import type { Vfs } from "../vfs/api.js";
 import type { Door } from "../protocols/api.js";
-import type { Users } from "../protocols/users/users.js";
+import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import type { NodeConfig } from "./config.js";
-import type { GrpcServer } from "./grpc-server.js";
-import { Listeners } from "./listeners.js";
+import type { GrpcServer } from "../rpc/server/server.js";
+import { Listeners } from "../rpc/listeners.js";
 
 /** What protocols are made of. */
 export interface ProtocolParts {

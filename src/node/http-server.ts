@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { limitPipelining } from "../protocols/pipelining.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { addressError } from "../rpc/listeners.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { parseAddress } from "../wire/address.js";
 import type { HealthChecks } from "./health.js";
 
@@ -51,24 +52,6 @@ function listen(server: Server, host: string, port: number): Promise<void> {
     );
     server.listen(port, host, resolve);
   });
-}
-
-/** The one line for an address that cannot be listened on. */
-export function addressError(what: string, address: string, error: NodeJS.ErrnoException): NodeExitError {
-  const text = `${error.code ?? ""} ${error.message}`;
-  const why = text.includes("EADDRINUSE")
-    ? "the port is taken"
-    : text.includes("EADDRNOTAVAIL")
-      ? "this host does not have that address"
-      : text.includes("EACCES")
-        ? "this user may not listen there (below 1024 that takes CAP_NET_BIND_SERVICE)"
-        : error.message;
-  return new NodeExitError(
-    NODE_EXIT.addressInUse,
-    `cannot listen for ${what} on ${address}: ${why}`,
-    "stop what uses it, or choose other ports (--base-port, or listen in the configuration)",
-    error,
-  );
 }
 
 async function answer(

@@ -1,7 +1,7 @@
 import { HoldfastError } from "../wire/errors.js";
 import { checkedConfig } from "./check-config.js";
 import { loadConfig, type ConfigSources, type NodeConfig } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { startNode, type RunningNode } from "./node.js";
 import { crashExit } from "./storage-exits.js";
 

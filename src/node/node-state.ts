@@ -2,8 +2,8 @@ import type { Replica } from "../replica/api.js";
 import { DISK_LOW, NO_LEADER } from "../replica/health.js";
 import { levelOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
-import { memberName } from "./admin/members.js";
-import type { Users } from "../protocols/users/users.js";
+import { memberName } from "../admin-server/members.js";
+import type { Users } from "../auth/users/users.js";
 import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
 import type { Companionship } from "./companion/of-node.js";
@@ -12,7 +12,7 @@ import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
 import type { Rights } from "./rights.js";
 import type { Roles } from "./start-roles.js";
-import { build, version } from "./version.js";
+import { build, version } from "../runtime/version.js";
 
 /** A node as `GetStatus`, health checks and gauges see it. */
 export interface NodeView

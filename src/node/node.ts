@@ -1,35 +1,33 @@
 import { join } from "node:path";
-import { LeaderLog } from "./admin/explain/leader-log.js";
-import { NodeNotes } from "./admin/node-notes.js";
-import { adminHandlers } from "./admin/service.js";
-import { EventRing } from "./admin/event-ring.js";
+import { LeaderLog } from "../admin-server/explain/leader-log.js";
+import { NodeNotes } from "../admin-server/node-notes.js";
+import { adminHandlers } from "../admin-server/service.js";
+import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
 import { companionship } from "./companion/of-node.js";
 import { Certificates } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
 import { lockDataFolder, prepareDataFolder, writePidFile } from "./data-folder.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
-import { RpcGuard } from "./grpc/guard.js";
-import { policyOf } from "./grpc/policy.js";
-import { GrpcServer } from "./grpc-server.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import { RpcGuard } from "../rpc/server/guard.js";
+import { policyOf } from "./grpc-policy.js";
+import { GrpcServer } from "../rpc/server/server.js";
 import { HealthChecks } from "./health.js";
 import { addHealthChecks } from "./health-checks.js";
 import { startHttpServer, type HttpServer } from "./http-server.js";
 import { LoopDelay } from "./loop-delay.js";
-import { memberName } from "./admin/members.js";
+import { memberName } from "../admin-server/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { openNodeStorage } from "./open-storage.js";
 import { closeStoreToOthers, followUsers, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
-import { isCrashArmed } from "../filenode/crash-points.js";
-import { rehearseTakeover } from "./rehearsal.js";
 import { Rights } from "./rights.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
 import { userHandlers } from "./users-admin.js";
-import { version } from "./version.js";
+import { version } from "../runtime/version.js";
 import { tellWaiting } from "./waiting.js";
 import {
   openLog,
@@ -168,11 +166,6 @@ async function assemble(
   closeStoreToOthers(config, log);
   undo.add("pid file", writePidFile(config.data));
   log.info({ roles: config.roles, options: config.options }, "starting");
-  // It passes crash points, which are meant for real calls.
-  if (!isCrashArmed)
-    await rehearseTakeover().catch((error: unknown) =>
-      log.warn({ error: String(error) }, "the rehearsal of a takeover failed"),
-    );
 
   const grpc = new GrpcServer(config, certificates?.server());
   // After the replica: it hands leadership over, and answers what it has taken, while others can reach it.

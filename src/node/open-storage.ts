@@ -4,7 +4,7 @@ import type { Runtime } from "../runtime/index.js";
 import type { KvStore } from "../runtime/api.js";
 import { type ExpectedIdentity, FOUNDED_AT, NodeStorage, openStore, storeOf } from "../storage/index.js";
 import type { NodeConfig } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { storageExit } from "./storage-exits.js";
 
 /** The incarnation of a member's first disk; it rises when the member is added again after losing one. */

@@ -1,12 +1,12 @@
 import { chmodSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { Users } from "../protocols/users/users.js";
+import { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Log, Runtime } from "../runtime/api.js";
 import { EventKind } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { type NodeConfig, unguardedAddress } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /** The users, with those of the file that the configuration names. Throws NodeExitError when that cannot be used. */
 export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<Users> {

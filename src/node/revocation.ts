@@ -1,7 +1,7 @@
 import { useOf } from "../filenode/calls/rights.js";
 import type { NodeCore } from "../filenode/core.js";
-import { endRevoked } from "../filenode/endings.js";
-import type { Users } from "../protocols/users/users.js";
+import { endRevoked } from "../filenode/sessions/endings.js";
+import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { every, sleep } from "../runtime/wait.js";

@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import type { ShareRight } from "../filenode/api.js";
-import { LOOK_EVERY_MS, Settling } from "../protocols/users/settled.js";
+import { LOOK_EVERY_MS, Settling } from "../auth/users/settled.js";
 import type { Log, Scheduler } from "../runtime/api.js";
 import { Subscribers } from "../runtime/subscribers.js";
 import { every } from "../runtime/wait.js";

@@ -8,9 +8,9 @@ import { APPEND_BYTES_MAX, GrpcTransport } from "../transport/index.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import { collectLargeHeap } from "./collect.js";
 import type { NodeConfig } from "./config.js";
-import type { NodeExitError } from "./exit-codes.js";
+import type { NodeExitError } from "../runtime/exit-codes.js";
 import { settingsOf } from "./share-settings.js";
-import { build } from "./version.js";
+import { build } from "../runtime/version.js";
 import { loadExit, refusedExit, replicaExit } from "./storage-exits.js";
 
 /** A running replica and the handlers of its peer links. */

@@ -10,10 +10,10 @@ import {
   witnessHandlers,
 } from "../coordinator/index.js";
 import { createFileNode } from "../filenode/file-node.js";
-import { GrpcHeartbeats } from "../filenode/grpc-heartbeat.js";
-import type { RefusedOpen } from "../filenode/refused-opens.js";
-import { LeaseKeeper } from "../filenode/lease-keeper.js";
-import type { Users } from "../protocols/users/users.js";
+import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
+import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
+import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
@@ -22,11 +22,11 @@ import { limits } from "../wire/limits.js";
 import { services } from "../wire/services.js";
 import type { NodeConfig } from "./config.js";
 import { consoleLabels } from "./console.js";
-import { NodeExitError } from "./exit-codes.js";
+import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./fence/node-fence.js";
 import type { Companionship } from "./companion/of-node.js";
-import type { GrpcServer } from "./grpc-server.js";
+import type { GrpcServer } from "../rpc/server/server.js";
 import { shareKeepers, startShares } from "./open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";

@@ -7,7 +7,7 @@ import {
 import { REBUILD_FROM_PEERS, StorageError, type StorageTrouble } from "../storage/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeConfig } from "./config.js";
-import { NODE_EXIT, NodeExitError } from "./exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 const EXIT_OF: Readonly<Record<StorageTrouble, number>> = {
   damaged: NODE_EXIT.dataDamaged,

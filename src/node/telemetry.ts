@@ -2,7 +2,7 @@ import { v1 } from "../wire/index.js";
 import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
 import { type NodeView, nodeState } from "./node-state.js";
-import { build } from "./version.js";
+import { build } from "../runtime/version.js";
 
 /** Help texts of all metrics, of those too that components count by themselves: to be known before the first of them does. */
 const HELP: Readonly<Record<string, string>> = {

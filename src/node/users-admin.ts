@@ -1,15 +1,15 @@
 import type { UntypedServiceImplementation } from "@grpc/grpc-js";
-import { parseHash } from "../protocols/users/passwords.js";
-import { recordOf, stillInFile, userOf } from "../protocols/users/records.js";
-import { checkLabel, checkName, plainName, type Token, type User } from "../protocols/users/users-file.js";
-import type { Users } from "../protocols/users/users.js";
+import { parseHash } from "../auth/users/passwords.js";
+import { recordOf, stillInFile, userOf } from "../auth/users/records.js";
+import { checkLabel, checkName, plainName, type Token, type User } from "../auth/users/users-file.js";
+import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
 import { levelOf } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { unary } from "./admin/service.js";
+import { unary } from "../admin-server/service.js";
 
 /** What the calls about users stand on. */
 export interface UsersAdminParts {

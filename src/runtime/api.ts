@@ -109,3 +109,11 @@ export interface KvStore {
   iterate(from: Uint8Array, to: Uint8Array): KvIterator;
   close(): Promise<void>;
 }
+
+/** The node lease as operations see it: checked when one starts and again before its reply (guarantees.md). */
+export interface NodeLease {
+  /** Milliseconds left on the monotonic clock; zero or less: not held. */
+  leftMs(): number;
+  readonly incarnation: number;
+  onLost(listener: () => void): () => void;
+}

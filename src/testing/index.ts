@@ -13,8 +13,8 @@ export {
   type StopPoint,
 } from "./file-server-conformance.js";
 export * from "./linearizability/index.js";
-export { MemoryShare } from "../memory/memory-share.js";
-export * from "../memory/memory-vfs.js";
+export { MemoryShare } from "./memory/memory-share.js";
+export * from "./memory/memory-vfs.js";
 export type * from "./run-report.js";
 export * from "./sim/index.js";
 export {

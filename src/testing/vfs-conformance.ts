@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Vfs, VfsFile, VfsStat } from "../filenode/api.js";
+import type { Vfs, VfsFile, VfsStat } from "../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /** One promise of the Vfs interface, as a test on an empty share. */

@@ -1,7 +1,7 @@
 import type { MethodDefinition, ServiceError } from "@grpc/grpc-js";
 import type { Log, Meter, Scheduler, Timer } from "../runtime/api.js";
-import { callNode } from "../runtime/dial.js";
-import type { TwoWayCall } from "../runtime/direct-dial.js";
+import { callNode } from "../rpc/dial.js";
+import type { TwoWayCall } from "../rpc/tcp-dial.js";
 import { HostAddress, type ResolveHost } from "../runtime/host-address.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";

@@ -17,3 +17,7 @@ export function isLoopback(address: string): boolean {
 export function isUnspecified(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]+$/.test(host);
 }
+
+/** What a node may be called: its name stands in paths, certificates and metrics. */
+export const NODE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+export const NODE_NAME_WORDS = "letters, digits, dot, dash and underscore, at most 63";

@@ -8,7 +8,7 @@ import {
   SMB_COMMANDS,
   WEBDAV_METHODS,
 } from "../../src/access/table.js";
-import { RpcGuard } from "../../src/node/grpc/guard.js";
+import { RpcGuard } from "../../src/rpc/server/guard.js";
 import { Command } from "../../src/protocols/smb/header.js";
 import { nullLog } from "../../src/runtime/null.js";
 import { ErrorCode } from "../../src/wire/errors.js";

@@ -4,7 +4,7 @@
  * FENCE (copies, command or none; default: one of the first two, drawn by the seed),
  * STORE (journal, rocksdb or mixed; default: mixed, with RocksDB on a node that the seed picks), KEEP=1 (leave files and logs for a look). Bounded: SECONDS_MAX, and at most six minutes for start, end and checks.
  */
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { createInterface } from "node:readline";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -5,7 +5,7 @@ import {
   createCoordinator,
   localCoordinatorClient,
 } from "../../src/coordinator/index.js";
-import { type HeartbeatNetwork, LeaseKeeper } from "../../src/filenode/lease-keeper.js";
+import { type HeartbeatNetwork, LeaseKeeper } from "../../src/filenode/lease/lease-keeper.js";
 import { createStateMachine } from "../../src/state/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { TestCluster } from "../replica/cluster.js";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { parse } from "yaml";
 import { checkConfig } from "../../src/node/config.js";
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 
 const deployed = (name: string) => readFileSync(new URL(`../../../deploy/${name}`, import.meta.url), "utf8");
 const words = (unit: string, key: string) =>

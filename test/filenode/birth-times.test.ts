@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PosixVfs } from "../../src/filenode/vfs/posix-vfs.js";
-import { ReplaceableVfs } from "../../src/filenode/vfs/replaceable-vfs.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
 import { quiet, TestClient, World } from "./world.js";
 
 describe("a handle that a host without birth times has opened", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { MemoryOperation } from "../../src/memory/memory-vfs.js";
+import type { MemoryOperation } from "../../src/testing/memory/memory-vfs.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

@@ -1,7 +1,7 @@
-import type { Vfs } from "../../src/filenode/api.js";
-import { baseName, parentOf } from "../../src/filenode/paths.js";
-import { type MemoryShare, namesOf } from "../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { Vfs } from "../../src/vfs/api.js";
+import { baseName, parentOf } from "../../src/vfs/paths.js";
+import { type MemoryShare, namesOf } from "../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 
 /** A share that keeps the letters of a name and does not tell upper from lower case when it looks for one. */
 export function caselessVfs(share: MemoryShare, node: string): Vfs {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ChannelSequence } from "../../src/filenode/channel-sequence.js";
+import { ChannelSequence } from "../../src/filenode/sessions/channel-sequence.js";
 
 /** Admits and answers at once. */
 function run(table: ChannelSequence, sequence: number, replay: boolean, modifying = true): boolean {

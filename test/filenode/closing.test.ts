@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { filenodeLimits } from "../../src/filenode/options.js";
-import type { MemoryFaults, MemoryOperation } from "../../src/memory/memory-vfs.js";
+import type { MemoryFaults, MemoryOperation } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { HeldCommands } from "./held-commands.js";

@@ -13,8 +13,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { sambaAclRefusal } from "../../src/filenode/shares/samba-acls.js";
-import { type ExtendedAttributes, extendedAttributes } from "../../src/filenode/vfs/extended-attributes.js";
+import { sambaAclRefusal } from "../../src/vfs/shares/samba-acls.js";
+import { type ExtendedAttributes, extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { access } from "../../src/wire/access.js";
 import { Attribute } from "../../src/wire/attributes.js";
 import { ErrorCode } from "../../src/wire/errors.js";

@@ -7,7 +7,7 @@ import {
   type ServerDuplexStream,
 } from "@grpc/grpc-js";
 import { FileServiceForwarder } from "../../src/protocols/grpc/pass-on.js";
-import { GrpcHeartbeats } from "../../src/filenode/grpc-heartbeat.js";
+import { GrpcHeartbeats } from "../../src/filenode/lease/grpc-heartbeat.js";
 import { nullLog, realClock, realRandom, realScheduler, type Scheduler } from "../../src/runtime/index.js";
 import { nullMeter } from "../../src/runtime/null.js";
 import { noSecurity } from "../../src/wire/channels.js";

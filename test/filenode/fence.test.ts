@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { MemoryFaults } from "../../src/memory/memory-vfs.js";
+import type { MemoryFaults } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 

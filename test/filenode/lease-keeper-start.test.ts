@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
 import { limits } from "../../src/wire/limits.js";
-import { LeaseKeeper } from "../../src/filenode/lease-keeper.js";
+import { LeaseKeeper } from "../../src/filenode/lease/lease-keeper.js";
 import { type Scheduler } from "../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../src/testing/memory-runtime.js";
 import { Prng } from "../../src/testing/sim/prng.js";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
-import { type HeartbeatNetwork, LeaseKeeper } from "../../src/filenode/lease-keeper.js";
-import { MemoryShare } from "../../src/memory/memory-share.js";
-import { type MemoryFaults, MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { type HeartbeatNetwork, LeaseKeeper } from "../../src/filenode/lease/lease-keeper.js";
+import { MemoryShare } from "../../src/testing/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { quiet, TestTime } from "./world.js";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import type { VfsStat } from "../../src/filenode/api.js";
-import { page } from "../../src/filenode/vfs/page.js";
-import { SortedParts } from "../../src/filenode/vfs/sorted-parts.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { VfsStat } from "../../src/vfs/api.js";
+import { page } from "../../src/vfs/page.js";
+import { SortedParts } from "../../src/vfs/sorted-parts.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import type { v1 } from "../../src/wire/index.js";
 import { TestClient, type TestNode, World } from "./world.js";

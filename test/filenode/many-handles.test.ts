@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { quiet, TestClient, World } from "./world.js";
 
 const MAX = limits.closesPerEntryMax;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../src/filenode/api.js";
-import { MemoryShare } from "../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { Vfs } from "../../src/vfs/api.js";
+import { MemoryShare } from "../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

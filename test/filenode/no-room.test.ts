@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { Vfs, VfsFile } from "../../src/filenode/api.js";
-import { MemoryShare } from "../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { Vfs, VfsFile } from "../../src/vfs/api.js";
+import { MemoryShare } from "../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
-import type { Vfs } from "../../src/filenode/api.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { Vfs } from "../../src/vfs/api.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { guidOf, TestClient, World } from "./world.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { MemoryFaults } from "../../src/memory/memory-vfs.js";
+import type { MemoryFaults } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { HeldCommands } from "./held-commands.js";

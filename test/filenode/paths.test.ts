@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { baseName, clientName, clientPath, parentOf } from "../../src/filenode/paths.js";
+import { baseName, clientName, clientPath, parentOf } from "../../src/vfs/paths.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { limits } from "../../src/wire/limits.js";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
-import { Pauses } from "../../src/filenode/pauses.js";
+import { Pauses } from "../../src/filenode/sessions/pauses.js";
 import type { v1 } from "../../src/wire/index.js";
 import { quiet, TestTime } from "./world.js";
 

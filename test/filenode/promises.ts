@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { ChannelSequence } from "../../src/filenode/channel-sequence.js";
+import { ChannelSequence } from "../../src/filenode/sessions/channel-sequence.js";
 import { digestOf } from "../../src/filenode/effects/append.js";
-import { ensureEffectsFolder, stagedName } from "../../src/filenode/effects/names.js";
+import { ensureEffectsFolder, stagedName } from "../../src/vfs/names.js";
 import { performEffect, resolveEffect } from "../../src/filenode/effects/index.js";
-import { MemoryShare } from "../../src/memory/memory-share.js";
-import { type MemoryFaults, MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { MemoryShare } from "../../src/testing/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { OpenFile } from "../../src/filenode/open-file.js";
-import { conflictingLock, rangeLock } from "../../src/filenode/range-locks.js";
+import { OpenFile } from "../../src/filenode/files/open-file.js";
+import { conflictingLock, rangeLock } from "../../src/filenode/files/range-locks.js";
 import { fromBigInt, U64_MAX } from "../../src/wire/index.js";
 
 const lock = (handle: string, offset: number, length: number, exclusive: boolean) =>

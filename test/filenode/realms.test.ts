@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { clearGone } from "../../src/filenode/effects/gone.js";
 import { cleanLeavings } from "../../src/filenode/effects/index.js";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { build, hiddenNames, readTree } from "./effects/operations.js";

@@ -1,4 +1,4 @@
-import type { Vfs } from "../../src/filenode/api.js";
+import type { Vfs } from "../../src/vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 
 /**

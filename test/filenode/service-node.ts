@@ -1,5 +1,5 @@
 /** A file node on the directory at the first argument, with one client whose requests come from the parent process. */
-import { PosixVfs } from "../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { performEffect } from "../../src/filenode/effects/index.js";
 import { HoldfastError } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MemoryVfs } from "../../src/memory/memory-vfs.js";
+import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { TestClient, World } from "./world.js";

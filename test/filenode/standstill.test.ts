@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../src/filenode/api.js";
-import { Standstill } from "../../src/filenode/standstill.js";
+import type { Vfs } from "../../src/vfs/api.js";
+import { Standstill } from "../../src/filenode/lease/standstill.js";
 import { quiet, TestTime } from "./world.js";
 
 /** A process at incarnation 5 whose lease has run out, over a share whose calls hang until they are released. */

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import type { VfsFile } from "../../src/filenode/api.js";
-import { KernelGate } from "../../src/filenode/kernel-gate.js";
-import type * as Pipes from "../../src/filenode/write-pipe.js";
-import { WritePipe } from "../../src/filenode/write-pipe.js";
-import { MemoryShare } from "../../src/memory/memory-share.js";
-import { type MemoryFaults, MemoryVfs } from "../../src/memory/memory-vfs.js";
+import type { VfsFile } from "../../src/vfs/api.js";
+import { KernelGate } from "../../src/vfs/kernel-gate.js";
+import type * as Pipes from "../../src/filenode/files/write-pipe.js";
+import { WritePipe } from "../../src/filenode/files/write-pipe.js";
+import { MemoryShare } from "../../src/testing/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { refuses } from "../../src/testing/vfs-conformance.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { BugName } from "../mutants/all.js";
@@ -38,7 +38,7 @@ async function setup(
 }
 
 async function pipeWith(bug: BugName): Promise<typeof WritePipe> {
-  const pipes = import.meta.resolve("../../src/filenode/write-pipe.js");
+  const pipes = import.meta.resolve("../../src/filenode/files/write-pipe.js");
   return (await planted<typeof Pipes>(bug, pipes)).WritePipe;
 }
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { digestOf } from "../../src/filenode/effects/append.js";
 import { performEffect, resolveEffect } from "../../src/filenode/effects/index.js";
-import { PosixVfs } from "../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { v1 } from "../../src/wire/index.js";
 import { createDisk, type TestDisk } from "../chaos/disks.js";
 import { until } from "./cluster.js";

@@ -5,7 +5,7 @@ import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { isFree } from "../../src/cli/free-port.js";
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { Kind } from "../../src/state/keys.js";
 import { openStore } from "../../src/storage/index.js";

@@ -10,7 +10,7 @@ import { useTls } from "../../src/admin/endpoint.js";
 import { connect } from "../../src/client/index.js";
 import { Status } from "../../src/protocols/smb/errors.js";
 import { Framer, frameOf } from "../../src/protocols/smb/frames.js";
-import { formatHash, hashPassword, ntHash, tokenDigest } from "../../src/protocols/users/passwords.js";
+import { formatHash, hashPassword, ntHash, tokenDigest } from "../../src/auth/users/passwords.js";
 import { SmbTalker } from "../../src/testing/smb/talker.js";
 import { ask, lock } from "../protocols/webdav/ask.js";
 import { type CertificateFiles, TestAuthority } from "./certificates.js";

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkedConfig } from "../../src/node/check-config.js";
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 
 const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
 const OPEN = "gRPC asks for no password: anybody who reaches 127.0.0.1:7401 can administer the cluster";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { closeHandle } from "../../src/node/admin/close-handle.js";
+import { closeHandle } from "../../src/admin-server/close-handle.js";
 import type { Replica } from "../../src/replica/api.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { checkedConfig } from "../../src/node/check-config.js";
 import { checkConfig, loadConfig } from "../../src/node/config.js";
-import { NODE_EXIT, NodeExitError } from "../../src/node/exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../../src/runtime/exit-codes.js";
 import { optionsSchema } from "../../src/node/options.js";
 import { rightsOf } from "../../src/node/share-settings.js";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { GOOD_FOR_MS, holderOf, passFor, type Purpose } from "../../src/node/console-pass.js";
-import { byPassword } from "../../src/protocols/users/logins.js";
-import { hashPassword } from "../../src/protocols/users/passwords.js";
-import { parseUsers, withAccount } from "../../src/protocols/users/users-file.js";
+import { byPassword } from "../../src/auth/users/logins.js";
+import { hashPassword } from "../../src/auth/users/passwords.js";
+import { parseUsers, withAccount } from "../../src/auth/users/users-file.js";
 
 describe("a pass of the console", () => {
   const account = async (name: string, password: string) =>

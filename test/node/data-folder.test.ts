@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { prepareDataFolder, writePidFile } from "../../src/node/data-folder.js";
-import { NODE_EXIT, NodeExitError } from "../../src/node/exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../../src/runtime/exit-codes.js";
 
 describe("the data folder", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-folder-"));

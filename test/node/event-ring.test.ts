@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { EventRing } from "../../src/node/admin/event-ring.js";
+import { EventRing } from "../../src/admin-server/event-ring.js";
 
 const event = (revision: number) => ({ revision });
 const revisions = (ring: EventRing, from: number) => ring.from(from).events.map((each) => each.revision);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { mock } from "node:test";
-import { Connections } from "../../src/node/grpc/connections.js";
+import { Connections } from "../../src/rpc/server/connections.js";
 
 /** What a client of HTTP/2 begins with: its greeting, and settings that change nothing. */
 const GREETING = Buffer.concat([

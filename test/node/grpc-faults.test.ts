@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { compressionAlgorithms, Client, credentials, type ServerDuplexStream } from "@grpc/grpc-js";
 import { checkConfig } from "../../src/node/config.js";
-import { GrpcServer } from "../../src/node/grpc-server.js";
+import { GrpcServer } from "../../src/rpc/server/server.js";
 import { services } from "../../src/wire/services.js";
 
 const bytes = (value: Buffer) => value;

@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node
 import { gzipSync } from "node:zlib";
 import { status, type UntypedServiceImplementation } from "@grpc/grpc-js";
 import { checkConfig } from "../../src/node/config.js";
-import { GrpcServer } from "../../src/node/grpc-server.js";
+import { GrpcServer } from "../../src/rpc/server/server.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { ERROR_DETAIL_TRAILER } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";

@@ -11,7 +11,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { checkConfig } from "../../src/node/config.js";
-import { GrpcServer } from "../../src/node/grpc-server.js";
+import { GrpcServer } from "../../src/rpc/server/server.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -10,7 +10,7 @@ import {
   listSessions,
   type Pause,
   SLICE,
-} from "../../src/node/admin/lists.js";
+} from "../../src/admin-server/lists.js";
 import type { StateView } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
 

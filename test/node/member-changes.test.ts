@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { changeMembersPatiently } from "../../src/node/admin/members.js";
+import { changeMembersPatiently } from "../../src/admin-server/members.js";
 import type { MemberChange, Replica } from "../../src/replica/api.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { memberOf, movedMember } from "../../src/node/admin/member-request.js";
+import { memberOf, movedMember } from "../../src/admin-server/member-request.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { limits } from "../../src/wire/limits.js";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { moveLeader } from "../../src/node/admin/members.js";
+import { moveLeader } from "../../src/admin-server/members.js";
 import type { Replica } from "../../src/replica/api.js";
 import { ErrorCode, errorDetail, type HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { EventRing } from "../../src/node/admin/event-ring.js";
-import { NodeNotes } from "../../src/node/admin/node-notes.js";
+import { EventRing } from "../../src/admin-server/event-ring.js";
+import { NodeNotes } from "../../src/admin-server/node-notes.js";
 import type { LeaderInfo, ReplicaStatus } from "../../src/replica/api.js";
 import { NOTABLE_KINDS } from "../../src/wire/notable-events.js";
 import { TestTime } from "../filenode/world.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { pastFailovers } from "../../src/node/admin/past-events.js";
+import { pastFailovers } from "../../src/admin-server/past-events.js";
 
 const record = (id: number, revision: number) => ({
   id,

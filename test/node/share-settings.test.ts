@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { defineShares, settingDoubts, settingsOf } from "../../src/node/share-settings.js";
 import { createStateMachine, type StateMachine } from "../../src/state/index.js";
-import { LocalCoordinator } from "../../src/memory/local-coordinator.js";
+import { LocalCoordinator } from "../filenode/local-coordinator.js";
 import type { v1 } from "../../src/wire/index.js";
 import { TestTime } from "../filenode/world.js";
 

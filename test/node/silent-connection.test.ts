@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, connect as dial, type Server, type Sock
 import { mock } from "node:test";
 import { Client, credentials, type ServiceError, status } from "@grpc/grpc-js";
 import { checkConfig } from "../../src/node/config.js";
-import { GrpcServer } from "../../src/node/grpc-server.js";
+import { GrpcServer } from "../../src/rpc/server/server.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { ERROR_DETAIL_TRAILER } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";

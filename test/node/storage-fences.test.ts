@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Mount } from "../../src/filenode/shares/mounts.js";
+import type { Mount } from "../../src/vfs/shares/mounts.js";
 import { cephFence } from "../../src/node/fence/ceph.js";
 import { Evictions } from "../../src/node/fence/evictions.js";
 import { clientsIn, glusterFence, rejectedIn } from "../../src/node/fence/gluster.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { typedPaths } from "../../src/node/admin/typed-paths.js";
+import { typedPaths } from "../../src/wire/typed-paths.js";
 
 describe("files in texts", () => {
   it("are named as people type them", () => {

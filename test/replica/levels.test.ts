@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { commonLevel, introductions, peerAccepted } from "../../src/replica/meetings.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
 import { createStateMachine, levelOf, NEWEST_LEVEL } from "../../src/state/index.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { listMembers } from "../../src/node/admin/members.js";
+import { listMembers } from "../../src/admin-server/members.js";
 import { FOUNDED_AT } from "../../src/storage/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";

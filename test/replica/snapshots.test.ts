@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NODE_EXIT } from "../../src/node/exit-codes.js";
+import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { encodeLogRecord } from "../../src/replica/log-record.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { conf, memberRecord, storeKey, TestCluster, versionOf } from "./cluster.js";

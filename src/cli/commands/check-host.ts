@@ -1,4 +1,4 @@
-import type { Finding } from "../../node/fitness/share.js";
+import type { Finding } from "../../node/preflight/share.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { nodeConfig } from "../node-config.js";
@@ -14,7 +14,7 @@ const COLUMNS: readonly Column<Finding>[] = [
 /** `holdfast check host`: whether the node of a configuration can run on this host. */
 export async function checkHost(context: CliContext, options: { readonly config: string }): Promise<number> {
   const config = await nodeConfig(options.config);
-  const host = await import("../../node/fitness/host.js");
+  const host = await import("../../node/preflight/host.js");
   const owner = await host.otherOwner(config.data);
   // What root makes in the folders the node could not use afterwards, and what root may do it may not.
   if (owner !== null)

@@ -1,6 +1,6 @@
 import { join, resolve } from "node:path";
 import { parseAddress } from "../../wire/address.js";
-import { NODE_EXIT } from "../../node/exit-codes.js";
+import { NODE_EXIT } from "../../runtime/exit-codes.js";
 import { DEFAULT_ENDPOINTS, usageError, type CliContext } from "../context.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, demoPassword } from "../demo-user.js";
 import { EXIT } from "../exit-codes.js";

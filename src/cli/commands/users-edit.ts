@@ -14,8 +14,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
-import { OPEN_TO_OTHERS, usersText } from "../../protocols/users/read-file.js";
-import { parseUsers } from "../../protocols/users/users-file.js";
+import { OPEN_TO_OTHERS, usersText } from "../../auth/users/read-file.js";
+import { parseUsers } from "../../auth/users/users-file.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
 

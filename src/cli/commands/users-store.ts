@@ -1,7 +1,7 @@
 import { askAllNodes, askInTurn, askOne, pages } from "../../admin/ask.js";
-import { formatHash, type PasswordHash } from "../../protocols/users/passwords.js";
-import { readUsersFileSync } from "../../protocols/users/read-file.js";
-import { stillInFile } from "../../protocols/users/records.js";
+import { formatHash, type PasswordHash } from "../../auth/users/passwords.js";
+import { readUsersFileSync } from "../../auth/users/read-file.js";
+import { stillInFile } from "../../auth/users/records.js";
 import {
   parseUsers,
   plainName,
@@ -11,7 +11,7 @@ import {
   withoutToken,
   withoutUser,
   withToken,
-} from "../../protocols/users/users-file.js";
+} from "../../auth/users/users-file.js";
 import type { v1 } from "../../wire/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { requestedBy } from "./schedule.js";

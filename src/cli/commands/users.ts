@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { askInTurn } from "../../admin/ask.js";
-import { hashPassword, ntHash, tokenDigest } from "../../protocols/users/passwords.js";
-import { readUsersFileSync } from "../../protocols/users/read-file.js";
-import { recordOf } from "../../protocols/users/records.js";
-import { checkLabel, checkName } from "../../protocols/users/users-file.js";
+import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
+import { readUsersFileSync } from "../../auth/users/read-file.js";
+import { recordOf } from "../../auth/users/records.js";
+import { checkLabel, checkName } from "../../auth/users/users-file.js";
 import { limits } from "../../wire/limits.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";

@@ -6,8 +6,8 @@ import { limits } from "../../wire/limits.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
 import { sameBytes } from "../../wire/same-bytes.js";
-import { connectedSession, loadSession } from "../load-session.js";
-import type { OwnedSession } from "../sessions.js";
+import { connectedSession, loadSession } from "../sessions/load-session.js";
+import type { OwnedSession } from "../sessions/sessions.js";
 import { needLevel, position } from "./call.js";
 
 /** The 16 bytes of a guid; throws INVALID_ARGUMENT for any other length. */

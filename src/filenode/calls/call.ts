@@ -5,8 +5,8 @@ import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { executeOnce } from "./execute-once.js";
 import { idKey } from "../ids.js";
-import type { SequenceTicket } from "../channel-sequence.js";
-import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions.js";
+import type { SequenceTicket } from "../sessions/channel-sequence.js";
+import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 
 /** One call of a client on an attached session, as the handlers see it. */
 export interface Call {

@@ -1,8 +1,8 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { dropSession } from "../load-session.js";
-import { refuseWhileFrozen } from "../release.js";
+import { dropSession } from "../sessions/load-session.js";
+import { refuseWhileFrozen } from "../sessions/release.js";
 import { apart, type Call, refuseWhileEnding, type Reply } from "./call.js";
 import { setInfoCall, spaceCall, statCall } from "./info.js";
 import { fetchCall } from "./fetch.js";
@@ -14,7 +14,7 @@ import { removeTreeCall } from "./remove-tree.js";
 import { closeCall, openCall, reconnectCall } from "./open.js";
 import { callInPassing, openInPassing } from "./passing.js";
 import { putCall, stageCall } from "./put.js";
-import { resolveCall } from "./resolve.js";
+import { resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 
 /** Hands a request to what serves it. The most frequent kinds come first. */

@@ -2,9 +2,9 @@ import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { perform } from "../effect-runs.js";
+import { perform } from "../effects/runs.js";
 import { effectReply } from "../effects/reply.js";
-import type { OpenHandle } from "../sessions.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
 
 /** What a call wants to do outside the state. */

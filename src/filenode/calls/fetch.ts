@@ -1,11 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import type { Vfs, VfsStat } from "../api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { fileInfo } from "../handles.js";
-import { KernelGate } from "../kernel-gate.js";
-import { clientName } from "../paths.js";
+import { fileInfo } from "../files/handles.js";
+import { KernelGate } from "../../vfs/kernel-gate.js";
+import { clientName } from "../../vfs/paths.js";
 import type { Call, Reply } from "./call.js";
 import { shareFor } from "./rights.js";
 import { pathMeant } from "./spelling.js";

@@ -1,11 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { fileInfo, observed } from "../handles.js";
-import { checkDeletable } from "../permissions.js";
-import type { OpenHandle } from "../sessions.js";
+import { fileInfo, observed } from "../files/handles.js";
+import { checkDeletable } from "../../vfs/permissions.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 import {
   type Call,
   handleOf,

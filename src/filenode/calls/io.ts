@@ -4,11 +4,11 @@ import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
-import { descriptor, pipeOf } from "../handles.js";
-import { conflictingLock } from "../range-locks.js";
-import type { TailHold } from "../file-tail.js";
-import type { OpenFile } from "../open-file.js";
-import type { OpenHandle } from "../sessions.js";
+import { descriptor, pipeOf } from "../files/handles.js";
+import { conflictingLock } from "../files/range-locks.js";
+import type { TailHold } from "../files/file-tail.js";
+import type { OpenFile } from "../files/open-file.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 import {
   type Call,
   firstUse,

@@ -2,8 +2,8 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
-import { entryInfo } from "../handles.js";
-import { clientPath, refuseOtherSpelling } from "../paths.js";
+import { entryInfo } from "../files/handles.js";
+import { clientPath, refuseOtherSpelling } from "../../vfs/paths.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { shareFor } from "./rights.js";
 

@@ -1,11 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
-import type { Vfs, VfsStat } from "../api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { sameEntry } from "../effects/same-entry.js";
-import { clientName, refuseOtherSpelling } from "../paths.js";
-import type { OpenHandle } from "../sessions.js";
+import { clientName, refuseOtherSpelling } from "../../vfs/paths.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectWish, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";

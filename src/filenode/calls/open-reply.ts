@@ -1,8 +1,8 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { VfsStat } from "../api.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { fileInfo } from "../handles.js";
+import { fileInfo } from "../files/handles.js";
 
 /**
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may

@@ -6,10 +6,10 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { isBelow } from "../../wire/paths.js";
 import { sameBytes } from "../../wire/same-bytes.js";
-import type { VfsStat } from "../api.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { idKey } from "../ids.js";
-import type { OpenHandle, OwnedSession } from "../sessions.js";
+import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { apart, type Call } from "./call.js";
 
 /** How often a call that waits looks whether the handles in its way have been reclaimed. */

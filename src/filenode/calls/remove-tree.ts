@@ -1,11 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { goneName } from "../effects/gone.js";
-import { ensureEffectsFolder } from "../effects/names.js";
+import { ensureEffectsFolder } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
-import { checkChangeable, checkDeletable, guardsFiles } from "../permissions.js";
+import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
 import type { Call, Reply } from "./call.js";
 import { byPath, checkRemovable, existing } from "./names.js";
 

@@ -5,11 +5,11 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
-import { descriptor, takeHandle } from "../handles.js";
+import { descriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import { connectedSession, loadSession } from "../load-session.js";
-import { arrival } from "../moves.js";
-import type { OpenHandle, OwnedSession } from "../sessions.js";
+import { connectedSession, loadSession } from "../sessions/load-session.js";
+import { arrival } from "../sessions/moves.js";
+import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { checkGuid, checkTakesSessions, isClientOf } from "./attach.js";
 import { reconnectCommand, reconnected } from "./open.js";
 

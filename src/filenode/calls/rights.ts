@@ -2,9 +2,10 @@ import { FILE_REQUESTS, OPEN_FIELDS } from "../../access/table.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import type { ShareRight, Vfs } from "../api.js";
+import type { ShareRight } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import type { OwnedSession } from "../sessions.js";
+import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call } from "./call.js";
 import { targetOf } from "./target.js";
 

@@ -2,10 +2,10 @@ import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
-import type { Vfs, VfsStat } from "../api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { baseName, clientPath, parentOf, refuseOtherSpelling } from "../paths.js";
-import type { OwnedSession } from "../sessions.js";
+import { baseName, clientPath, parentOf, refuseOtherSpelling } from "../../vfs/paths.js";
+import type { OwnedSession } from "../sessions/sessions.js";
 import { shareFor } from "./rights.js";
 
 /** So long the names of a folder are believed in: a program that works past Holdfast may add some. */

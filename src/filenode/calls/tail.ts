@@ -1,9 +1,9 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeCore } from "../core.js";
-import type { TailHold } from "../file-tail.js";
-import type { OpenFile } from "../open-file.js";
-import { refuseWhileFrozen } from "../release.js";
-import type { OpenHandle } from "../sessions.js";
+import type { TailHold } from "../files/file-tail.js";
+import type { OpenFile } from "../files/open-file.js";
+import { refuseWhileFrozen } from "../sessions/release.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, refuseWhileEnding, executeToEnd } from "./call.js";
 
 /**

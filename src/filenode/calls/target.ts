@@ -1,7 +1,7 @@
 import { FILE_REQUESTS } from "../../access/table.js";
 import type { v1 } from "../../wire/index.js";
 import { idKey } from "../ids.js";
-import type { OpenHandle, OwnedSession, SessionChannel } from "../sessions.js";
+import type { OpenHandle, OwnedSession, SessionChannel } from "../sessions/sessions.js";
 
 export type Kind = keyof typeof FILE_REQUESTS;
 

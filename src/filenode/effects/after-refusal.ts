@@ -1,8 +1,8 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
-import { effectName, statIfThere } from "./names.js";
+import type { Vfs } from "../../vfs/api.js";
+import { effectName, statIfThere } from "../../vfs/names.js";
 import { readNote } from "./notes.js";
 import { type Effect, type EffectOutcome, fateOf, orNobodyKnows, TakenBack } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";

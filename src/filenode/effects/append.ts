@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs, VfsFile } from "../api.js";
+import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { effectName, ensureEffectsFolder, OPEN_FILE_REPLACED, removeIfThere } from "./names.js";
+import { effectName, ensureEffectsFolder, OPEN_FILE_REPLACED, removeIfThere } from "../../vfs/names.js";
 import { openExpected } from "./replace.js";
 import { type Effect, type EffectOutcome, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
 

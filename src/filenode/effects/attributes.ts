@@ -1,8 +1,8 @@
 import { Attribute, KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs, VfsAttributes, VfsStat } from "../api.js";
+import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { expectIdentity, OPEN_FILE_REPLACED } from "./names.js";
+import { expectIdentity, OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.js";
 
 /** Hidden, system. */

@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs } from "../api.js";
-import { baseName, parentOf, RESERVED_PREFIX } from "../paths.js";
-import { ensureEffectsFolder, removeIfThere, statIfThere, unless } from "./names.js";
+import type { Vfs } from "../../vfs/api.js";
+import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
+import { ensureEffectsFolder, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
 
 /** Where what will stand at `path` is made: beside it, under a name that no client sees or may use. */
 export function birthplace(path: string, own: string): string {

@@ -2,12 +2,12 @@ import { closing } from "../../runtime/closing.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { attributesOf } from "./attributes.js";
 import { makeAsIn } from "./birth.js";
-import { collision, effectName, ensureEffectsFolder, unless } from "./names.js";
+import { collision, effectName, ensureEffectsFolder, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
 /**

@@ -1,9 +1,9 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs, VfsStat } from "../api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { syncFile } from "./create.js";
-import { effectName, ensureEffectsFolder, expectIdentity, removeIfThere, unless } from "./names.js";
+import { effectName, ensureEffectsFolder, expectIdentity, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 
 /**

@@ -1,7 +1,7 @@
 import type { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
-import { EFFECTS_FOLDER } from "../paths.js";
-import { removeFolder } from "./names.js";
+import type { Vfs } from "../../vfs/api.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { removeFolder } from "../../vfs/names.js";
 import { allWorkspaces } from "./workspace.js";
 
 const GONE = "gone-";

@@ -1,12 +1,19 @@
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { folderAttributesOf } from "./attributes.js";
 import { birthplace, makeAsIn } from "./birth.js";
-import { collision, effectName, ensureEffectsFolder, removeFolder, stagedName, unless } from "./names.js";
+import {
+  collision,
+  effectName,
+  ensureEffectsFolder,
+  removeFolder,
+  stagedName,
+  unless,
+} from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 

@@ -1,9 +1,9 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
-import type { Vfs } from "../api.js";
-import { EFFECTS_FOLDER } from "../paths.js";
-import { unless } from "./names.js";
+import type { Vfs } from "../../vfs/api.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { unless } from "../../vfs/names.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

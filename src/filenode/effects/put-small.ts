@@ -1,11 +1,11 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
-import { effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
+import { effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
 

@@ -1,10 +1,17 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { FileAttributes, Vfs, VfsFile, VfsStat } from "../api.js";
+import type { FileAttributes, Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import { collision, effectName, ensureEffectsFolder, expectIdentity, stagedName, unless } from "./names.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import {
+  collision,
+  effectName,
+  ensureEffectsFolder,
+  expectIdentity,
+  stagedName,
+  unless,
+} from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, fateOf, orNobodyKnows } from "./outcome.js";
 import { openExpected, takesAllOf } from "./replace.js";
 

@@ -1,9 +1,9 @@
 import { ErrorCode } from "../../wire/errors.js";
-import type { Vfs } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { birthplace, moveAside, removeBeside } from "./birth.js";
-import { effectName, removeEmptyFolder, removeIfThere, unless } from "./names.js";
+import { effectName, removeEmptyFolder, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
 const GONE: EffectOutcome = { fileId: "", size: 0, directory: false };

@@ -1,10 +1,10 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs, VfsStat } from "../api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
-import type { OwnedStat } from "../permissions.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import type { OwnedStat } from "../../vfs/permissions.js";
 import { birthplace, moveAside, removeBeside } from "./birth.js";
-import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "./names.js";
+import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 

@@ -2,12 +2,18 @@ import { closing } from "../../runtime/closing.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs, VfsFile, VfsStat } from "../api.js";
+import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../paths.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { attributesOf } from "./attributes.js";
 import { makeOwnFile } from "./create.js";
-import { effectName, ensureEffectsFolder, expectIdentity, OPEN_FILE_REPLACED, unless } from "./names.js";
+import {
+  effectName,
+  ensureEffectsFolder,
+  expectIdentity,
+  OPEN_FILE_REPLACED,
+  unless,
+} from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
 /** Opens the file that the intent named, for writing, and makes sure that it is that one. */

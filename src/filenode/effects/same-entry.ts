@@ -1,5 +1,5 @@
-import type { Vfs } from "../api.js";
-import { baseName, parentOf } from "../paths.js";
+import type { Vfs } from "../../vfs/api.js";
+import { baseName, parentOf } from "../../vfs/paths.js";
 
 /**
  * True when two names find one and the same entry of a folder, as on storage that does not tell upper from lower case. Two

@@ -5,11 +5,11 @@
  */
 import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs } from "../api.js";
-import { baseName, EFFECTS_FOLDER, parentOf } from "../paths.js";
+import type { Vfs } from "../../vfs/api.js";
+import { baseName, EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
 import { syncFile } from "./create.js";
-import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "./names.js";
+import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import { fateOf, TakenBack } from "./outcome.js";
 

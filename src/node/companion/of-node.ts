@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { statfs } from "node:fs/promises";
-import { LOCAL_TYPES } from "../../filenode/vfs/local-storage.js";
+import { LOCAL_TYPES } from "../../vfs/local-storage.js";
 import type { Replica } from "../../replica/api.js";
 import type { Random } from "../../runtime/api.js";
 import type { NodeConfig } from "../config.js";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { callLater } from "../../filenode/vfs/system-call.js";
+import { callLater } from "../../vfs/system-call.js";
 import type { NodeConfig } from "../config.js";
 import type { Run } from "./program.js";
 import { type StorageFence, tool, Unfenceable } from "./storage-fence.js";

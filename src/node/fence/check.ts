@@ -1,8 +1,8 @@
 import { open, readFile } from "node:fs/promises";
-import { type Mount, mountWith } from "../../filenode/shares/mounts.js";
+import { type Mount, mountWith } from "../../vfs/shares/mounts.js";
 import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
-import type { Finding } from "../fitness/share.js";
+import type { Finding } from "../preflight/share.js";
 import { cephFence } from "./ceph.js";
 import { glusterFence } from "./gluster.js";
 import { type Run, runProgram } from "./program.js";

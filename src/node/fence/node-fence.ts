@@ -1,7 +1,7 @@
 import type { CoordinatorDeps } from "../../coordinator/index.js";
-import type { Vfs } from "../../filenode/api.js";
-import type { LeaseKeeper } from "../../filenode/lease-keeper.js";
-import { Standstill } from "../../filenode/standstill.js";
+import type { Vfs } from "../../vfs/api.js";
+import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
+import { Standstill } from "../../filenode/lease/standstill.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
 import type { NodeConfig } from "../config.js";

@@ -1,4 +1,4 @@
-import type { Mount } from "../../filenode/shares/mounts.js";
+import type { Mount } from "../../vfs/shares/mounts.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
 import { sleep } from "../../runtime/wait.js";

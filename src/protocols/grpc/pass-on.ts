@@ -1,5 +1,5 @@
 import { type Client, connectivityState, type Metadata, type ServiceError } from "@grpc/grpc-js";
-import { dial } from "../../runtime/dial.js";
+import { dial } from "../../rpc/dial.js";
 import { HostAddress } from "../../runtime/host-address.js";
 import { provenName } from "../../wire/caller.js";
 import type { ChannelSecurity } from "../../wire/channels.js";

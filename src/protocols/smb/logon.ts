@@ -1,6 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { byNtlm } from "../users/logins.js";
+import { byNtlm } from "../../auth/users/logins.js";
 import {
   type Authentication,
   type Exchange,
@@ -9,8 +9,8 @@ import {
   mechanismChecksum,
   messageType,
   readAuthentication,
-} from "./auth/ntlm.js";
-import { type ClientToken, challengeToken, chooseNtlm, doneToken, readToken } from "./auth/spnego.js";
+} from "../../auth/ntlm.js";
+import { type ClientToken, challengeToken, chooseNtlm, doneToken, readToken } from "../../auth/spnego.js";
 import { closeAll } from "./close.js";
 import { cmacUnder } from "./cmac.js";
 import type { Connection } from "./connection.js";

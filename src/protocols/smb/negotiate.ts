@@ -1,4 +1,4 @@
-import { offer } from "./auth/spnego.js";
+import { offer } from "../../auth/spnego.js";
 import type { Connection } from "./connection.js";
 import { Dialect, dialectName, DIALECTS } from "./dialects.js";
 import { MalformedMessage } from "./header.js";

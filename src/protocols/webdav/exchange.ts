@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Runtime } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
-import type { LoggedIn } from "../users/users.js";
+import type { LoggedIn } from "../../auth/users/users.js";
 import type { ClusterView } from "./cluster-view.js";
 import { checkConditions, currentOf, etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";

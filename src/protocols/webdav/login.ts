@@ -1,8 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { utf8OrLatin1 } from "../legacy-text.js";
-import { GuessGuard } from "../users/guess-guard.js";
-import type { LoggedIn, User, Users } from "../users/users.js";
+import { utf8OrLatin1 } from "../../wire/legacy-text.js";
+import { GuessGuard } from "../../auth/users/guess-guard.js";
+import type { LoggedIn, User, Users } from "../../auth/users/users.js";
 import { DavError } from "./errors.js";
 
 /** Finds out who a request is from. */

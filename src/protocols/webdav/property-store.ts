@@ -1,4 +1,4 @@
-import type { Vfs } from "../../filenode/api.js";
+import type { Vfs } from "../../vfs/api.js";
 import type { Random } from "../../runtime/api.js";
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";

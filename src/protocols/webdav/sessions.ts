@@ -5,7 +5,7 @@ import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
-import { type LoggedIn, sealLogin } from "../users/logins.js";
+import { type LoggedIn, sealLogin } from "../../auth/users/logins.js";
 
 /** A session of this adapter at the file node. */
 export interface DavSession {

@@ -1,22 +1,22 @@
 import { coordinatorDefaults, createCoordinator, localCoordinatorClient } from "../../coordinator/index.js";
 import { Transfers } from "../../coordinator/transfers.js";
 import { Witness } from "../../coordinator/witness.js";
-import { EFFECTS_FOLDER } from "../../filenode/paths.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
 import { createFileNode } from "../../filenode/file-node.js";
-import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease-keeper.js";
-import { Standstill } from "../../filenode/standstill.js";
+import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
+import { Standstill } from "../../filenode/lease/standstill.js";
 import type { Coordinator } from "../../coordinator/index.js";
 import type { Runtime } from "../../runtime/api.js";
 import { createReplica, type ReplicaConfig, replicaDefaults } from "../../replica/index.js";
 import type { ReplicaNode } from "../../replica/replica.js";
 import { createStateMachine, EventKind, NEWEST_LEVEL, type StateMachine } from "../../state/index.js";
-import { NODE_EXIT, NodeExitError } from "../../node/exit-codes.js";
+import { NODE_EXIT, NodeExitError } from "../../runtime/exit-codes.js";
 import { claimStorage } from "../../node/open-storage.js";
 import { loadExit, refusedExit, replicaExit, storageExit } from "../../node/storage-exits.js";
 import { DiskGuard, isDamage, type NodeStorage, type StoreKind } from "../../storage/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { LogOracle } from "../log-oracle/index.js";
-import type { MemoryShare } from "../../memory/memory-share.js";
+import type { MemoryShare } from "../memory/memory-share.js";
 import {
   SimClock,
   SimDisk,

@@ -1,4 +1,4 @@
-import { changeMembers, moveLeader } from "../../node/admin/members.js";
+import { changeMembers, moveLeader } from "../../admin-server/members.js";
 import type { ConfState } from "../../raft/index.js";
 import type { ReplicaNode } from "../../replica/replica.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";

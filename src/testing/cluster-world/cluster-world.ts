@@ -4,8 +4,8 @@ import type { v1 } from "../../wire/index.js";
 import { LockExclusion } from "../checkers/index.js";
 import { LogOracle } from "../log-oracle/index.js";
 import type { ReplicaNode } from "../../replica/replica.js";
-import { NODE_EXIT } from "../../node/exit-codes.js";
-import { MemoryShare } from "../../memory/memory-share.js";
+import { NODE_EXIT } from "../../runtime/exit-codes.js";
+import { MemoryShare } from "../memory/memory-share.js";
 import {
   CALM,
   SimClock,

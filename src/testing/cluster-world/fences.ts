@@ -1,6 +1,6 @@
-import type { Vfs } from "../../filenode/api.js";
-import { EFFECTS_FOLDER } from "../../filenode/paths.js";
-import { interceptVfs } from "../../filenode/vfs/intercept.js";
+import type { Vfs } from "../../vfs/api.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { interceptVfs } from "../../vfs/intercept.js";
 import type { Prng } from "../sim/prng.js";
 import { Violation } from "../sim/simulation.js";
 import type { ClusterNode } from "./cluster-node.js";

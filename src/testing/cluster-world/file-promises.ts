@@ -1,5 +1,5 @@
 import { ExactlyOnce } from "../checkers/index.js";
-import type { MemoryShare } from "../../memory/memory-share.js";
+import type { MemoryShare } from "../memory/memory-share.js";
 import { Violation } from "../sim/index.js";
 import { type Place, RECORD_BYTES, text } from "./cluster-client.js";
 

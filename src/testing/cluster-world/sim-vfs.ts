@@ -1,7 +1,7 @@
-import type { Vfs, VfsFile } from "../../filenode/api.js";
+import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { MemoryShare } from "../../memory/memory-share.js";
-import { MemoryVfs } from "../../memory/memory-vfs.js";
+import type { MemoryShare } from "../memory/memory-share.js";
+import { MemoryVfs } from "../memory/memory-vfs.js";
 import type { Prng } from "../sim/prng.js";
 import type { SimProcess } from "../sim/sim-process.js";
 import type { Simulation } from "../sim/simulation.js";

@@ -1,7 +1,7 @@
 import { smbProtocol, type SmbServer } from "../../protocols/smb/server.js";
-import { GuessGuard } from "../../protocols/users/guess-guard.js";
-import { ntHash } from "../../protocols/users/passwords.js";
-import type { User } from "../../protocols/users/users.js";
+import { GuessGuard } from "../../auth/users/guess-guard.js";
+import { ntHash } from "../../auth/users/passwords.js";
+import type { User } from "../../auth/users/users.js";
 import { PASSWORD } from "../smb/talker.js";
 import { type Link, SimDoor } from "./sim-socket.js";
 

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
-import { rc4 } from "../../protocols/smb/auth/rc4.js";
-import { ntHash } from "../../protocols/users/passwords.js";
+import { rc4 } from "../../auth/rc4.js";
+import { ntHash } from "../../auth/users/passwords.js";
 
 const SIGNATURE = Buffer.from("NTLMSSP\0", "latin1");
 /** Unicode, signing, NTLM, extended security, 128 bits, key exchange. */

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { planted } from "../../mutants/planted.js";

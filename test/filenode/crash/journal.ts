@@ -1,5 +1,5 @@
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from "node:fs";
-import type { LocalJournal } from "../../../src/memory/local-coordinator.js";
+import type { LocalJournal } from "../local-coordinator.js";
 
 /** What a coordinator executed, on disk before anybody hears of it: a log of one member. */
 export class FileJournal implements LocalJournal {

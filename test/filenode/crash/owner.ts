@@ -5,7 +5,7 @@
 import { writeSync } from "node:fs";
 import { join } from "node:path";
 import { setCrashHook } from "../../../src/filenode/crash-points.js";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { TestClient, World } from "../world.js";
 import { FileJournal } from "./journal.js";
 import { scenarios, withoutEffect } from "./scenarios.js";

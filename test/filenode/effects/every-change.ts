@@ -5,8 +5,8 @@ import {
   performEffect,
   resolveEffect,
 } from "../../../src/filenode/effects/index.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { type ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";

@@ -1,4 +1,4 @@
-import type { Vfs } from "../../../src/filenode/api.js";
+import type { Vfs } from "../../../src/vfs/api.js";
 import { type Operation, operations, type Tree } from "./operations.js";
 
 /** The same operation two levels below the top of a realm (see `withRealms`), which has a parent of its own. */

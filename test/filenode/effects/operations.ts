@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../../src/filenode/api.js";
-import type { MemoryInode, MemoryShare } from "../../../src/memory/memory-share.js";
+import type { Vfs } from "../../../src/vfs/api.js";
+import type { MemoryInode, MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { birthplace } from "../../../src/filenode/effects/birth.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
-import { ensureEffectsFolder, stagedName } from "../../../src/filenode/effects/names.js";
+import { ensureEffectsFolder, stagedName } from "../../../src/vfs/names.js";
 import { cleanEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";

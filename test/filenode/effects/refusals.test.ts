@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
-import { sessionOfStaged } from "../../../src/filenode/effects/names.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { sessionOfStaged } from "../../../src/vfs/names.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { Attribute } from "../../../src/wire/attributes.js";
 import { v1 } from "../../../src/wire/index.js";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../../src/filenode/api.js";
+import type { Vfs } from "../../../src/vfs/api.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
 import { cleanEffect, performEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { type MemoryOperation, MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { build, readTree, type Tree } from "./operations.js";

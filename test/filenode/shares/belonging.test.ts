@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { Belonging, type ShareRegister } from "../../../src/filenode/shares/belonging.js";
-import { readIdentities, readIdentity } from "../../../src/filenode/shares/identity.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { Belonging, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
+import { readIdentities, readIdentity } from "../../../src/vfs/shares/identity.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 
 const ID = (digit: string) => digit.repeat(32);
 

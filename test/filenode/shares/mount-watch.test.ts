@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { constants } from "node:os";
 import { getSystemErrorName } from "node:util";
-import { MountWatch } from "../../../src/filenode/shares/mount-watch.js";
-import { fileError, isStale } from "../../../src/filenode/vfs/posix-errors.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { MountWatch } from "../../../src/vfs/shares/mount-watch.js";
+import { fileError, isStale } from "../../../src/vfs/posix-errors.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 
 /** As Node throws it, with the name that Node has for it or lacks. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mountAdvice, mountProblem, mountWith } from "../../../src/filenode/shares/mounts.js";
+import { mountAdvice, mountProblem, mountWith } from "../../../src/vfs/shares/mounts.js";
 
 const MOUNTS = `27 1 254:0 / / rw,relatime - ext4 /dev/vda rw,discard
 45 27 0:40 / /srv/two\\040words rw,nosuid shared:7 master:2 - nfs4 nas:/export/a\\134b rw,vers=4.2,hard,addr=10.0.0.1

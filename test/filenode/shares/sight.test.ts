@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { Vfs, VfsStat } from "../../../src/filenode/api.js";
-import { Sight } from "../../../src/filenode/shares/sight.js";
+import type { Vfs, VfsStat } from "../../../src/vfs/api.js";
+import { Sight } from "../../../src/vfs/shares/sight.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 
 const NODES = ["n1", "n2", "n3"];
 

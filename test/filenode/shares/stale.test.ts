@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../../src/filenode/api.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import type { Vfs } from "../../../src/vfs/api.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { TestClient, World } from "../world.js";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import type { Vfs } from "../../../src/filenode/api.js";
-import { EFFECTS_FOLDER } from "../../../src/filenode/paths.js";
-import { tryStorage } from "../../../src/filenode/shares/trial.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { type MemoryFaults, MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import type { Vfs } from "../../../src/vfs/api.js";
+import { EFFECTS_FOLDER } from "../../../src/vfs/paths.js";
+import { tryStorage } from "../../../src/vfs/shares/trial.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 
 const refusing =

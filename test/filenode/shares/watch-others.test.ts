@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { Sight } from "../../../src/filenode/shares/sight.js";
-import { OthersWatch } from "../../../src/filenode/shares/watch-others.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
-import type { VfsStat } from "../../../src/filenode/api.js";
+import { Sight } from "../../../src/vfs/shares/sight.js";
+import { OthersWatch } from "../../../src/vfs/shares/watch-others.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import type { VfsStat } from "../../../src/vfs/api.js";
 import { quiet, TestTime } from "../world.js";
 
 /** What n2 finds of n1, which looks every 1.5 s and starts again now and then, through a cache of attributes with this timeout. */

@@ -1,6 +1,6 @@
 /** Sets attributes in the share at the first argument as a user who is not root, and prints what the file has after each step. */
-import type { VfsAttributes } from "../../../src/filenode/api.js";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import type { VfsAttributes } from "../../../src/vfs/api.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 
 const NOBODY = 65_534;
 const [root = "", steps = ""] = process.argv.slice(2);

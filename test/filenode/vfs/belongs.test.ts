@@ -3,7 +3,7 @@ import { chmod, chown, mkdir, mkdtemp, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { cleanEffect, performEffect } from "../../../src/filenode/effects/index.js";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { v1 } from "../../../src/wire/index.js";
 
 /** A group that is not the process's own and that it may give to a folder; undefined: there is none. */

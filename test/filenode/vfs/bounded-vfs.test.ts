@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { KernelGate } from "../../../src/filenode/kernel-gate.js";
-import { boundedVfs } from "../../../src/filenode/vfs/bounded-vfs.js";
-import { ThreadBudget, threadsForShares } from "../../../src/filenode/vfs/thread-budget.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { KernelGate } from "../../../src/vfs/kernel-gate.js";
+import { boundedVfs } from "../../../src/vfs/bounded-vfs.js";
+import { ThreadBudget, threadsForShares } from "../../../src/vfs/thread-budget.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { Signal } from "../../../src/runtime/signal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../../src/wire/errors.js";

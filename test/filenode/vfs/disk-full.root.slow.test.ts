@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { refuses } from "../../../src/testing/vfs-conformance.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 

@@ -3,7 +3,7 @@ import { chmod, chown, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performEffect } from "../../../src/filenode/effects/index.js";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { Attribute } from "../../../src/wire/attributes.js";
 import { v1 } from "../../../src/wire/index.js";
 

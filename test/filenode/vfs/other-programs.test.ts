@@ -3,14 +3,11 @@ import { chmod, mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performEffect } from "../../../src/filenode/effects/index.js";
-import type { Mount } from "../../../src/filenode/shares/mounts.js";
-import {
-  type ExtendedAttributes,
-  extendedAttributes,
-} from "../../../src/filenode/vfs/extended-attributes.js";
-import { fileMarks } from "../../../src/filenode/vfs/file-marks.js";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
-import { checkContent } from "../../../src/node/fitness/share-content.js";
+import type { Mount } from "../../../src/vfs/shares/mounts.js";
+import { type ExtendedAttributes, extendedAttributes } from "../../../src/vfs/extended-attributes.js";
+import { fileMarks } from "../../../src/vfs/file-marks.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
+import { checkContent } from "../../../src/node/preflight/share-content.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { TestClient, World } from "../world.js";

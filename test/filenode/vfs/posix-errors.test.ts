@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { constants } from "node:os";
 import { getSystemErrorName } from "node:util";
 import { isFull } from "../../../src/storage/journal/files.js";
-import { fileError } from "../../../src/filenode/vfs/posix-errors.js";
+import { fileError } from "../../../src/vfs/posix-errors.js";
 
 describe("what the storage refuses", () => {
   for (const name of ["ENOSPC", "EDQUOT"] as const)

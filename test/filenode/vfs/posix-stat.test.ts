@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
-import { birthTimesLost, toVfsStat } from "../../../src/filenode/vfs/posix-stat.js";
+import { birthTimesLost, toVfsStat } from "../../../src/vfs/posix-stat.js";
 import { withoutBirth } from "../../../src/wire/file-ids.js";
 
 describe("the identity of a file", () => {

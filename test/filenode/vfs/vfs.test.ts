@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
-import { MemoryShare } from "../../../src/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { vfsConformance } from "../../../src/testing/vfs-conformance.js";
 
 describe("a share in memory", () => {

@@ -1,7 +1,7 @@
 import type { Bugs } from "../bug.js";
 
 const FENCING = "coordinator/fencing.js";
-const STANDSTILL = "filenode/standstill.js";
+const STANDSTILL = "filenode/lease/standstill.js";
 
 /** Known bugs of fencing. */
 export const FENCE_BUGS = {

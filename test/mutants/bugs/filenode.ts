@@ -5,7 +5,9 @@ export const FILENODE_BUGS = {
   replyBeforeSync: {
     rule: "files",
     breaks: "a write is answered before it is on stable storage",
-    patches: [["filenode/write-pipe.js", "if (this.env.writeThrough && written.length > 0)", "if (false)"]],
+    patches: [
+      ["filenode/files/write-pipe.js", "if (this.env.writeThrough && written.length > 0)", "if (false)"],
+    ],
   },
   noLeaseCheckBeforeReply: {
     rule: "files",
@@ -17,26 +19,26 @@ export const FILENODE_BUGS = {
     breaks: "what waited behind other writes goes to the kernel without another look at the lease",
     patches: [
       [
-        "filenode/effect-runs.js",
+        "filenode/effects/runs.js",
         "function admitStill(core, session, incarnation) {",
         "function admitStill(core, session, incarnation) { return;",
       ],
-      ["filenode/write-pipe.js", "() => this.env.admit()", "() => undefined"],
-      ["filenode/write-pipe.js", "this.env.admit(); try {", "try {"],
+      ["filenode/files/write-pipe.js", "() => this.env.admit()", "() => undefined"],
+      ["filenode/files/write-pipe.js", "this.env.admit(); try {", "try {"],
     ],
   },
   skipResolution: {
     rule: "files",
     breaks: "a new owner serves without resolving what the old one left pending",
-    patches: [["filenode/load-session.js", "if (inherited(core, record))", "if (false)"]],
+    patches: [["filenode/sessions/load-session.js", "if (inherited(core, record))", "if (false)"]],
   },
   outcomeLost: {
     rule: "files",
     breaks: "the outcome of an effect is answered but never recorded",
     patches: [
-      ["filenode/effect-runs.js", "await clean(core, vfs, record);", ""],
+      ["filenode/effects/runs.js", "await clean(core, vfs, record);", ""],
       [
-        "filenode/effect-runs.js",
+        "filenode/effects/runs.js",
         "const { finish, failure } = performed;",
         'const { finish, failure } = performed; return { effect: { fileId: finish.fileId ?? "" } };',
       ],
@@ -56,7 +58,7 @@ export const FILENODE_BUGS = {
   admitStaleSequence: {
     rule: "files",
     breaks: "a request of an older channel sequence is executed",
-    patches: [["filenode/channel-sequence.js", 'if (age === "stale")', "if (false)"]],
+    patches: [["filenode/sessions/channel-sequence.js", 'if (age === "stale")', "if (false)"]],
   },
   ignoreOthersLocks: {
     rule: "files",
@@ -79,7 +81,7 @@ export const FILENODE_BUGS = {
     breaks: "a write goes behind the place where an append or a cut of the same node may still be taken back",
     patches: [
       [
-        "filenode/file-tail.js",
+        "filenode/files/file-tail.js",
         "against(end, allowed = false) {",
         "against(end, allowed = false) { return null;",
       ],
@@ -117,13 +119,13 @@ export const FILENODE_BUGS = {
   heldFilesForgotten: {
     rule: "C7",
     breaks: "a folder is given back without the files that are open in it",
-    patches: [["filenode/folder-holds.js", "[...hold.handles].map(heldFile)", "[]"]],
+    patches: [["filenode/files/delegations.js", "[...hold.handles].map(heldFile)", "[]"]],
   },
   madeAfterGivenBack: {
     rule: "C7",
     breaks: "new files are made without a record in a folder that is being given back",
     patches: [
-      ["filenode/folder-holds.js", "if (hold !== null && hold.ended === null)", "if (hold !== null)"],
+      ["filenode/files/delegations.js", "if (hold !== null && hold.ended === null)", "if (hold !== null)"],
       ["filenode/calls/open-held.js", "hold.ended !== null || hold.isFull", "hold.isFull"],
     ],
   },

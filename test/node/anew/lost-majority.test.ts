@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { loadFolder, renew } from "../../../src/node/anew/begin.js";
+import { loadFolder, renew } from "../../../src/node/recovery/begin.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { createStateMachine } from "../../../src/state/index.js";
 import { NodeStorage } from "../../../src/storage/index.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { explain, type ExplainWorld, type LeadershipView } from "../../../src/node/admin/explain/index.js";
+import { explain, type ExplainWorld, type LeadershipView } from "../../../src/admin-server/explain/index.js";
 import { v1 } from "../../../src/wire/index.js";
 import { World } from "../../state/harness.js";
 

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { readAuthentication } from "../../../src/protocols/smb/auth/ntlm.js";
-import { rc4 } from "../../../src/protocols/smb/auth/rc4.js";
+import { readAuthentication } from "../../../src/auth/ntlm.js";
+import { rc4 } from "../../../src/auth/rc4.js";
 import { cmacUnder } from "../../../src/protocols/smb/cmac.js";
 import { MalformedMessage } from "../../../src/protocols/smb/header.js";
 import { sessionKeys } from "../../../src/protocols/smb/keys.js";
 import { ciphers, Seals } from "../../../src/protocols/smb/sealing.js";
 import { signings } from "../../../src/protocols/smb/signing.js";
-import { ntHash } from "../../../src/protocols/users/passwords.js";
+import { ntHash } from "../../../src/auth/users/passwords.js";
 import { fieldsOf } from "../../../src/testing/smb/ntlm-client.js";
 
 const hex = (text: string): Buffer => Buffer.from(text.replace(/\s/g, ""), "hex");

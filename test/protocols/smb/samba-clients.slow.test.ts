@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MemoryVfs } from "../../../src/memory/memory-vfs.js";
+import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { PASSWORD } from "./client.js";
 import { LoopbackNodes } from "./loopback.js";

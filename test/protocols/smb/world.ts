@@ -1,10 +1,10 @@
 import type { ShareRight } from "../../../src/filenode/api.js";
-import type { MemoryFaults } from "../../../src/memory/memory-vfs.js";
+import type { MemoryFaults } from "../../../src/testing/memory/memory-vfs.js";
 import { Clients } from "../../../src/protocols/smb/clients.js";
 import { LeftOpens } from "../../../src/protocols/smb/opens.js";
 import type { SmbServer } from "../../../src/protocols/smb/server.js";
-import { GuessGuard } from "../../../src/protocols/users/guess-guard.js";
-import { RefusalLog } from "../../../src/protocols/users/refusal-log.js";
+import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
+import { RefusalLog } from "../../../src/auth/users/refusal-log.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { SmbClient } from "./client.js";

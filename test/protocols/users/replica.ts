@@ -1,4 +1,4 @@
-import type { LocalCoordinator } from "../../../src/memory/local-coordinator.js";
+import type { LocalCoordinator } from "../../filenode/local-coordinator.js";
 import type { Replica } from "../../../src/replica/api.js";
 
 /** A coordinator in memory as the replica of one node. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { md4 } from "../../../src/protocols/users/md4.js";
-import { hashPassword, ntHash, tokenDigest } from "../../../src/protocols/users/passwords.js";
+import { md4 } from "../../../src/auth/users/md4.js";
+import { hashPassword, ntHash, tokenDigest } from "../../../src/auth/users/passwords.js";
 import {
   checkName,
   parseUsers,
@@ -9,7 +9,7 @@ import {
   withoutToken,
   withoutUser,
   withToken,
-} from "../../../src/protocols/users/users-file.js";
+} from "../../../src/auth/users/users-file.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
 

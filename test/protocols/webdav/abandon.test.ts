@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { interceptVfs } from "../../../src/filenode/vfs/intercept.js";
+import { interceptVfs } from "../../../src/vfs/intercept.js";
 import { until } from "../../until.js";
 import { ask } from "./ask.js";
 import { type DavNode, DavWorld } from "./dav-world.js";

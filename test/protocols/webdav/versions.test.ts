@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PosixVfs } from "../../../src/filenode/vfs/posix-vfs.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { ask } from "./ask.js";
 import { AGES, append, begin, bodyOf, CHANGES, makeFile, OLD, overwrite, SIZE } from "./changing-file.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { HEARD_WITHIN_MS } from "../../../src/filenode/file-events.js";
+import { HEARD_WITHIN_MS } from "../../../src/filenode/files/file-events.js";
 import { v1 } from "../../../src/client/index.js";
 import { guid, type Held, R, READ, RH, type TortureClient } from "../client.js";
 import type { Case } from "../run-cases.js";

@@ -1,0 +1,209 @@
+import type { View } from "../access/views.js";
+import { leasesOf } from "../coordinator/state-queries.js";
+import { theSession } from "../coordinator/transfer-plan.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
+import { requireShare, unknownNode } from "../coordinator/index.js";
+import type { HandleRecord, SessionRecord, StateView } from "../state/index.js";
+
+/** Sessions and handles looked at before others get a turn: a listing may not hold up the event loop. */
+export const SLICE = 1_000;
+
+/** Lets others run. */
+export type Pause = () => Promise<void>;
+
+const CLOSED = v1.HandleState.HANDLE_CLOSED;
+
+/** One page and where the next begins. */
+interface Page<T> {
+  readonly items: T[];
+  readonly next: string;
+}
+
+function pageSize(request: v1.IListRecordsRequest): number {
+  const asked = request.limit ?? 0;
+  return asked === 0 ? limits.pageMax : Math.min(asked, limits.pageMax);
+}
+
+function tokenOf(request: v1.IListRecordsRequest): { session: number; handle: string } {
+  const text = request.pageToken ?? "";
+  if (text === "") return { session: 0, handle: "" };
+  const match = /^(\d{1,15})(?:\.([0-9a-f]{32}))?$/.exec(text);
+  if (match === null)
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `page token ${JSON.stringify(text)} is none of ours`);
+  return { session: Number(match[1]), handle: match[2] ?? "" };
+}
+
+/** Sessions in the order of their ids, after the token. */
+function sessionsAfter(state: StateView, request: v1.IListRecordsRequest, from: number): SessionRecord[] {
+  const one = Number(request.filterSession ?? 0);
+  if (one !== 0) return [theSession(state, one)];
+  const node = request.filterNode ?? "";
+  // Misspelt, it would look like a node that owns nothing.
+  if (node !== "" && state.node(node) === undefined && state.sessionCountOf(node) === 0)
+    throw unknownNode(state, node);
+  const all = node === "" ? state.sessions() : state.sessionsOf(node);
+  const chosen: SessionRecord[] = [];
+  for (const session of all) if (session.id >= from) chosen.push(session);
+  return chosen.sort((a, b) => a.id - b.id);
+}
+
+/** The file nodes, with what each owns. */
+export function listNodes(state: StateView, request: v1.IListRecordsRequest, view: View): v1.IListNodesReply {
+  const wanted = request.filterNode || request.id || "";
+  const nodes: v1.INodeRecord[] = [];
+  const extras: v1.INodeExtra[] = [];
+  for (const node of state.nodes()) {
+    const name = node.name;
+    if (wanted !== "" && name !== wanted) continue;
+    nodes.push(view.node(node));
+    extras.push({ name, ...state.loadOf(name) });
+  }
+  if (wanted !== "" && nodes.length === 0) throw unknownNode(state, wanted);
+  return { nodes, extras };
+}
+
+/** Sessions, page by page, with the number of their open handles. */
+export function listSessions(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  view: View,
+): v1.IListSessionsReply {
+  const size = pageSize(request);
+  const sessions: v1.ISessionRecord[] = [];
+  const handleCounts: number[] = [];
+  let next = "";
+  for (const session of sessionsAfter(state, request, tokenOf(request).session)) {
+    if (sessions.length === size) {
+      next = String(session.id);
+      break;
+    }
+    sessions.push(view.session(session));
+    handleCounts.push(state.openHandleCountOf(session.id));
+  }
+  return { sessions, handleCounts, nextPageToken: next };
+}
+
+/** Handles by session and id, page by page, with the sessions and leases that they belong to. */
+export async function listHandles(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  view: View,
+  pause: Pause,
+): Promise<v1.IListHandlesReply> {
+  const wanted = (handle: HandleRecord) =>
+    (request.includeClosed === true || handle.state !== CLOSED) && view.has(handle);
+  const page = await handlePage(state, request, wanted, pause);
+  await pause();
+  return {
+    handles: page.items.map(view.handle),
+    sessions: sessionsOf(state, page.items).map(view.session),
+    leases: leasesOf(state, page.items).map(view.lease),
+    nextPageToken: page.next,
+  };
+}
+
+/** Handles that hold byte-range locks, page by page. */
+export async function listLocks(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  view: View,
+  pause: Pause,
+): Promise<v1.IListLocksReply> {
+  const wanted = (handle: HandleRecord) =>
+    handle.state !== CLOSED && handle.locks.length > 0 && view.has(handle);
+  const page = await handlePage(state, request, wanted, pause);
+  return {
+    handles: page.items.map(view.handle),
+    sessions: sessionsOf(state, page.items).map(view.session),
+    nextPageToken: page.next,
+  };
+}
+
+/** Those that the handles belong to, each once. */
+function sessionsOf(state: StateView, handles: readonly HandleRecord[]): SessionRecord[] {
+  const ids = new Set(handles.map((handle) => handle.sessionId));
+  return [...ids].flatMap((id) => state.session(id) ?? []);
+}
+
+/**
+ * A session's handles come in no order, so that a page takes a look at the id of each. Records are made of those alone that
+ * may have a place on it.
+ */
+async function handlePage(
+  state: StateView,
+  request: v1.IListRecordsRequest,
+  wanted: (handle: HandleRecord) => boolean,
+  pause: Pause,
+): Promise<Page<HandleRecord>> {
+  const size = pageSize(request);
+  const token = tokenOf(request);
+  const items: HandleRecord[] = [];
+  let looked = 0;
+  for (const { id } of sessionsAfter(state, request, token.session)) {
+    if (++looked % SLICE === 0) await pause();
+    const after = id === token.session ? Buffer.from(token.handle, "hex").toString("latin1") : "";
+    const room = size - items.length;
+    let first: Named[] = [];
+    /** What lies behind it has no place on this page. */
+    let last: string | null = null;
+    for (const handleId of state.handleIdsOfSession(id)) {
+      if (++looked % SLICE === 0) await pause();
+      if (handleId <= after || (last !== null && handleId > last)) continue;
+      const handle = state.handle(Buffer.from(handleId, "latin1"));
+      if (handle === undefined || !wanted(handle) || !matches(handle, request)) continue;
+      first.push([handleId, handle]);
+      if (first.length <= 2 * size) continue;
+      first = inOrder(first).slice(0, room + 1);
+      last = first.at(-1)?.[0] ?? null;
+    }
+    first = inOrder(first);
+    for (const [, handle] of first.slice(0, room)) items.push(handle);
+    if (first.length <= room) continue;
+    // Within this session, or at its beginning when the page was full before.
+    const at = room === 0 ? "" : `.${Buffer.from(items.at(-1)?.id ?? []).toString("hex")}`;
+    return { items, next: `${id}${at}` };
+  }
+  if (items.length === 0 && request.filterShare) requireShare(state, request.filterShare);
+  return { items, next: "" };
+}
+
+type Named = readonly [id: string, handle: HandleRecord];
+
+function inOrder(handles: readonly Named[]): Named[] {
+  return [...handles].sort(([a], [b]) => (a < b ? -1 : 1));
+}
+
+function matches(handle: HandleRecord, request: v1.IListRecordsRequest): boolean {
+  if (request.filterShare && handle.share !== request.filterShare) return false;
+  if (request.filterPath && handle.path !== request.filterPath.replace(/^\/+/, "")) return false;
+  return request.id ? Buffer.from(handle.id).toString("hex").startsWith(request.id) : true;
+}
+
+/** Failover records, oldest first; one when an id is given. */
+export function listFailovers(state: StateView, request: v1.IListRecordsRequest): v1.IListFailoversReply {
+  const all = [...state.failovers()].sort((a, b) => a.id - b.id);
+  if (!request.id) return { failovers: all.slice(-limits.pageMax) };
+  const one = all.filter((record) => String(record.id) === request.id);
+  if (one.length === 0) {
+    throw new HoldfastError(ErrorCode.UNKNOWN_FAILOVER, `there is no failover ${request.id}`, {
+      next: "holdfast failovers",
+    });
+  }
+  return { failovers: one };
+}
+
+/** Operations, oldest first; those whose id begins with `id` when one is given. */
+export function listOperations(state: StateView, request: v1.IListRecordsRequest): v1.IListOperationsReply {
+  const all = [...state.operations()].sort((a, b) => a.begunMs - b.begunMs);
+  if (!request.id) return { operations: all.slice(-limits.pageMax) };
+  const wanted = request.id;
+  const some = all.filter((record) => record.id === wanted || record.id.startsWith(wanted));
+  if (some.length === 0) {
+    throw new HoldfastError(ErrorCode.UNKNOWN_OPERATION, `there is no operation ${wanted}`, {
+      next: "holdfast ops list",
+    });
+  }
+  return { operations: some };
+}

@@ -1,0 +1,185 @@
+import { setImmediate as othersFirst, setTimeout as sleep } from "node:timers/promises";
+import type {
+  sendUnaryData,
+  ServerUnaryCall,
+  ServerWritableStream,
+  UntypedServiceImplementation,
+} from "@grpc/grpc-js";
+import { subjectOf } from "../access/subject.js";
+import type { View } from "../access/views.js";
+import { type Transfers, viewOf } from "../coordinator/index.js";
+import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import { levelOf } from "../state/index.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { toServiceError } from "../wire/grpc-errors.js";
+import type { v1 } from "../wire/index.js";
+import { closeHandle } from "./close-handle.js";
+import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
+import { explain } from "./explain/index.js";
+import type { LeaderLog } from "./explain/leader-log.js";
+import { changeMembersPatiently, listMembers, moveLeader } from "./members.js";
+import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
+import { type EventParts, streamEvents } from "./events.js";
+import { listWaits } from "./waits.js";
+import { typedPaths } from "../wire/typed-paths.js";
+
+/** What the Admin service stands on. */
+export interface AdminParts extends SnapshotParts, EventParts {
+  readonly leaders: LeaderLog;
+  readonly transfers: Transfers;
+  nodeState(): v1.INodeState;
+  /** Clients that this node has refused a file since others have it. */
+  refusedOpens(): readonly RefusedOpen[];
+  /** Numbers under which this node has met members, present or not. */
+  usedNumbers(): readonly number[];
+}
+
+/** The gRPC handlers of the Admin service. Who may call which is in the authorization table. */
+export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
+  const { replica, transfers } = parts;
+  const deadline = () => parts.clock.monotonicMs() + parts.timeoutMs;
+  const viewFor = (call: object) => viewOf(subjectOf(call), replica);
+  /** A reading call: linearizable unless the caller takes what this node has. */
+  const read =
+    <Reply extends object>(list: (request: v1.IListRecordsRequest, view: View) => Reply | Promise<Reply>) =>
+    async (request: v1.IListRecordsRequest, call: object): Promise<Reply> => {
+      requireSight(call, request.filterShare);
+      if (request.stale !== true) await replica.readBarrier(deadline());
+      // A long list is made in slices: it is at least as new as this.
+      const asOf = { revision: replica.appliedIndex, clusterTimeMs: replica.clusterTimeMs() };
+      return { ...(await list(request, viewFor(call))), ...asOf };
+    };
+  const command = async (body: v1.ICommand): Promise<v1.ICommandResult> => {
+    const result = await replica.propose(body, { deadlineMs: deadline() });
+    if (result.error) throw HoldfastError.fromDetail(result.error);
+    return result;
+  };
+  const world = {
+    nowMs: () => parts.clock.monotonicMs(),
+    sleep: (ms: number) => sleep(ms),
+  };
+  return {
+    GetStatus: unary(async (_request, call) => stateFor(parts.nodeState(), viewFor(call))),
+    ListNodes: unary(read((request, view) => listNodes(replica.state, request, view))),
+    ListSessions: unary(read((request, view) => listSessions(replica.state, request, view))),
+    ListHandles: unary(read((request, view) => listHandles(replica.state, request, view, othersFirst))),
+    ListLocks: unary(read((request, view) => listLocks(replica.state, request, view, othersFirst))),
+    ListWaits: unary(
+      read((_request, view) => {
+        const { waits } = listWaits(replica.state, parts.refusedOpens(), parts.clock.monotonicMs());
+        return { waits: waits?.filter(view.has) ?? [] };
+      }),
+    ),
+    ListFailovers: unary(
+      read((request, view) => ({
+        failovers: listFailovers(replica.state, request).failovers?.map(view.failover) ?? [],
+      })),
+    ),
+    ListOperations: unary(read((request) => listOperations(replica.state, request))),
+    ListMembers: unary(read(() => listMembers(replica))),
+    ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
+    PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
+      if (levelOf(replica.state.cluster()) < 2)
+        throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that knows no pause", {
+          next: "holdfast status -o wide shows which; upgrade it",
+        });
+      return command({ pauseTakeovers: request });
+    }),
+    PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
+      requireSight(call, request.share);
+      return planFor(await transfers.plan(request), viewFor(call));
+    }),
+    Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
+    CancelOperation: unary((request: v1.IOperationRequest) => transfers.cancel(request)),
+    CloseHandle: unary((request: v1.IForceClose) => closeHandle(parts, request, world.sleep)),
+    MoveLeader: unary((request: v1.IMoveLeaderRequest) => {
+      parts.leaders.asked(request.to ?? "", request.reason ?? "");
+      return moveLeader(replica, request, world, parts.timeoutMs);
+    }),
+    Explain: unary((request: v1.IExplainRequest, call) => explained(parts, request, viewFor(call))),
+    ChangeMembers: unary((request: v1.IChangeMembersRequest) =>
+      changeMembersPatiently(replica, request, world, parts.usedNumbers()),
+    ),
+    SaveSnapshot: (call: ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>) =>
+      void saveSnapshot(parts, call),
+    ListEvents: (call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>) =>
+      void streamEvents(parts, call, viewFor(call)),
+  };
+}
+
+/** Throws for a share that the caller may not use; the same for one that is not there, whose error would list the others. */
+function requireSight(call: object, share: string | null | undefined): void {
+  const subject = subjectOf(call);
+  if (!share || subject.sees(share)) return;
+  const text = `${subject.principal} may not use a share ${JSON.stringify(share)}`;
+  throw new HoldfastError(ErrorCode.ACCESS_DENIED, text, {
+    next: "holdfast files ls shows those that it may",
+  });
+}
+
+function stateFor(state: v1.INodeState, view: View): v1.INodeState {
+  return { ...state, errors: state.errors?.map(view.text) ?? [] };
+}
+
+function planFor(plan: v1.ITransferPlan, view: View): v1.ITransferPlan {
+  return {
+    ...plan,
+    candidates: plan.candidates?.map((each) => ({ ...each, reason: view.text(each.reason) })) ?? [],
+    blockers: plan.blockers?.map(view.text) ?? [],
+    notes: plan.notes?.filter(view.mayRead) ?? [],
+  };
+}
+
+/** Longest wait for a quorum before an explanation is made from what this node has. */
+const EXPLAIN_BARRIER_MS = 1_000;
+
+/** Explains from a state as new as any answer so far; without a quorum, when it is needed most, from this node's own. */
+async function explained(
+  parts: AdminParts,
+  request: v1.IExplainRequest,
+  view: View,
+): Promise<v1.IExplainReply> {
+  const { replica, clock, leaders } = parts;
+  let alone = request.stale === true;
+  if (!alone && request.kind !== "leader") {
+    try {
+      await replica.readBarrier(clock.monotonicMs() + Math.min(EXPLAIN_BARRIER_MS, parts.timeoutMs));
+    } catch {
+      alone = true;
+    }
+  }
+  const world = {
+    state: replica.state,
+    events: parts.events.from(0).events.filter(view.hasEvent),
+    shows: view.has,
+    nowMs: replica.clusterTimeMs(),
+    leadership: leaders.view(),
+  };
+  const reply = await explain(world, request, othersFirst);
+  const zeroWallMs = replica.state.cluster().zeroWallMs;
+  // What records tell has cluster time alone: right but for the time without a leader since.
+  const shares = replica.state.cluster().shares.map(({ name }) => name ?? "");
+  const dated = reply.steps
+    ?.filter(({ text }) => view.mayRead(text))
+    .map((step) => ({
+      ...step,
+      text: typedPaths(step.text ?? "", shares),
+      wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
+    }));
+  const summary = view.text(reply.summary);
+  const marked = alone ? `${summary} (From this node alone, without a quorum.)` : summary;
+  return { ...reply, steps: dated ?? [], summary: marked, clusterTimeMs: Math.round(world.nowMs) };
+}
+
+/** A unary handler from an async function; what it throws travels with its typed detail. */
+export function unary<Request, Reply>(
+  run: (request: Request, call: ServerUnaryCall<Request, Reply>) => Promise<Reply>,
+) {
+  const answer = async (call: ServerUnaryCall<Request, Reply>): Promise<Reply> => run(call.request, call);
+  return (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>): void => {
+    answer(call).then(
+      (reply) => callback(null, reply),
+      (error: unknown) => callback(toServiceError(error)),
+    );
+  };
+}

@@ -1,0 +1,58 @@
+import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import type { SessionRecord, StateView } from "../state/index.js";
+import { v1 } from "../wire/index.js";
+
+const HOLDERS_SHOWN = 8;
+
+/**
+ * Who waits for a file, and who has it: calls that are parked in the log, and programs that were refused at this node and ask again.
+ */
+export function listWaits(
+  state: StateView,
+  refused: readonly RefusedOpen[],
+  nowMs: number,
+): v1.IListWaitsReply {
+  const parked = [...state.pending()].map((pending) => {
+    const { sessionId, share, path, fileId, waitsFor } = pending;
+    return {
+      ...waiter(state, sessionId),
+      share,
+      path,
+      why: waitsFor,
+      holders: holders(state, share, fileId || path || "", sessionId),
+    };
+  });
+  const asking = refused.map(({ sessionId, share, path, why, firstMs, times }) => ({
+    ...waiter(state, sessionId),
+    share,
+    path,
+    why,
+    times,
+    sinceMs: Math.round(nowMs - firstMs),
+    holders: holders(state, share, path, sessionId),
+  }));
+  // A program without holders in its way has only not asked again yet.
+  return { waits: [...parked, ...asking.filter((wait) => wait.holders.length > 0)] };
+}
+
+function waiter(state: StateView, sessionId: number): { sessionId: number; who: string } {
+  return { sessionId, who: nameOf(state.session(sessionId)) };
+}
+
+/** The person that the session belongs to, if it proved one; else what the program calls itself. */
+function nameOf(session: SessionRecord | undefined): string {
+  const { principal, clientName, id } = session ?? {};
+  const person = principal && principal !== "anonymous" ? principal.replace(/^user:/, "") : "";
+  return person || clientName || `session ${id ?? "?"}`;
+}
+
+function holders(state: StateView, share: string, file: string, except: number): v1.IWaitHolder[] {
+  const found: v1.IWaitHolder[] = [];
+  for (const handle of state.handlesOfFile(share, file)) {
+    const sessionId = handle.sessionId;
+    if (handle.state === v1.HandleState.HANDLE_CLOSED || handle.pendingId || sessionId === except) continue;
+    found.push({ handleId: handle.id, sessionId, who: nameOf(state.session(sessionId)) });
+    if (found.length === HOLDERS_SHOWN) break;
+  }
+  return found;
+}

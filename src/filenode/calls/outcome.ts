@@ -1,0 +1,63 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isSamePath } from "../../wire/folded.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
+import { effectReply } from "../effects/reply.js";
+import type { OwnedSession } from "../sessions/sessions.js";
+import type { Call, Reply } from "./call.js";
+import { openReply } from "./open-reply.js";
+import { shareFor } from "./rights.js";
+
+/** Says what became of a mutating call whose answer was lost: never seen, under way, or its answer. */
+export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
+  core.admit(call.session);
+  const asked = request.request;
+  if (!asked && request.path) {
+    shareFor(core, call.session, request.share ?? "", "write");
+    const change = await lastChangeOf(core, call.session, request.share ?? "", request.path);
+    return { resolve: { known: change !== null, change } };
+  }
+  if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
+  const answer = await core.options.coordinator.query(
+    { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
+    call.deadlineMs,
+  );
+  if (answer.error) throw HoldfastError.fromDetail(answer.error);
+  const slot = answer.slots?.[0];
+  if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
+  if (slot.underWay) return { resolve: { known: true, underWay: true } };
+  // Set back by a refusal for the moment: it was not done, and may be sent again.
+  if (!slot.result?.length) return { resolve: { known: false } };
+  const result = v1.CommandResult.decode(slot.result);
+  return { resolve: { known: true, response: responseOf(result) } };
+}
+
+/** What the session's client did to a name, if nobody has changed that since (semantics.md B7). */
+export async function lastChangeOf(
+  core: NodeCore,
+  session: OwnedSession,
+  share: string,
+  path: string,
+): Promise<v1.INameChangeRecord | null> {
+  if (!(await core.hasLevel(4))) return null;
+  const answer = await core.options.coordinator.query({ nameChangesBy: session.record.clientGuid ?? null });
+  if (answer.error) throw HoldfastError.fromDetail(answer.error);
+  return answer.nameChanges?.findLast((c) => c.share === share && isSamePath(c.path ?? "", path)) ?? null;
+}
+
+/** A stored result in the form in which the client would have got it. */
+function responseOf(result: v1.ICommandResult): v1.IFileResponse {
+  if (result.error) return { error: result.error };
+  if (result.open?.handle) return { open: openReply(result.open.handle, result.open, null) };
+  if (result.lock) return { lock: { held: result.lock.held ?? [] } };
+  if (result.close) return { close: closeReply(result.close) };
+  const effect = result.effect;
+  if (effect?.outcome && effect.outcome.length > 0) return v1.FileResponse.decode(effect.outcome);
+  if (effect?.effect) return effectReply(effect.effect);
+  return { done: {} };
+}
+
+function closeReply(close: v1.ICloseResult): v1.ICloseReply {
+  const stored = close.closeResult;
+  return { info: stored && stored.length > 0 ? v1.FileInfo.decode(stored) : null };
+}

@@ -1,0 +1,298 @@
+import type { Take } from "../../coordinator/api.js";
+import { keepLast } from "../../runtime/keep-last.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { Vfs } from "../../vfs/api.js";
+import type { NodeCore } from "../core.js";
+import { crashPoint } from "../crash-points.js";
+import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
+import { type EffectRun, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
+import { effectReply } from "./reply.js";
+import type { KnownWorkspaces } from "./workspace.js";
+import type { OwnedSession } from "../sessions/sessions.js";
+import { StuckEffects } from "./stuck.js";
+import { type Gate, guardedVfs } from "../../vfs/guarded-vfs.js";
+
+/** The effects that a node works on, by id. */
+export class EffectRuns {
+  /** Under way: a call and an event for the same effect must not run it twice. */
+  readonly running = new Map<number, Run>();
+  /** Whose outcome this process has recorded lately. */
+  readonly finished = new Set<number>();
+  /** How far they came is unknown, and they are still this node's: they are tried again later. */
+  readonly unfinished = new Map<number, v1.IEffectRecord>();
+  /** Outcomes that the log may not have taken. */
+  readonly performed = new Map<number, Performed>();
+  readonly stuck = new StuckEffects();
+  private readonly workspaces = new Map<string, KnownWorkspaces>();
+
+  workspacesIn(share: string): KnownWorkspaces {
+    const known = this.workspaces.get(share) ?? new Set();
+    this.workspaces.set(share, known);
+    return known;
+  }
+}
+
+interface Run {
+  readonly end: Promise<v1.ICommandResult>;
+  /** Of all calls that wait for its end. */
+  readonly takers: Take[];
+}
+
+interface Performed {
+  /** Of this node when it performed the effect. Under a later one another node may have taken the effect back in between. */
+  readonly incarnation: number;
+  readonly finish: v1.IFinishEffect;
+  readonly failure: HoldfastError | null;
+}
+
+const FINISHED_KEPT = 10_000;
+
+type Act = (vfs: Vfs, known: KnownWorkspaces) => Promise<EffectOutcome>;
+
+/** What a call gives along with an effect. */
+export interface Performance {
+  /** What an append carries. */
+  readonly data?: Uint8Array | undefined;
+  /** As for a command. */
+  readonly take?: Take;
+  readonly how?: EffectRun;
+}
+
+/** Performs an effect that the state has announced, records its outcome, and answers what the record says then. */
+export async function perform(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession | null,
+  { data, take, how }: Performance = {},
+): Promise<v1.ICommandResult> {
+  const id = record.id ?? 0;
+  // The announcement arrived late, and the effect was resolved as an abandoned one. Performed now, the share would differ
+  // from the record; the repeat of the call gets the recorded outcome.
+  if (core.effects.finished.has(id))
+    throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, `${record.path}: the effect has ended already`, {
+      retryAfterMs: 1,
+    });
+  // An earlier attempt stopped at an unknown point.
+  const resolves = core.effects.unfinished.has(id);
+  return once(core, record, session, take, (vfs, known) =>
+    resolves ? resolveEffect(vfs, record, known) : performEffect(vfs, record, data, how, known),
+  );
+}
+
+/**
+ * Ends an effect that a call or a former owner left pending. Being taken back or refused counts as an end. Throws while the
+ * end is not on record.
+ */
+export async function resolve(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession | null,
+): Promise<void> {
+  try {
+    await once(core, record, session, undefined, (vfs, known) => resolveEffect(vfs, record, known));
+  } catch (error) {
+    const { log, clock } = core.options.runtime;
+    const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
+    if (fateOf(error) === "recorded")
+      return log.info(fields, "an effect that was left pending ended with an error");
+    if (core.effects.stuck.failed(record, fields.error, clock.monotonicMs()))
+      log.warn(fields, "an operation stays pending, and is tried again");
+    throw error;
+  }
+}
+
+/**
+ * Ends an effect that no call of this node waits for: an expiry's delete, an inherited one. If that does not work now it is
+ * tried again later.
+ */
+export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promise<void> {
+  const id = record.id ?? 0;
+  if (!core.owns(record) || core.effects.finished.has(id)) return;
+  const hold = core.holds.find(id);
+  if (hold !== undefined) return core.holds.askedBack(hold);
+  const session = core.sessions.get(record.sessionId ?? 0) ?? null;
+  await resolve(core, record, session).catch(() => core.effects.unfinished.set(id, record));
+}
+
+/** Tries again what could not be ended before. */
+export function endUnfinished(core: NodeCore): void {
+  const { unfinished, running, stuck } = core.effects;
+  stuck.keep((id) => unfinished.has(id) || running.has(id));
+  const records = [...unfinished.values()];
+  unfinished.clear();
+  for (const record of records) void endEffect(core, record);
+}
+
+/** For `holdfast status`: the operations that this node has failed to end for some time. */
+export function stuckEffects(core: NodeCore): string[] {
+  return core.effects.stuck.problems(core.options.runtime.clock.monotonicMs());
+}
+
+function once(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession | null,
+  take: Take | undefined,
+  act: Act,
+): Promise<v1.ICommandResult> {
+  const { running } = core.effects;
+  const id = record.id ?? 0;
+  const present = running.get(id);
+  const takers = present?.takers ?? [];
+  if (take !== undefined) takers.push(take);
+  if (present !== undefined) return present.end;
+  const end = run(core, record, session, takers, act).finally(() => running.delete(id));
+  running.set(id, { end, takers });
+  return end;
+}
+
+async function run(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession | null,
+  takers: readonly Take[],
+  act: Act,
+): Promise<v1.ICommandResult> {
+  crashPoint("intent.recorded");
+  const vfs = core.vfs(record.share ?? "");
+  const performed = performedBefore(core, record) ?? (await performNow(core, record, session, vfs, act));
+  crashPoint("effect.performed");
+  const result = await putOnRecord(core, record, performed, takers);
+  noteFinished(core.effects, record.id ?? 0);
+  crashPoint("outcome.recorded");
+  await clean(core, vfs, record);
+  crashPoint("effect.cleaned");
+  if (performed.failure !== null) throw performed.failure;
+  return result;
+}
+
+// The log may have taken the outcome without this node's knowledge, and others may have gone on from there: a file that
+// is created once more has been removed meanwhile. Only the outcome is sent again, and refused if it is on record.
+function performedBefore(core: NodeCore, record: v1.IEffectRecord): Performed | null {
+  const performed = core.effects.performed.get(record.id ?? 0);
+  return performed?.incarnation === core.options.lease.incarnation ? performed : null;
+}
+
+async function performNow(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession | null,
+  vfs: Vfs,
+  act: Act,
+): Promise<Performed> {
+  const { incarnation } = core.options.lease;
+  const admit = () => admitStill(core, session, incarnation);
+  try {
+    const gate = core.writeGateOf(record.share ?? "");
+    const change: Gate = (run) => gate.run(admit, run);
+    // What was written may be synced however late it is.
+    const sync: Gate = (run) => gate.run(() => {}, run);
+    const outcome = await act(guardedVfs(vfs, change, sync), core.effects.workspacesIn(record.share ?? ""));
+    return { incarnation, finish: finishOf(record, outcome), failure: null };
+  } catch (thrown) {
+    const failure = HoldfastError.from(thrown);
+    // How far it came is unknown, or this node may not finish it: it stays pending until it is resolved.
+    if (fateOf(failure) !== "recorded") {
+      core.effects.unfinished.set(record.id ?? 0, record);
+      throw TOLD_AS_THEY_ARE.has(failure.code) ? failure : outcomeOpen(record.path ?? "", failure);
+    }
+    const takenBack = failure instanceof TakenBack;
+    return {
+      incarnation,
+      finish: { effectId: record.id ?? 0, error: failure.toDetail(), takenBack },
+      failure,
+    };
+  }
+}
+
+/** Errors that already tell the client where to ask, or that the outcome is unknown. */
+const TOLD_AS_THEY_ARE: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.LEASE_LOST,
+  ErrorCode.NOT_OWNER,
+  ErrorCode.OUTCOME_UNKNOWN,
+]);
+
+// A stopped process finds a lease when it goes on, if it has registered anew by then: not the one it began under.
+function admitStill(core: NodeCore, session: OwnedSession | null, incarnation: number): void {
+  core.admit(session);
+  if (core.options.lease.incarnation === incarnation) return;
+  throw new HoldfastError(ErrorCode.NOT_OWNER, `${core.node} has registered anew since this began`, {
+    node: core.node,
+  });
+}
+
+async function putOnRecord(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  performed: Performed,
+  takers: readonly Take[],
+): Promise<v1.ICommandResult> {
+  const { finish, failure } = performed;
+  const id = record.id ?? 0;
+  const { incarnation } = core.options.lease;
+  const finishEffect = { ...finish, node: core.node, nodeIncarnation: incarnation };
+  try {
+    const result = await core.execute({ finishEffect }, undefined, (answer) => {
+      for (const take of takers) take(answer);
+    });
+    core.effects.performed.delete(id);
+    return result;
+  } catch (thrown) {
+    const error = HoldfastError.from(thrown);
+    if (fateOf(error) === "again") throw notRecorded(core, record, { ...performed, incarnation }, error);
+    core.effects.performed.delete(id);
+    // A recorded failure comes back as the answer to the command that recorded it.
+    if (error.message === failure?.message) return {};
+    throw error;
+  }
+}
+
+// Performed, but the log did not take that: until it does, the effect blocks its names, and its caller may never ask
+// again. "Not done" would be a lie.
+function notRecorded(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  performed: Performed,
+  error: HoldfastError,
+): HoldfastError {
+  core.effects.performed.set(record.id ?? 0, performed);
+  core.effects.unfinished.set(record.id ?? 0, record);
+  return new HoldfastError(
+    ErrorCode.OUTCOME_UNKNOWN,
+    `${record.path}: the outcome is not on record yet: ${error.message}`,
+    { retryAfterMs: 50, cause: error },
+  );
+}
+
+function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
+  // An earlier attempt may have left it for later. Resolved once more it would take back what stands there since.
+  unfinished.delete(id);
+  finished.add(id);
+  keepLast(finished, FINISHED_KEPT);
+}
+
+// What is left behind is swept up later; it is no reason to fail a call that worked.
+async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promise<void> {
+  try {
+    await cleanEffect(vfs, record.id ?? 0, record, core.effects.workspacesIn(record.share ?? ""));
+  } catch (error) {
+    const { log } = core.options.runtime;
+    log.warn({ effect: record.id, error: String(error) }, "temporary names of an effect remain");
+  }
+}
+
+function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishEffect {
+  // An earlier attempt may have put an append elsewhere.
+  const stands = outcome.offset === undefined ? record : { ...record, offset: outcome.offset };
+  return {
+    effectId: record.id ?? 0,
+    fileId: outcome.fileId,
+    size: outcome.size,
+    directory: outcome.directory,
+    ...(record.handleId?.length && record.kind === v1.EffectKind.EFFECT_DELETE
+      ? {} // The close that set it off has stored its own answer.
+      : { outcome: v1.FileResponse.encode(effectReply(stands)).finish() }),
+    ...(outcome.createAction === undefined ? {} : { createAction: outcome.createAction }),
+  };
+}

@@ -1,0 +1,40 @@
+import type { v1 } from "../../wire/index.js";
+
+/** An operation that has failed to end for this long is told to the operator. */
+export const STUCK_MS = 5_000;
+const SHOWN = 3;
+
+interface Failing {
+  readonly record: v1.IEffectRecord;
+  readonly sinceMs: number;
+  readonly why: string;
+}
+
+/** Effects that stay pending because each attempt fails. They block their paths at all nodes. */
+export class StuckEffects {
+  private readonly byId = new Map<number, Failing>();
+
+  /** True if that is news, and worth a line in the log. */
+  failed(record: v1.IEffectRecord, why: string, nowMs: number): boolean {
+    const before = this.byId.get(record.id ?? 0);
+    this.byId.set(record.id ?? 0, { record, why, sinceMs: before?.sinceMs ?? nowMs });
+    return before?.why !== why;
+  }
+
+  /** Forgets all that are not this node's to end any more. */
+  keep(isPending: (id: number) => boolean): void {
+    for (const id of this.byId.keys()) if (!isPending(id)) this.byId.delete(id);
+  }
+
+  /** For `holdfast status`: the oldest few. The text holds no age, since each change of it is an event. */
+  problems(nowMs: number): string[] {
+    const stuck = [...this.byId.values()].filter(({ sinceMs }) => nowMs - sinceMs >= STUCK_MS);
+    const lines = stuck
+      .slice(0, SHOWN)
+      .map(
+        ({ record, why }) =>
+          `share ${record.share}: an operation on ${JSON.stringify(record.path)} stays pending and blocks that path: ${why}`,
+      );
+    return stuck.length > SHOWN ? [...lines, `${stuck.length - SHOWN} more operations stay pending`] : lines;
+  }
+}

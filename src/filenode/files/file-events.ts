@@ -1,0 +1,128 @@
+import { sleep } from "../../runtime/wait.js";
+import { sameBytes } from "../../wire/same-bytes.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
+import { descriptor } from "./handles.js";
+import { idKey } from "../ids.js";
+import type { OpenFile } from "./open-file.js";
+
+/** A node that serves files hears of what happens at another one within this time. */
+export const HEARD_WITHIN_MS = 1000;
+
+/** Until storage that did not say how large a file is is asked again. */
+const SIZE_RETRY_MS = 200;
+
+/** Byte-range locks of a file changed at another node. */
+export function fileLocks(core: NodeCore, event: v1.IEvent): void {
+  const { share, fileId, locks, preparing } = event.fileLocks ?? {};
+  const file = core.files.find(share ?? "", fileId ?? "");
+  file?.setLocks([...(locks ?? []), ...(preparing ?? [])], event.revision ?? 0);
+}
+
+/** A handle was closed, here or at another node: its locks are free. */
+export function handleReleased(core: NodeCore, { handle }: v1.IEvent): void {
+  core.files.find(handle?.share ?? "", handle?.fileId ?? "")?.dropLocksOf(idKey(handle?.id));
+}
+
+/** Only effects that close the tail of their file name a file; the others are no news to it. */
+export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectRecord): void {
+  if (fileId) core.files.find(share ?? "", fileId)?.tail.ended();
+}
+
+/**
+ * A lock is about to be granted at another node, or the tail of a file to be closed. That is enforced here from now on, and
+ * what ran before in its way ends first; only then may it be granted (semantics.md F2). If the file is not open here, the
+ * answer to the next open tells of it.
+ */
+export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<void> {
+  const file = core.files.find(asked.share ?? "", asked.fileId ?? "");
+  const from = asked.tailFrom ?? 0;
+  if (asked.tail) file?.tail.close(from);
+  else file?.announce(asked.ranges ?? []);
+  const fileSize = file !== undefined && asked.tail ? await sizeLeft(core, file, from) : 0;
+  if (!asked.tail) await file?.settled();
+  const { node } = core;
+  const nodeIncarnation = core.options.lease.incarnation;
+  const lockPrepared = { node, nodeIncarnation, pendingId: asked.pendingId ?? 0, fileSize };
+  // A refusal says that it is not waited for any more.
+  await core.options.coordinator.execute({ lockPrepared });
+}
+
+/**
+ * What a parked call asks of the nodes that it waits for, made from its record: the event may have come before this node
+ * listened, or be among those that a snapshot skipped, and it is sent once. Of a tail the record does not tell where it
+ * begins, so all of the file is closed.
+ */
+export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
+  const { id, share, fileId, handleId } = pending;
+  const asked = { pendingId: id ?? 0, share: share ?? "", fileId: fileId ?? "" };
+  const lock = v1.Command.decode(pending.command ?? new Uint8Array(0)).lock;
+  if (!lock) return { ...asked, tail: true, tailFrom: 0 };
+  const ranges = (lock.elements ?? []).map(({ offset, length, exclusive }) => ({
+    handleId: handleId ?? new Uint8Array(0),
+    offset: offset ?? 0,
+    length: length ?? 0,
+    exclusive: exclusive ?? false,
+  }));
+  return { ...asked, ranges };
+}
+
+/**
+ * How far the writes of this node reach, once those that go beyond `from` are over; zero if it has written nothing. An
+ * append elsewhere goes behind that. Storage that does not answer is asked until it does, or the file is closed.
+ */
+async function sizeLeft(core: NodeCore, file: OpenFile, from: number): Promise<number> {
+  for (;;) {
+    await file.writesEnded(from);
+    const [writer] = file.writers;
+    if (writer === undefined) return 0;
+    writer.running.begin();
+    try {
+      return (await (await descriptor(core, writer)).stat()).size;
+    } catch (error) {
+      core.options.runtime.log.warn(
+        { path: writer.path, error: String(error) },
+        "the size of a file is not known",
+      );
+      file.writers.delete(writer);
+      if (!writer.closed) file.writers.add(writer);
+    } finally {
+      writer.running.end();
+    }
+    await sleep(core.options.runtime.scheduler, SIZE_RETRY_MS);
+  }
+}
+
+/**
+ * A client may cache the file from now on: the next write asks for its lease to be broken. A write that did not know of the
+ * lease has that done now: one that is under way, and where another node granted the lease also one that ended before this
+ * node heard of it.
+ */
+export function leaseGranted(core: NodeCore, { handle, sessionId }: v1.IEvent): void {
+  if (!handle?.leaseKey?.length) return;
+  const { files } = core;
+  const file = files.find(handle.share ?? "", handle.fileId ?? "");
+  if (file !== undefined) grantedOn(core, file, handle, sessionId);
+  if (!handle.directory) return;
+  for (const listed of files.unlisted) grantedOn(core, listed, handle, sessionId);
+  files.unlisted.clear();
+}
+
+function grantedOn(
+  core: NodeCore,
+  file: OpenFile,
+  record: v1.IHandleRecord,
+  sessionId: number | null | undefined,
+): void {
+  file.leaseGranted(record.leaseKey ?? new Uint8Array(0));
+  const nowMs = core.options.runtime.clock.monotonicMs();
+  const sinceMs = core.sessions.has(sessionId ?? 0) ? nowMs : nowMs - HEARD_WITHIN_MS;
+  for (const writer of file.writers) {
+    if (sameBytes(writer.record.leaseKey, record.leaseKey)) continue;
+    if (!file.isWriting(writer) && writer.wroteMs <= sinceMs) continue;
+    const handleId = writer.record.id ?? null;
+    const breakLeases = { fence: writer.session.fence(), handleId, operation: "write" };
+    void core.options.coordinator.execute({ breakLeases });
+    return;
+  }
+}

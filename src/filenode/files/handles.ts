@@ -1,0 +1,276 @@
+import { Attribute } from "../../wire/attributes.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { withoutBirth } from "../../wire/file-ids.js";
+import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import { access } from "../../wire/access.js";
+import type { VfsFile, VfsStat } from "../../vfs/api.js";
+import type { NodeCore } from "../core.js";
+import { OPEN_FILE_REPLACED } from "../../vfs/names.js";
+import { idKey } from "../ids.js";
+import { baseName, parentOf } from "../../vfs/paths.js";
+import { OpenHandle, type OwnedSession } from "../sessions/sessions.js";
+import { WritePipe } from "./write-pipe.js";
+import { interceptFile } from "../../vfs/intercept.js";
+
+/**
+ * Takes in the handle that an answer has brought, or brings the one that is there up to date. An answer on record from
+ * before tells what was: its handle has ended since, or it is in other hands.
+ */
+export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICommandResult): void {
+  const { open } = answer;
+  const record = open?.handle;
+  if (!record || open.status !== v1.OpenResult.Status.DONE || (answer.revision ?? 0) < core.revision) return;
+  const key = idKey(record.id);
+  const vfs = core.options.shares.get(record.share ?? "");
+  if (vfs === undefined || session.gone || session.refused.has(key)) return;
+  let handle = session.handles.get(key);
+  if (handle !== undefined && handle.record.fileId === record.fileId) handle.record = record;
+  else {
+    if (handle !== undefined) dropHandle(core, handle);
+    const file = core.files.take(record.share ?? "", record.fileId ?? "");
+    handle = new OpenHandle(session, record, vfs, file);
+    session.handles.set(key, handle);
+  }
+  const { openFile } = handle;
+  if (!open.reconnected && !open.replayed && !answer.repeated) {
+    handle.sinceOpen = true;
+    if (open.unleased) {
+      openFile.leasesBroken(record.leaseKey);
+      core.files.unlisted.add(openFile);
+    }
+  }
+  // Those of other handles; the handle's own are in its record.
+  const own = (record.locks ?? []).map((lock) => ({ ...lock, handleId: record.id ?? null }));
+  openFile.setLocks([...(open.locks ?? []), ...own], answer.revision ?? 0);
+  if (open.tailClosed) openFile.tail.close(open.tailFrom ?? 0);
+}
+
+/** Takes in a handle on a file that this node has just made, and that is on record nowhere. */
+export function takeFile(core: NodeCore, session: OwnedSession, record: v1.IHandleRecord): OpenHandle {
+  const { share, fileId } = record;
+  const file = core.files.take(share ?? "", fileId ?? "");
+  const handle = new OpenHandle(session, record, core.vfs(share ?? ""), file);
+  handle.sinceOpen = true;
+  file.leasesBroken(null);
+  core.files.unlisted.add(file);
+  session.handles.set(handle.key, handle);
+  return handle;
+}
+
+/** The handle that an answer has brought; throws FILE_CLOSED if it has ended since. */
+export function takenHandle(core: NodeCore, session: OwnedSession, record: v1.IHandleRecord): OpenHandle {
+  core.vfs(record.share ?? "");
+  const handle = session.handles.get(idKey(record.id));
+  if (handle !== undefined) return handle;
+  // A node that has lost the session has let go of its handles, too: whether this one is open the next owner knows.
+  core.admit(session);
+  throw new HoldfastError(ErrorCode.FILE_CLOSED, `${record.path}: the handle was closed meanwhile`);
+}
+
+/** Takes a handle out of this node's tables; its descriptor closes once nothing runs on it. */
+export function dropHandle(core: NodeCore, handle: OpenHandle): void {
+  if (handle.closed) return;
+  handle.closed = true;
+  if (handle.session.handles.get(handle.key) === handle) handle.session.handles.delete(handle.key);
+  handle.hold?.handles.delete(handle);
+  release(core, handle);
+}
+
+/** The same for all of a session. They are closed at once; their files are let go a slice in each turn of the event loop. */
+export function dropHandles(core: NodeCore, session: OwnedSession): void {
+  const handles = [...session.handles.values()];
+  session.handles.clear();
+  for (const handle of handles) {
+    handle.closed = true;
+    handle.hold?.handles.delete(handle);
+  }
+  const releaseFrom = (from: number): void => {
+    const to = from + limits.closesPerEntryMax;
+    for (const handle of handles.slice(from, to)) release(core, handle);
+    if (to < handles.length) core.options.runtime.scheduler.after(1, () => releaseFrom(to));
+  };
+  releaseFrom(0);
+}
+
+function release(core: NodeCore, handle: OpenHandle): void {
+  handle.openFile.tail.changed();
+  // Until then the handle counts: a lock of the file, or a move of its end, has to wait for what still runs.
+  void handle.running.drained().then(() => {
+    handle.openFile.writers.delete(handle);
+    core.files.give(handle.openFile);
+    closeDescriptor(core, handle);
+  });
+}
+
+function closeDescriptor(core: NodeCore, handle: OpenHandle): void {
+  const file = handle.file;
+  handle.file = null;
+  core.descriptors.delete(handle);
+  // The answer leaves first.
+  if (file !== null)
+    core.options.runtime.scheduler.soon(() => void file.then((open) => open.close()).catch(() => {}));
+}
+
+/**
+ * The handle's descriptor, opened at first need. What stands at the path must be the file that the handle was granted:
+ * a program outside Holdfast may have put another one there.
+ */
+export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile> {
+  core.descriptors.delete(handle);
+  core.descriptors.add(handle);
+  if (handle.file !== null) return handle.file;
+  return holdDescriptor(core, handle, (onStale) => openExpected(handle, onStale));
+}
+
+/** The same for a file that is open already. */
+export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile): void {
+  core.descriptors.add(handle);
+  void holdDescriptor(core, handle, async () => syncingName(handle, file));
+}
+
+/** The call that meets a stale descriptor is told to come again, and finds the file opened anew. */
+function holdDescriptor(
+  core: NodeCore,
+  handle: OpenHandle,
+  open: (onStale: () => void) => Promise<VfsFile>,
+): Promise<VfsFile> {
+  const onStale = () => {
+    if (handle.file !== file) return;
+    handle.file = null;
+    void handle.running.drained().then(() => file.then((stale) => stale.close()).catch(() => {}));
+  };
+  const file: Promise<VfsFile> = open(onStale).then((opened) =>
+    interceptFile(opened, async (kind, run) => {
+      try {
+        return await run();
+      } catch (error) {
+        if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
+        onStale();
+        // Its unsynced writes may be lost, which a repeat on a new descriptor would hide.
+        if (kind === "sync" && handle.record.kind === v1.HandleKind.PLAIN) throw error;
+        throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error });
+      }
+    }),
+  );
+  handle.file = file;
+  file.catch(() => {
+    handle.file = null;
+  });
+  evict(core);
+  return file;
+}
+
+async function openExpected(handle: OpenHandle, onStale: () => void): Promise<VfsFile> {
+  const write = (handle.access & (access.writeData | access.appendData)) !== 0;
+  const file = await handle.vfs.open(handle.path, { write, onStale });
+  const stat = await file.stat();
+  // In a new cluster, a host without birth times may have opened it before the nodes had agreed on file ids.
+  const isSame = [stat.fileId, withoutBirth(stat.fileId)].includes(handle.record.fileId ?? "");
+  if (isSame) return isNamed(handle) ? file : syncingName(handle, file);
+  await file.close();
+  throw new HoldfastError(
+    OPEN_FILE_REPLACED,
+    `${handle.path}: another file stands there now; it was replaced past Holdfast`,
+    { next: "open the file again" },
+  );
+}
+
+/** True when the create of this handle has synced the name of the file. */
+function isNamed({ record }: OpenHandle): boolean {
+  return record.kind !== v1.HandleKind.PLAIN && record.createAction === v1.CreateAction.CREATED;
+}
+
+/** A plain handle, this one or another, may have made the file without a sync of its name: the first sync sees to that too. */
+function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
+  let named: Promise<void> | null = null;
+  return {
+    cached: file.cached,
+    read: (offset, length) => file.read(offset, length),
+    write: (offset, data) => file.write(offset, data),
+    truncate: (size) => file.truncate(size),
+    setAttributes: (attributes) => file.setAttributes(attributes),
+    stat: () => file.stat(),
+    close: () => file.close(),
+    sync: async () => {
+      named ??= handle.vfs.syncDirectory(parentOf(handle.path));
+      named.catch(() => (named = null));
+      await Promise.all([file.sync(), named]);
+    },
+  };
+}
+
+// The set is in order of use: its first idle member was not used for the longest time.
+function evict(core: NodeCore): void {
+  if (core.descriptors.size <= core.limits.openFilesMax) return;
+  for (const handle of core.descriptors) {
+    if (!handle.running.idle) continue;
+    closeDescriptor(core, handle);
+    return;
+  }
+}
+
+/** The handle's queue of writes. */
+export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
+  handle.pipe ??= new WritePipe({
+    gate: core.writeGateOf(handle.share),
+    file: () => descriptor(core, handle),
+    admit: () => admitWrite(core, handle),
+    writesPerSyncMax: core.limits.writesPerSyncMax,
+    writeThrough: handle.record.kind !== v1.HandleKind.PLAIN,
+  });
+  return handle.pipe;
+}
+
+// A write that was queued when the handle was closed must not land: the next client has the file already.
+function admitWrite(core: NodeCore, handle: OpenHandle): void {
+  core.admit(handle.session);
+  if (handle.closed)
+    throw new HoldfastError(
+      ErrorCode.FILE_CLOSED,
+      `${handle.path}: the handle was closed before the write was made`,
+    );
+}
+
+/** A stat as clients see it. */
+export function fileInfo(path: string, stat: VfsStat): v1.IFileInfo {
+  const info = entryInfo(baseName(path), stat);
+  info.path = path;
+  return info;
+}
+
+/** The same in a listing, or to be kept: without what the reader knows. */
+export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
+  return {
+    fileId: stat.fileId,
+    directory: stat.directory,
+    size: stat.directory ? 0 : stat.size,
+    modifiedMs: Math.max(0, stat.modifiedMs),
+    beforeEpochMs: Math.max(0, -stat.modifiedMs),
+    modifiedTicks: stat.modifiedTicks,
+    mode: stat.mode,
+    createdMs: Math.max(0, stat.createdMs),
+    createdBeforeEpochMs: Math.max(0, -stat.createdMs),
+    createdTicks: stat.createdTicks,
+    attributes:
+      (stat.readOnly ? Attribute.READ_ONLY : 0) |
+      (stat.marks ?? 0) |
+      (stat.directory ? Attribute.DIRECTORY : 0),
+    name,
+    linkCount: stat.linkCount,
+    ...(stat.archived ? { archived: true } : {}),
+  };
+}
+
+/** A stat as the state wants it, with what this node had applied before it looked. */
+export function observed(stat: VfsStat | null, revision: number): v1.IObservedFile {
+  if (stat === null) return { exists: false, revision };
+  return {
+    exists: true,
+    fileId: stat.fileId,
+    directory: stat.directory,
+    size: stat.size,
+    readOnly: stat.readOnly,
+    revision,
+  };
+}

@@ -1,0 +1,167 @@
+import { keepLast } from "../../runtime/keep-last.js";
+import { Signal } from "../../runtime/signal.js";
+import type { v1 } from "../../wire/index.js";
+import { FileTail } from "./file-tail.js";
+import { idKey } from "../ids.js";
+import { type RangeLock, rangeLock } from "./range-locks.js";
+import type { OpenHandle } from "../sessions/sessions.js";
+
+/** An I/O under way. */
+interface RunningIo {
+  readonly handle: string;
+  readonly offset: number;
+  readonly last: number;
+  readonly write: boolean;
+}
+
+/** A handle, as far as its locks go. */
+type LockOwner = Pick<OpenHandle, "key" | "locksRevision">;
+
+/** What this node knows of a file that it has or had open: the locks of all handles anywhere, and its own I/O under way. */
+export class OpenFile {
+  locks: RangeLock[] = [];
+  /** Revision of the latest whole lock table. */
+  private locksRevision = 0;
+  /** Handles here. */
+  handles = 0;
+  /** Appends are given their offsets one after the other. */
+  appends: Promise<unknown> = Promise.resolve();
+  /** Grants of leases on the file that this node has heard of; each may have to be broken before the next write. */
+  leaseGrants = 1;
+  readonly tail = new FileTail();
+  /** Handles that have written here since they were opened. */
+  readonly writers = new Set<OpenHandle>();
+  /** How many of the grants were broken for writes under a lease key. */
+  private readonly broken = new Map<string, number>();
+  private readonly running = new Set<RunningIo>();
+  private readonly ended = new Signal();
+
+  constructor(
+    readonly share: string,
+    readonly fileId: string,
+  ) {}
+
+  /** The whole table. */
+  setLocks(locks: readonly v1.IFileLock[], revision: number): void {
+    this.locksRevision = revision;
+    this.locks = locks.map((lock) => rangeLock(idKey(lock.handleId), lock));
+  }
+
+  /** Locks that are about to be granted elsewhere: in force until the next table says what became of them. */
+  announce(ranges: readonly v1.IFileLock[]): void {
+    this.locks = [...this.locks, ...ranges.map((lock) => rangeLock(idKey(lock.handleId), lock))];
+  }
+
+  /** One handle's part of the table, from the answer to its own call. A repeat is answered with what was once so. */
+  setLocksOf(handle: LockOwner, locks: readonly v1.ILockRecord[], revision: number): void {
+    if (revision < Math.max(this.locksRevision, handle.locksRevision)) return;
+    handle.locksRevision = revision;
+    this.dropLocksOf(handle.key);
+    this.locks.push(...locks.map((lock) => rangeLock(handle.key, lock)));
+  }
+
+  /** The handle was closed. */
+  dropLocksOf(handle: string): void {
+    this.locks = this.locks.filter((lock) => lock.handle !== handle);
+  }
+
+  /** True when leases may stand against a write of a handle with this lease key. */
+  leasesPossible(key: Uint8Array | null | undefined): boolean {
+    return (this.broken.get(idKey(key)) ?? 0) < this.leaseGrants;
+  }
+
+  /** All leases of others that were granted until now are broken. */
+  leasesBroken(key: Uint8Array | null | undefined): void {
+    this.broken.set(idKey(key), this.leaseGrants);
+  }
+
+  /** There is a lease now that a write may have to break: not one under the same key. */
+  leaseGranted(key: Uint8Array): void {
+    const ownAlone = !this.leasesPossible(key);
+    this.leaseGrants += 1;
+    if (ownAlone) this.leasesBroken(key);
+  }
+
+  /** True while a write of this handle is under way. */
+  isWriting({ key }: OpenHandle): boolean {
+    for (const io of this.running) if (io.write && io.handle === key) return true;
+    return false;
+  }
+
+  begin(handle: string, offset: number, length: number, write: boolean): RunningIo {
+    const io = { handle, offset, last: offset + length - 1, write };
+    this.running.add(io);
+    return io;
+  }
+
+  end(io: RunningIo): void {
+    this.running.delete(io);
+    this.ended.fire();
+  }
+
+  /** Resolves once no I/O is under way that the present locks would refuse: only then does a new lock hold. */
+  async settled(): Promise<void> {
+    while (this.anyConflict()) await this.ended.next();
+  }
+
+  /** Resolves once no write is under way that ends beyond this offset. */
+  async writesEnded(from: number): Promise<void> {
+    while (this.anyWriteBeyond(from)) await this.ended.next();
+  }
+
+  private anyWriteBeyond(from: number): boolean {
+    for (const io of this.running) if (io.write && io.last >= from) return true;
+    return false;
+  }
+
+  private anyConflict(): boolean {
+    for (const io of this.running)
+      for (const lock of this.locks) {
+        if (lock.handle === io.handle || lock.offset > io.last || lock.last < io.offset) continue;
+        if (io.write || lock.exclusive) return true;
+      }
+    return false;
+  }
+}
+
+/** The files that this node has open, by share and identity. */
+export class OpenFiles {
+  private readonly files = new Map<string, OpenFile>();
+  /** Files of before whose tail may be closed, which only this node knows. */
+  private readonly doubtful = new Set<string>();
+  /** Those that were opened while there was no lease of their folder: a write does not ask for one to be broken. */
+  readonly unlisted = new Set<OpenFile>();
+
+  take(share: string, fileId: string): OpenFile {
+    const key = keyOf(share, fileId);
+    let file = this.files.get(key);
+    if (file === undefined) {
+      file = new OpenFile(share, fileId);
+      this.files.set(key, file);
+      if (this.doubtful.delete(key)) file.tail.close(0, true);
+    }
+    file.handles += 1;
+    return file;
+  }
+
+  give(file: OpenFile): void {
+    file.handles -= 1;
+    if (file.handles > 0) return;
+    const key = keyOf(file.share, file.fileId);
+    this.files.delete(key);
+    this.unlisted.delete(file);
+    if (!file.tail.inDoubt) return;
+    this.doubtful.add(key);
+    keepLast(this.doubtful, DOUBTFUL_MAX);
+  }
+
+  find(share: string, fileId: string): OpenFile | undefined {
+    return this.files.get(keyOf(share, fileId));
+  }
+}
+
+const DOUBTFUL_MAX = 1024;
+
+function keyOf(share: string, fileId: string): string {
+  return `${share}\0${fileId}`;
+}

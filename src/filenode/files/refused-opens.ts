@@ -1,0 +1,69 @@
+import type { Clock } from "../../runtime/api.js";
+import { ErrorCode } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+
+/** A client that was refused a file since others have it, and has asked again perhaps. */
+export interface RefusedOpen {
+  readonly sessionId: number;
+  readonly share: string;
+  readonly path: string;
+  readonly why: string;
+  readonly firstMs: number;
+  lastMs: number;
+  times: number;
+}
+
+const KEPT = 256;
+/** A program that has not asked again for so long has given up. */
+const FORGOTTEN_AFTER_MS = 60_000;
+
+const IN_THE_WAY: ReadonlySet<number> = new Set([
+  ErrorCode.SHARING_VIOLATION,
+  ErrorCode.FILE_NOT_AVAILABLE,
+  ErrorCode.DELETE_PENDING,
+]);
+
+/**
+ * The latest refusals of this node, in memory alone. Programs that are refused a file ask again and again, which people call
+ * waiting; the log knows only of calls that wait.
+ */
+export class RefusedOpens {
+  private readonly latest = new Map<string, RefusedOpen>();
+
+  constructor(private readonly clock: Clock) {}
+
+  note(sessionId: number, request: v1.IFileRequest, error: v1.IErrorDetail): void {
+    const what = request.open ?? request.remove;
+    if (!what || !IN_THE_WAY.has(error.code ?? 0)) return;
+    const { share = "", path = "" } = what;
+    const key = `${sessionId} ${share}:${path}`;
+    const nowMs = this.clock.monotonicMs();
+    const known = this.latest.get(key);
+    this.latest.delete(key);
+    const entry = known ?? {
+      sessionId,
+      share: share ?? "",
+      path: path ?? "",
+      why: error.message ?? "",
+      firstMs: nowMs,
+      lastMs: nowMs,
+      times: 0,
+    };
+    entry.times += 1;
+    entry.lastMs = nowMs;
+    this.latest.set(key, entry);
+    const [oldest] = this.latest.keys();
+    if (this.latest.size > KEPT && oldest !== undefined) this.latest.delete(oldest);
+  }
+
+  /** It has the file now. */
+  served(sessionId: number, request: v1.IFileRequest): void {
+    const what = request.open ?? request.remove;
+    if (what && this.latest.size > 0) this.latest.delete(`${sessionId} ${what.share}:${what.path}`);
+  }
+
+  list(): readonly RefusedOpen[] {
+    const sinceMs = this.clock.monotonicMs() - FORGOTTEN_AFTER_MS;
+    return [...this.latest.values()].filter(({ lastMs }) => lastMs > sinceMs);
+  }
+}

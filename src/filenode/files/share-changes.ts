@@ -1,0 +1,73 @@
+import { access } from "../../wire/access.js";
+import { v1 } from "../../wire/index.js";
+import type { ShareChange } from "../api.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+
+/** What the effects that change a folder do to the name in it. */
+const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
+  [v1.EffectKind.EFFECT_CREATE, "added"],
+  [v1.EffectKind.EFFECT_MKDIR, "added"],
+  [v1.EffectKind.EFFECT_LINK, "added"],
+  [v1.EffectKind.EFFECT_DELETE, "removed"],
+  [v1.EffectKind.EFFECT_RENAME, "renamed"],
+  [v1.EffectKind.EFFECT_OVERWRITE, "modified"],
+  [v1.EffectKind.EFFECT_SUPERSEDE, "modified"],
+  [v1.EffectKind.EFFECT_TRUNCATE, "modified"],
+  [v1.EffectKind.EFFECT_APPEND, "modified"],
+  [v1.EffectKind.EFFECT_SET_ATTRIBUTES, "modified"],
+]);
+
+type Listener = (change: ShareChange | null) => void;
+
+/** Tells what changes in the shares, through whichever protocol and node. Nothing is kept: each listener hears it once. */
+export class ShareChanges {
+  private readonly listeners = new Set<Listener>();
+
+  listen(listener: Listener): () => void {
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
+  }
+
+  /** An effect has ended, here or at another node. One that failed is told too: listeners look for themselves. */
+  ended({ kind, share, path, targetPath, fileId, directory }: v1.IEffectRecord): void {
+    if (this.listeners.size === 0) return;
+    if (kind === v1.EffectKind.EFFECT_HOLD) return this.lost();
+    const isPut = kind === v1.EffectKind.EFFECT_PUT;
+    const action = isPut ? (fileId ? "modified" : "added") : ACTIONS.get(kind ?? 0);
+    if (action === undefined) return;
+    // A folder that is removed with all that is in it takes a hidden name.
+    const hidden = action === "renamed" && targetPath?.startsWith(`${EFFECTS_FOLDER}/`);
+    const linked = kind === v1.EffectKind.EFFECT_LINK;
+    this.tell({
+      action: hidden ? "removed" : action,
+      share: share ?? "",
+      path: (linked ? targetPath : path) ?? "",
+      target: targetPath ?? "",
+      directory: directory || kind === v1.EffectKind.EFFECT_MKDIR,
+    });
+  }
+
+  /** A file was written to. */
+  written({ share, path }: v1.IHandleRecord): void {
+    this.tell({ action: "modified", share: share ?? "", path: path ?? "", target: "", directory: false });
+  }
+
+  goes({ share, path }: v1.IHandleRecord): void {
+    this.tell({ action: "goes", share: share ?? "", path: path ?? "", target: "", directory: true });
+  }
+
+  /** Another node's client has closed a file: all that is known here is whether it might write. */
+  closedElsewhere(handle: v1.IHandleRecord): void {
+    const writes = ((handle.grantedAccess ?? 0) & (access.writeData | access.appendData)) !== 0;
+    if (writes && !handle.directory && !handle.putsOnly && !handle.replayEligible) this.written(handle);
+  }
+
+  /** Something may have been missed. */
+  lost(): void {
+    this.tell(null);
+  }
+
+  private tell(change: ShareChange | null): void {
+    for (const listener of this.listeners) listener(change);
+  }
+}

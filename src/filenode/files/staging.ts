@@ -1,0 +1,252 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import type { Vfs, VfsFile } from "../../vfs/api.js";
+import type { NodeCore } from "../core.js";
+import { msOf } from "../effects/attributes.js";
+import { birthplace, makeAsIn } from "../effects/birth.js";
+import {
+  ensureEffectsFolder,
+  removeTemporary,
+  sessionOfStaged,
+  stagedName,
+  statIfThere,
+} from "../../vfs/names.js";
+import { attributesOf } from "../effects/put.js";
+import { allWorkspaces, inWorkspace } from "../effects/workspace.js";
+import { KernelGate } from "../../vfs/kernel-gate.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import type { OwnedSession } from "../sessions/sessions.js";
+import { StagedFile } from "./staged-file.js";
+
+/**
+ * Content that clients send ahead of the name that it is for. It lies on the share and in no log: the next owner of the
+ * session goes on with the same file.
+ */
+export class Staging {
+  private readonly open = new Map<string, Promise<StagedFile>>();
+  private readonly folders = new Map<string, StagedFolder>();
+  /** By session: the workspaces below the roots in which it has staged something at this node. */
+  private readonly visited = new Map<number, Map<string, Place>>();
+
+  constructor(private readonly core: NodeCore) {}
+
+  /** On stable storage when it resolves. `path`: where the content is to stand. */
+  async write(session: OwnedSession, vfs: Vfs, piece: StagedPiece): Promise<void> {
+    const name = stagedName(session.id, piece.staged);
+    const key = `${piece.share}:${name}`;
+    let staged = this.open.get(key);
+    if (staged === undefined) {
+      const writeGate = this.core.writeGateOf(piece.share);
+      const opened = this.inWorkspace(session, vfs, piece, (there) => openStaged(there, piece.path, name));
+      staged = opened.then((file) => new StagedFile(file, writeGate));
+      this.open.set(key, staged);
+      // Tried anew with the next piece.
+      staged.catch(() => this.open.delete(key));
+    }
+    session.staged = true;
+    await (await staged).write(piece.offset, piece.data, () => this.core.admit(session));
+  }
+
+  /** The content of a file of the same share. Where the storage can, the two share their blocks. */
+  async copy(
+    session: OwnedSession,
+    vfs: Vfs,
+    { share, path, staged }: Destination,
+    from: string,
+  ): Promise<void> {
+    const name = stagedName(session.id, staged);
+    const made = birthplace(path, name);
+    session.staged = true;
+    await ensureEffectsFolder(vfs);
+    // Of an earlier try.
+    await removeTemporary(vfs, made);
+    // The group and the access list are those of its new folder.
+    await vfs.copy(from, made);
+    await vfs.setAttributes(made, { readOnly: false });
+    try {
+      await this.inWorkspace(session, vfs, { share, path, staged }, (there) => there.rename(made, name));
+    } catch (error) {
+      await removeTemporary(vfs, made).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /** Whole files of a folder that is to be made; on stable storage when it resolves. */
+  async fill(
+    session: OwnedSession,
+    vfs: Vfs,
+    { share, path, staged, files, wish }: StagedFiles,
+  ): Promise<void> {
+    const name = stagedName(session.id, staged);
+    const key = `${share}:${name}`;
+    let folder = this.folders.get(key);
+    if (folder === undefined) {
+      const make = (there: Vfs) => makeStagedFolder(there, path, name, wish.mode || 0o777).then(() => there);
+      folder = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
+      this.folders.set(key, folder);
+      folder.made.catch(() => this.folders.delete(key));
+    }
+    session.staged = true;
+    const there = await folder.made;
+    const admit = () => this.core.admit(session);
+    const few = new KernelGate(OPEN_AT_ONCE);
+    const write = (file: v1.StagedFile) =>
+      few.run(admit, () => this.writeWhole(share, there, `${name}/${file.name}`, file, admit));
+    const filling = Promise.all(files.map(write));
+    folder.filling.add(filling);
+    try {
+      await filling;
+    } finally {
+      folder.filling.delete(filling);
+    }
+    // Each new file moves the time, and any message may be the last.
+    const { modified } = wish;
+    if (modified)
+      await there.setAttributes(name, { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 });
+    await there.syncDirectory(name);
+  }
+
+  private inWorkspace<T>(
+    session: OwnedSession,
+    vfs: Vfs,
+    { share, path, staged }: Destination,
+    use: (there: Vfs) => Promise<T>,
+  ): Promise<T> {
+    const work = { path, names: [], input: stagedName(session.id, staged), isNew: false };
+    return inWorkspace(vfs, work, this.core.effects.workspacesIn(share), (workspace) => {
+      if (workspace.top !== "") {
+        const places = this.visited.get(session.id) ?? new Map<string, Place>();
+        this.visited.set(session.id, places.set(`${share}:${workspace.top}`, { share, vfs: workspace.vfs }));
+      }
+      return use(workspace.vfs);
+    });
+  }
+
+  private async writeWhole(
+    share: string,
+    vfs: Vfs,
+    name: string,
+    wish: v1.StagedFile,
+    admit: () => void,
+  ): Promise<void> {
+    const file = await this.core.writeGateOf(share).run(admit, async () => {
+      // It is there when the message comes again.
+      const made = await vfs.create(name).catch((error: unknown) => {
+        if (HoldfastError.from(error).code !== ErrorCode.OBJECT_NAME_COLLISION) throw error;
+        return vfs.open(name, { write: true });
+      });
+      try {
+        if (wish.content.length > 0) await made.write(0, wish.content);
+        await made.setAttributes(attributesOf(wish, await made.stat()));
+        return made;
+      } catch (error) {
+        await made.close();
+        throw error;
+      }
+    });
+    try {
+      // It changes nothing, and needs no place among the writes.
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** It gets its name now, or is given up: nothing more is written to it. */
+  async end(session: OwnedSession, share: string, id: Uint8Array): Promise<string> {
+    const name = stagedName(session.id, id);
+    const staged = this.open.get(`${share}:${name}`);
+    this.open.delete(`${share}:${name}`);
+    if (staged !== undefined) await (await staged).close();
+    const folder = this.folders.get(`${share}:${name}`);
+    this.folders.delete(`${share}:${name}`);
+    await Promise.allSettled([...(folder?.filling ?? [])]);
+    return name;
+  }
+
+  /** Removes what a session has left. Only of one that came from another node is it unknown in which workspaces. */
+  async sessionEnded({ id, staged, record }: OwnedSession): Promise<void> {
+    const isOver = async (sessionId: number) => sessionId === id;
+    const visited = [...(this.visited.get(id)?.values() ?? [])];
+    this.visited.delete(id);
+    if (record.previousOwner) return this.sweep(isOver);
+    if (!staged) return;
+    for (const [share, vfs] of this.core.options.shares) await this.sweepIn({ share, vfs }, isOver);
+    for (const place of visited) await this.sweepIn(place, isOver);
+  }
+
+  /** Removes what the sessions have left that `isOver` names. */
+  async sweep(isOver: (sessionId: number) => Promise<boolean>): Promise<void> {
+    for (const [share, root] of this.core.options.shares)
+      for (const { vfs } of await allWorkspaces(root)) await this.sweepIn({ share, vfs }, isOver);
+    for (const id of this.visited.keys()) if (await isOver(id)) this.visited.delete(id);
+  }
+
+  private async sweepIn(
+    { share, vfs }: Place,
+    isOver: (sessionId: number) => Promise<boolean>,
+  ): Promise<void> {
+    if ((await statIfThere(vfs, EFFECTS_FOLDER)) === null) return;
+    for await (const names of vfs.names(EFFECTS_FOLDER))
+      for (const name of names) {
+        const sessionId = sessionOfStaged(name);
+        if (sessionId === null || !(await isOver(sessionId))) continue;
+        const path = `${EFFECTS_FOLDER}/${name}`;
+        const staged = this.open.get(`${share}:${path}`);
+        this.open.delete(`${share}:${path}`);
+        await staged?.then((file) => file.close()).catch(() => undefined);
+        this.folders.delete(`${share}:${path}`);
+        await removeTemporary(vfs, path);
+      }
+  }
+}
+
+/** Files of one message that are open at once. */
+const OPEN_AT_ONCE = 16;
+
+/** One piece as a client sends it. */
+export interface StagedPiece {
+  readonly share: string;
+  readonly path: string;
+  readonly staged: Uint8Array;
+  readonly offset: number;
+  readonly data: Uint8Array;
+}
+
+type Destination = Pick<StagedPiece, "share" | "path" | "staged">;
+
+/** A workspace of a share. */
+interface Place {
+  readonly share: string;
+  readonly vfs: Vfs;
+}
+
+/** Whole files for a new folder `path`. */
+export interface StagedFiles {
+  readonly share: string;
+  readonly path: string;
+  readonly staged: Uint8Array;
+  readonly files: readonly v1.StagedFile[];
+  readonly wish: v1.IStagedFolder;
+}
+
+interface StagedFolder {
+  /** Resolves with the share as its workspace sees it. */
+  readonly made: Promise<Vfs>;
+  readonly filling: Set<Promise<unknown>>;
+}
+
+async function makeStagedFolder(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
+  await ensureEffectsFolder(vfs);
+  // The node has to fill it and move it.
+  await makeAsIn(vfs, path, name, "folder", (mode & 0o777) | 0o700);
+  await vfs.syncDirectory(EFFECTS_FOLDER);
+}
+
+async function openStaged(vfs: Vfs, path: string, name: string): Promise<VfsFile> {
+  await ensureEffectsFolder(vfs);
+  await makeAsIn(vfs, path, name, "file");
+  const file = await vfs.open(name, { write: true });
+  await vfs.syncDirectory(EFFECTS_FOLDER);
+  return file;
+}

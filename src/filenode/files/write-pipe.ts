@@ -1,0 +1,103 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { VfsFile } from "../../vfs/api.js";
+import { crashPoint } from "../crash-points.js";
+import type { KernelGate } from "../../vfs/kernel-gate.js";
+import { filenodeLimits } from "../options.js";
+
+interface QueuedWrite {
+  readonly offset: number;
+  readonly data: Uint8Array;
+  readonly done: () => void;
+  readonly failed: (error: unknown) => void;
+}
+
+/** What a pipe needs of its surroundings. */
+export interface WritePipeEnv {
+  readonly gate: KernelGate;
+  /** Opens the handle's file, or answers the one that is open. */
+  file(): Promise<VfsFile>;
+  /** Throws when this node may not write any more: asked for each write right before it goes to the kernel. */
+  admit(): void;
+  readonly writesPerSyncMax: number;
+  /** True: answered only after a sync. */
+  readonly writeThrough: boolean;
+}
+
+/**
+ * The writes of one handle, in the order in which they came. One sync covers all that were written before it began;
+ * while it runs the next ones collect, so that a client with several writes under way pays for one sync, not for each.
+ */
+export class WritePipe {
+  private queue: QueuedWrite[] = [];
+  private busy = false;
+
+  constructor(private readonly env: WritePipeEnv) {}
+
+  /** Resolves when the data is written and, with write-through, on stable storage. */
+  write(offset: number, data: Uint8Array): Promise<void> {
+    return new Promise((done, failed) => {
+      this.queue.push({ offset, data, done, failed });
+      if (!this.busy) void this.pump();
+    });
+  }
+
+  private async pump(): Promise<void> {
+    this.busy = true;
+    while (this.queue.length > 0) {
+      const batch = this.queue.splice(0, this.env.writesPerSyncMax);
+      await this.runBatch(batch);
+    }
+    this.busy = false;
+  }
+
+  private async runBatch(batch: readonly QueuedWrite[]): Promise<void> {
+    const written: QueuedWrite[] = [];
+    try {
+      // Outside the gate: an open may hang for as long as a dead host holds the file.
+      const file = await this.env.file();
+      await this.env.gate.run(
+        () => this.env.admit(),
+        async () => {
+          for (const row of rowsOf(batch)) await this.writeRow(file, row, written);
+          crashPoint("write.written");
+          if (this.env.writeThrough && written.length > 0) await file.sync();
+          crashPoint("write.synced");
+        },
+      );
+      for (const write of written) write.done();
+    } catch (error) {
+      // Those already answered with an error of their own do not mind a second one.
+      for (const write of batch) write.failed(error);
+    }
+  }
+
+  private async writeRow(file: VfsFile, row: Row, written: QueuedWrite[]): Promise<void> {
+    const [first] = row;
+    const data = row.length === 1 ? first.data : Buffer.concat(row.map((write) => write.data));
+    this.env.admit();
+    try {
+      await file.write(first.offset, data);
+      written.push(...row);
+    } catch (error) {
+      // A failed device concerns all that follow; a full disk only the writes that do not fit.
+      if (!(error instanceof HoldfastError) || error.code === ErrorCode.STORAGE_FAILED) throw error;
+      if (row.length === 1) first.failed(error);
+      else for (const write of row) await this.writeRow(file, [write], written);
+    }
+  }
+}
+
+/** Small writes of which each begins where the one before ends. They go to the kernel as one. */
+type Row = [QueuedWrite, ...QueuedWrite[]];
+
+function rowsOf(batch: readonly QueuedWrite[]): Row[] {
+  const rows: Row[] = [];
+  let end = -1;
+  for (const write of batch) {
+    const row = write.offset === end ? rows.at(-1) : undefined;
+    end = write.offset + write.data.length;
+    if (row !== undefined && end - row[0].offset <= filenodeLimits.joinedWriteBytesMax) row.push(write);
+    else rows.push([write]);
+  }
+  return rows;
+}

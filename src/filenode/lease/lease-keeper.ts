@@ -1,0 +1,297 @@
+import type { CoordinatorClient } from "../../coordinator/api.js";
+import type { Runtime, Timer } from "../../runtime/api.js";
+import { sleep } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import type { NodeLease } from "../api.js";
+import type { Vfs } from "../../vfs/api.js";
+import { Canary } from "../../vfs/canary.js";
+import { LeaseTerm } from "../../wire/lease-term.js";
+
+/** Carries heartbeats to coordinators. `send` never throws and never blocks; what cannot be sent is dropped. */
+export interface HeartbeatNetwork {
+  setCoordinators(coordinators: readonly HeartbeatTarget[]): void;
+  send(coordinator: string, request: v1.IHeartbeatRequest): void;
+  onResponse(listener: (coordinator: string, response: v1.IHeartbeatResponse) => void): void;
+}
+
+/** A coordinator as heartbeats reach it. */
+export interface HeartbeatTarget {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** Times of the node lease in milliseconds, as the configuration has checked them. */
+export interface LeaseTimes {
+  /** What coordinators promise: the same number on all nodes. */
+  readonly leaseMs: number;
+  readonly heartbeatMs: number;
+  /** Taken off the lease's end: for clocks that run at different rates and for what a check leaves unnoticed. */
+  readonly marginMs: number;
+}
+
+const TIMES: LeaseTimes = {
+  leaseMs: limits.leaseMsDefault,
+  heartbeatMs: limits.leaseHeartbeatMsDefault,
+  marginMs: limits.leaseMarginMsDefault,
+};
+
+/** What a lease keeper stands on. */
+export interface LeaseKeeperOptions {
+  readonly runtime: Runtime;
+  readonly coordinator: CoordinatorClient;
+  readonly network: HeartbeatNetwork;
+  readonly shares: ReadonlyMap<string, Vfs>;
+  /** How the node registers itself; the incarnation is filled in. */
+  readonly node: v1.INodeRecord & { readonly name: string };
+  /** The next incarnation, higher than `above` and durable before it is answered: never the same twice. */
+  readonly nextIncarnation: (above?: number) => Promise<number>;
+  readonly lease?: LeaseTimes;
+  /** Of the secret with which this process's companion may report its end; absent: it has none. */
+  readonly endDigest?: Uint8Array;
+  /** Why this node may not serve for now; empty when it may. Asked before each heartbeat and before it registers first. */
+  readonly unserved?: () => string;
+  /** Whether anybody has a session here. Absent: somebody may. */
+  readonly inUse?: () => boolean;
+  /** Called once the node is registered, at the start and after each new registration. */
+  readonly onRegistered: () => void | Promise<void>;
+}
+
+/** Shares that do not answer at this node. */
+interface Stall {
+  readonly shares: readonly string[];
+  /** The first heartbeat that named them. */
+  readonly fromSequence: number;
+  /** Another node has said that one of them answers there, or is too old to say. */
+  isOwn: boolean;
+}
+
+const MEMBERS_EVERY_MS = 2000;
+const RETRY_MS = 200;
+/** Heartbeats that come so much later than planned, several in a row, are not sent: the event loop is stuck. */
+const LATE_MS = 500;
+const LATE_IN_A_ROW_MAX = 3;
+
+/**
+ * Keeps this node's lease: registers the node, sends heartbeats to all coordinators, and knows until when a majority has
+ * promised not to declare it down. Heartbeats stop while the event loop is stuck, or while a share does not answer here and
+ * does at another node. Where it hangs for all, a failover would cure nothing and stop the other shares. An incarnation that
+ * a majority has revoked is given up; the node registers a new one.
+ */
+export class LeaseKeeper implements NodeLease {
+  private readonly times: LeaseTimes;
+  private readonly canaries: Canary[];
+  private readonly listeners = new Set<() => void>();
+  private term: LeaseTerm;
+  private present = 0;
+  private beat: Timer | null = null;
+  private membersTimer: Timer | null = null;
+  private plannedMs = 0;
+  private lateInARow = 0;
+  private renewing = false;
+  private coordinators: readonly string[] = [];
+  private stopped = false;
+  private stall: Stall | null = null;
+
+  constructor(private readonly env: LeaseKeeperOptions) {
+    this.times = env.lease ?? TIMES;
+    this.term = new LeaseTerm(this.times.leaseMs, this.times.marginMs);
+    this.canaries = [...env.shares].map(
+      ([share, vfs]) => new Canary(env.runtime, env.node.name, share, vfs, env.inUse),
+    );
+    env.network.onResponse((coordinator, response) => this.answered(coordinator, response));
+  }
+
+  get incarnation(): number {
+    return this.present;
+  }
+
+  leftMs(): number {
+    return this.term.leftMs(this.env.runtime.clock.monotonicMs());
+  }
+
+  onLost(listener: () => void): () => void {
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
+  }
+
+  /** Registers the node and begins to beat. Resolves once it is registered; the lease follows with the first answers. */
+  async start(): Promise<void> {
+    for (const canary of this.canaries) canary.start();
+    // Beating begins before the registration is in the log: from then on coordinators count the silence.
+    this.plannedMs = this.env.runtime.clock.monotonicMs();
+    this.tick();
+    // Registered and not beating it would be given sessions, and be declared down with them.
+    while (!this.stopped && this.unserved !== "") await sleep(this.env.runtime.scheduler, RETRY_MS);
+    if (!this.stopped) await this.register();
+  }
+
+  /** Asks for nothing any more. The network is its owner's to close. */
+  stop(): void {
+    this.stopped = true;
+    this.beat?.cancel();
+    this.membersTimer?.cancel();
+    for (const canary of this.canaries) canary.stop();
+  }
+
+  /** A majority has revoked the present incarnation, says the leader: a node that sends no heartbeats learns it no other way. */
+  revoked(): void {
+    if (!this.renewing && !this.stopped) this.renew();
+  }
+
+  /** Why no heartbeat is sent at present; empty when one is. For health checks. */
+  get withheld(): string {
+    if (this.unserved !== "") return this.unserved;
+    const isShared = this.stall?.isOwn === false && this.leftMs() > 0;
+    if (!isShared && this.canaries.some((canary) => !canary.healthy)) return "a share does not answer";
+    if (this.lateInARow >= LATE_IN_A_ROW_MAX) return "the event loop is stuck";
+    return "";
+  }
+
+  /** For an operator: each share that does not answer. */
+  get doubts(): string[] {
+    const kept = this.withheld === "" ? "; no other node does better, so calls wait here" : "";
+    return this.canaries
+      .filter((canary) => !canary.healthy && this.unserved === "")
+      .map(({ share, failure }) =>
+        failure === ""
+          ? `share ${share}: its storage hangs${kept}`
+          : `share ${share}: its mount fails (${failure})${kept}: check the storage, and mount it again`,
+      );
+  }
+
+  /** For a node whose shares stall: true unless this one could serve one of them. */
+  stalledToo(shares: readonly string[]): boolean {
+    const proven = this.canaries.filter((canary) => shares.includes(canary.share) && canary.proves());
+    return proven.length === 0 || this.leftMs() <= 0;
+  }
+
+  /** A share was mounted again. Descriptors and unsynced writes of the old mount end with this incarnation. */
+  remounted(): void {
+    if (this.present > 0) this.revoked();
+  }
+
+  private get unserved(): string {
+    return this.env.unserved?.() ?? "";
+  }
+
+  private async register(): Promise<void> {
+    this.present = await this.env.nextIncarnation();
+    this.term = new LeaseTerm(this.times.leaseMs, this.times.marginMs, this.term.lastSequence);
+    this.renewing = false;
+    await this.loadMembers();
+    for (let told = ""; ; ) {
+      const result = await this.env.coordinator.execute({
+        registerNode: { node: { ...this.env.node, incarnation: this.present } },
+      });
+      if (!result.error) break;
+      if (this.stopped) throw HoldfastError.fromDetail(result.error);
+      const error = result.error.message ?? "";
+      if (error !== told) this.env.runtime.log.warn({ error }, "registration is not possible yet");
+      told = error;
+      await sleep(this.env.runtime.scheduler, RETRY_MS);
+      await this.passFormerDisk();
+    }
+    await this.loadMembers();
+    await this.env.onRegistered();
+  }
+
+  /** A new disk counts from one, and the cluster knows the node by the last one's number: once that has ended, it goes on from there. */
+  private async passFormerDisk(): Promise<void> {
+    const { nodes } = await this.env.coordinator.query({ stale: true, nodes: {} });
+    const known = (nodes ?? []).find(({ name }) => name === this.env.node.name);
+    const incarnation = Number(known?.incarnation ?? 0);
+    if (known?.status === v1.NodeStatus.NODE_DOWN && incarnation >= this.present)
+      this.present = await this.env.nextIncarnation(incarnation);
+  }
+
+  private tick(): void {
+    if (this.stopped) return;
+    const { clock, scheduler } = this.env.runtime;
+    const now = clock.monotonicMs();
+    const late = now - this.plannedMs > LATE_MS;
+    this.lateInARow = late ? this.lateInARow + 1 : 0;
+    if (this.present > 0 && !this.renewing && this.withheld === "") this.send(now);
+    const pauseMs = this.pauseMs();
+    this.plannedMs = now + pauseMs;
+    this.beat = scheduler.after(pauseMs, () => this.tick(), "routine");
+  }
+
+  /** A node without sessions asks as rarely as a lease bears: three times in each. It has one when a client comes. */
+  private pauseMs(): number {
+    const { leaseMs, marginMs, heartbeatMs } = this.times;
+    return this.env.inUse?.() === false ? Math.floor((leaseMs - marginMs) / 3) : heartbeatMs;
+  }
+
+  private send(nowMs: number): void {
+    const sequence = this.term.sent(nowMs);
+    const shares = this.canaries.filter((canary) => canary.stalled).map(({ share }) => share);
+    if (shares.length === 0) this.stall = null;
+    else if (shares.join("/") !== this.stall?.shares.join("/"))
+      this.stall = { shares, fromSequence: sequence, isOwn: false };
+    for (const name of this.coordinators)
+      this.env.network.send(name, {
+        node: this.env.node.name,
+        incarnation: this.present,
+        sequence,
+        leaseMs: this.times.leaseMs,
+        ...(shares.length === 0 ? {} : { stalledShares: shares }),
+        ...(this.env.endDigest === undefined ? {} : { endDigest: this.env.endDigest }),
+      });
+  }
+
+  private answered(coordinator: string, response: v1.IHeartbeatResponse): void {
+    if (this.renewing || this.stopped) return;
+    if (this.stall !== null && (response.sequence ?? 0) >= this.stall.fromSequence && !response.stalledToo)
+      this.stall.isOwn = true;
+    this.term.reported(coordinator, response.sequence ?? 0, response.coordinators ?? 0);
+    if (response.granted) this.term.granted(coordinator, response.sequence ?? 0);
+    else if (response.error?.code === ErrorCode.LEASE_LOST) {
+      const refused = this.term.refusedBy(coordinator, response.sequence ?? 0);
+      if (refused === "by a majority" || (refused === "by some" && this.leftMs() <= 0)) this.renew();
+    }
+  }
+
+  // No majority will promise anything to this incarnation again: whatever it owned is others' by now or soon. Or it lives
+  // but cannot hold its lease: of three coordinators one has revoked it in some stall, which is for good, and then another
+  // dies. No majority declares it down, none will promise, and its sessions would wait for the dead one's return.
+  private renew(): void {
+    this.renewing = true;
+    this.env.runtime.log.warn(
+      { incarnation: this.present },
+      "this incarnation was revoked; registering anew",
+    );
+    for (const listener of [...this.listeners]) listener();
+    void this.registerAgain();
+  }
+
+  private async registerAgain(): Promise<void> {
+    while (!this.stopped) {
+      try {
+        return await this.register();
+      } catch (error) {
+        this.env.runtime.log.warn({ error: String(error) }, "registration failed");
+        await sleep(this.env.runtime.scheduler, RETRY_MS);
+      }
+    }
+  }
+
+  private async loadMembers(): Promise<void> {
+    const answer = await this.env.coordinator.query({ stale: true, cluster: {} });
+    const voters = (answer.members ?? []).filter((member) => !member.learner);
+    if (!answer.error && voters.length > 0) {
+      this.coordinators = voters.map((member) => member.name ?? "");
+      this.env.network.setCoordinators(
+        voters.map((member) => ({ name: member.name ?? "", address: member.grpcAddress ?? "" })),
+      );
+      this.term.setMembers(this.coordinators);
+    }
+    this.membersTimer?.cancel();
+    if (this.stopped) return;
+    // The first node of a fresh cluster may register before the members are in the state. It has one lease time to find
+    // the coordinators, or it is declared down right after its start.
+    const pauseMs = this.coordinators.length === 0 ? RETRY_MS : MEMBERS_EVERY_MS;
+    this.membersTimer = this.env.runtime.scheduler.after(pauseMs, () => void this.loadMembers(), "routine");
+  }
+}

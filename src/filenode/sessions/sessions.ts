@@ -1,0 +1,170 @@
+import { Signal } from "../../runtime/signal.js";
+import type { v1 } from "../../wire/index.js";
+import type { FileChannel } from "../api.js";
+import type { Vfs, VfsFile } from "../../vfs/api.js";
+import type { Orphans } from "../calls/orphans.js";
+import { ChannelSequence } from "./channel-sequence.js";
+import type { FolderHold } from "../files/delegations.js";
+import { idKey } from "../ids.js";
+import type { OpenFile } from "../files/open-file.js";
+import type { WritePipe } from "../files/write-pipe.js";
+
+/** A connection of a session's client. */
+export interface SessionChannel extends FileChannel {
+  notify(response: v1.IFileResponse): void;
+  /** Files that are read in passing, by the id that stands for a handle. */
+  readonly passing: Map<string, PassingRead>;
+}
+
+/** A file that is open to be read, with nothing of it on record. */
+export interface PassingRead {
+  /** For an ordinary open of it. */
+  readonly request: v1.IOpenRequest;
+  readonly path: string;
+  readonly fileId: string;
+  readonly file: VfsFile;
+  readonly running: Running;
+  /** An ordinary handle in its place, since another client came that has to be asked. */
+  recorded: Promise<v1.IHandleId> | null;
+}
+
+/** Counts calls under way; one can wait until there are none. */
+export class Running {
+  private count = 0;
+  private readonly ended = new Signal();
+
+  begin(): void {
+    this.count += 1;
+  }
+
+  end(): void {
+    this.count -= 1;
+    if (this.count === 0) this.ended.fire();
+  }
+
+  get idle(): boolean {
+    return this.count === 0;
+  }
+
+  /** Resolves once nothing is under way. */
+  async drained(): Promise<void> {
+    while (this.count > 0) await this.ended.next();
+  }
+}
+
+/** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
+export class OpenHandle {
+  readonly key: string;
+  /** First use is recorded once; later ones wait for the same answer (semantics.md A4). */
+  use: Promise<void> | null = null;
+  /** The descriptor, opened at the first I/O. */
+  file: Promise<VfsFile> | null = null;
+  readonly sequence: ChannelSequence;
+  /** The latest sequence that is on record. */
+  recordedSequence: number;
+  /** Revision of the latest answer to a lock call on it. */
+  locksRevision = 0;
+  readonly running = new Running();
+  pipe: WritePipe | null = null;
+  closed = false;
+  /** Closes of it that are under way: nothing new begins, or it would land after others have the file. */
+  closing = 0;
+  /** One of them is in the name of an operator. */
+  forced = false;
+  /** When its last write ended here, on the monotonic clock. */
+  wroteMs = Number.NEGATIVE_INFINITY;
+  /** This node has served it since it was opened, and so knows whether anything was written through it. */
+  sinceOpen = false;
+  /** Under which it was made and opened. */
+  hold: FolderHold | null = null;
+
+  constructor(
+    readonly session: OwnedSession,
+    public record: v1.IHandleRecord,
+    readonly vfs: Vfs,
+    readonly openFile: OpenFile,
+  ) {
+    this.key = idKey(record.id);
+    this.recordedSequence = record.channelSequence ?? 0;
+    this.sequence = new ChannelSequence(this.recordedSequence);
+  }
+
+  /** Nothing of it is on record. */
+  get isHeld(): boolean {
+    return this.hold?.handles.has(this) ?? false;
+  }
+
+  get path(): string {
+    return this.record.path ?? "";
+  }
+
+  get share(): string {
+    return this.record.share ?? "";
+  }
+
+  /** True when nothing was written through it at any node; false may also mean that it is unknown. */
+  get unmodified(): boolean {
+    return this.sinceOpen && !this.openFile.writers.has(this);
+  }
+
+  get access(): number {
+    return this.record.grantedAccess ?? 0;
+  }
+}
+
+/** A session that this node owns, under one epoch. A change of epoch makes another object. */
+export class OwnedSession {
+  readonly handles = new Map<string, OpenHandle>();
+  /** Resolves when what was inherited is resolved: before that the session cannot be used (semantics.md C5). */
+  ready: Promise<void> = Promise.resolve();
+  /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is away. */
+  readonly channels = new Set<SessionChannel>();
+  readonly running = new Running();
+  /** Ends of it by its client that are under way: nothing new begins. */
+  ending = 0;
+  /** Operation that is about to move the session away; empty: none. New calls are refused meanwhile. */
+  frozenBy = "";
+  /** Of the client that opened it here. Below cluster level 4 the record has none. */
+  login = "";
+  /** It has sent content ahead of a name here. */
+  staged = false;
+  /** Set when this node is not the owner any more. */
+  gone = false;
+  /** The latest connection of its client; zero once the session is ended for another one: then that is not taken up. */
+  connection: number;
+  /** Handles that an operator closes before their client has them back: they are not taken up. */
+  readonly refused = new Set<string>();
+  /** What its client left in earlier sessions, if it has asked for that to be closed. */
+  orphans: Orphans | null = null;
+
+  constructor(
+    public record: v1.ISessionRecord,
+    readonly node: string,
+    readonly nodeIncarnation: number,
+  ) {
+    this.connection = record.connection ?? 0;
+  }
+
+  get id(): number {
+    return this.record.id ?? 0;
+  }
+
+  get epoch(): number {
+    return this.record.epoch ?? 0;
+  }
+
+  /** Tells its client what it has not asked for. */
+  notify(notice: v1.INotice): void {
+    for (const channel of this.channels) channel.notify({ id: 0, notice });
+  }
+
+  /** Goes with every command: refused by the state unless all of it is current. */
+  fence(): v1.IFence {
+    return {
+      sessionId: this.id,
+      epoch: this.epoch,
+      node: this.node,
+      nodeIncarnation: this.nodeIncarnation,
+    };
+  }
+}

@@ -1,0 +1,44 @@
+import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
+import { v1 } from "../../wire/index.js";
+import { sameBytes } from "../../wire/same-bytes.js";
+import type { NodeCore } from "../core.js";
+
+/**
+ * A client of single calls notices only with its next one that its node has died, and until then its handles would keep everybody
+ * out. So the protocol of such clients is asked to take them up for it.
+ */
+export async function unattended(core: NodeCore, sessionId: number): Promise<void> {
+  const { sessions, handles, leases } = await core.options.coordinator.query({ sessionId });
+  const session = sessions?.[0];
+  if (session === undefined || session.connected || !core.owns(session)) return;
+  const context: v1.ICallContext = {
+    sessionId,
+    clientGuid: session.clientGuid ?? null,
+    resumeToken: session.resumeToken ?? null,
+    channelSequence: session.channelSequence ?? 0,
+    protocolVersion: FILE_PROTOCOL_VERSION,
+  };
+  const reconnects = (handles ?? [])
+    .filter(({ state, kind }) => state === v1.HandleState.HANDLE_OPEN && kind !== v1.HandleKind.PLAIN)
+    .map((handle) => reconnectOf(handle, leases ?? []));
+  core.onUnattended(
+    { principal: session.principal ?? "", address: "", singleCalls: true },
+    { resume: { context }, reconnects },
+  );
+}
+
+function reconnectOf(handle: v1.IHandleRecord, leases: readonly v1.ILeaseRecord[]): v1.IReconnectRequest {
+  const {
+    key = null,
+    state = 0,
+    epoch = 0,
+    version = 0,
+  } = leases.find((lease) => lease.key?.length && sameBytes(lease.key, handle.leaseKey)) ?? {};
+  return {
+    handleId: handle.id ?? null,
+    createGuid: handle.createGuid ?? null,
+    persistent: handle.kind === v1.HandleKind.PERSISTENT,
+    path: handle.path ?? "",
+    lease: key === null ? null : { key, state: state ?? 0, epoch: epoch ?? 0, version: version ?? 0 },
+  };
+}

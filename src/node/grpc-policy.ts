@@ -1,0 +1,18 @@
+import type { Policy } from "../access/subject.js";
+import type { Replica } from "../replica/api.js";
+import type { NodeConfig } from "./config.js";
+import type { Rights } from "./rights.js";
+
+/** Who is who at this node. Without `tls.operators` every certificate is an operator's. */
+export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, rights: Rights): Policy {
+  const shares = new Set(config.shares.map(({ name }) => name));
+  return {
+    isMember(name) {
+      for (const member of replica.state.members()) if (member.name === name) return true;
+      return false;
+    },
+    isConfigured: (name) => config.cluster.members.some((member) => member.name === name),
+    isOperator: (name) => rights.operators?.includes(name) ?? true,
+    mayUse: (principal, share) => shares.has(share) && rights.rightOf(principal, share) !== "none",
+  };
+}

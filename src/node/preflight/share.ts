@@ -1,0 +1,103 @@
+import { readFile } from "node:fs/promises";
+import { ensureEffectsFolder } from "../../vfs/names.js";
+import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { readIdentities } from "../../vfs/shares/identity.js";
+import { type Mount, mayCache, mountAdvice, mountProblem, mountWith } from "../../vfs/shares/mounts.js";
+import { watchOthers } from "../../vfs/shares/watch-others.js";
+import { sambaAclRefusal } from "../../vfs/shares/samba-acls.js";
+import { tryStorage } from "../../vfs/shares/trial.js";
+import { PosixVfs } from "../../vfs/posix-vfs.js";
+import { liveScheduler } from "../../runtime/live-scheduler.js";
+import type { NodeConfig } from "../config.js";
+import { checkContent } from "./share-content.js";
+
+/** What was found out about one thing. `warn`: it works, and something is not as it should be. */
+export interface Finding {
+  readonly check: string;
+  readonly result: "ok" | "warn" | "fail";
+  readonly text: string;
+}
+
+/** Each host leaves a file with its node's name: a host that sees those of the others has the same share. */
+const MARK = "checked-";
+
+/** Whether a share is there, can do what is needed, and is the one that other hosts have. */
+export async function checkShare(
+  config: NodeConfig,
+  share: NodeConfig["shares"][number],
+): Promise<Finding[]> {
+  const check = `share ${share.name}`;
+  const found = (result: Finding["result"], text: string): Finding => ({ check, result, text });
+  let vfs: PosixVfs;
+  try {
+    vfs = await PosixVfs.open(share.path);
+  } catch (error) {
+    return [found("fail", `${share.path}: ${(error as Error).message}`)];
+  }
+  try {
+    const fitness = await tryStorage(vfs, config.name);
+    if (fitness === "full") return [found("fail", `${share.path} has no room`)];
+    if (!fitness.fit) return [found("fail", `${share.path}: ${fitness.why}`)];
+    const { mountId } = await vfs.place();
+    const mount = mountWith(await readFile("/proc/self/mountinfo", "utf8").catch(() => ""), mountId);
+    const findings = [found(...(await coherence(vfs, mount, config, share)))];
+    const others = await meet(vfs, config);
+    const [owner] = (await readIdentities(vfs)).filter(
+      ({ clusterName }) => clusterName !== config.cluster.id,
+    );
+    if (owner !== undefined) findings.push(found("fail", `it belongs to cluster ${owner.clusterName}`));
+    if (others.missing.length === 0) findings.push(found("ok", "all members have the same share"));
+    else
+      findings.push(
+        found(
+          "warn",
+          `nothing of ${others.missing.join(" and ")} is seen here: run this on their hosts, too; if you have, it is not the same share`,
+        ),
+      );
+    const acls = share.acceptSambaAcls ? "" : await sambaAclRefusal(share.path);
+    if (acls !== "") findings.push(found("fail", acls));
+    return [...findings, ...(await checkContent(check, share.path))];
+  } catch (error) {
+    return [found("fail", `${share.path}: ${(error as Error).message}`)];
+  } finally {
+    await vfs.close();
+  }
+}
+
+/** One host cannot test this alone: it needs a node that runs on another. */
+async function coherence(
+  vfs: PosixVfs,
+  mount: Mount | null,
+  { name, cluster }: NodeConfig,
+  share: NodeConfig["shares"][number],
+): Promise<[Finding["result"], string]> {
+  const others = cluster.members.map((member) => member.name).filter((each) => each !== name);
+  const bad = share.acceptIncoherent || others.length === 0 ? "warn" : "fail";
+  const caches = mount === null ? "" : mountProblem(mount);
+  if (caches !== "") return [bad, caches];
+  const { timely, late } = await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []);
+  if (late.length > 0)
+    return [
+      bad,
+      `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`,
+    ];
+  const fit = `${share.path} can do all that is needed`;
+  if (timely.length > 0) return ["ok", `${fit}, and shows the writes of ${timely.join(", ")} at once`];
+  const isUntested = others.length > 0 && mount !== null && mayCache(mount);
+  return ["ok", isUntested ? `${fit}; coherence is tested once another node runs` : fit];
+}
+
+/** A cache that expires just as a count changes passes one watch. */
+async function watchTwice(vfs: PosixVfs, names: readonly string[]): ReturnType<typeof watchOthers> {
+  const first = await watchOthers(vfs, names, liveScheduler);
+  return first.late.length > 0 ? first : watchOthers(vfs, first.timely, liveScheduler);
+}
+
+async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {
+  await ensureEffectsFolder(vfs);
+  const own = `${EFFECTS_FOLDER}/${MARK}${name}`;
+  if ((await vfs.stat(own)) === null) await (await vfs.create(own)).close();
+  const { names } = await vfs.list(EFFECTS_FOLDER, MARK, 100);
+  const met = new Set(names.map((each) => each.slice(MARK.length)));
+  return { missing: cluster.members.map((member) => member.name).filter((each) => !met.has(each)) };
+}

@@ -1,0 +1,158 @@
+import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
+import type { Socket } from "node:net";
+import { fileURLToPath } from "node:url";
+import type { Server, ServiceDefinition, UntypedServiceImplementation } from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
+import { ReflectionService } from "@grpc/reflection";
+import { HealthImplementation } from "grpc-health-check";
+import { realScheduler } from "../../runtime/index.js";
+import { within } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { toServiceError } from "../../wire/grpc-errors.js";
+import { SingleCall, StreamedCall } from "./calls.js";
+import { type ConnectionLimits, Connections, type MakeTlsServer } from "./connections.js";
+import { DirectCall } from "./tcp-call.js";
+import { type Caller, type Method, refuseCall } from "./exchange.js";
+import type { RpcGuard } from "./guard.js";
+import { Listeners } from "../listeners.js";
+
+/** What members say to each other, and to the coordinators among them. */
+const AMONG_MEMBERS = ["/holdfast.v1.Peer/", "/holdfast.v1.Coordinator/Heartbeat"];
+
+/** At the end connections get this long to close in order: last answers are on their way, and not everybody hangs up. */
+const LAST_WORDS_MS = 200;
+
+interface ServerSettings {
+  readonly name: string;
+  readonly listen: { readonly grpc: string };
+  readonly options: ConnectionLimits;
+}
+
+/** One service with its handlers. */
+export interface HostedService {
+  readonly name: string;
+  readonly definition: ServiceDefinition;
+  readonly handlers: UntypedServiceImplementation;
+}
+
+/** The gRPC side of a node: all services on one port, with health and reflection. */
+export class GrpcServer {
+  private readonly methods = new Map<string, Method>();
+  private readonly streams = new Set<StreamedCall>();
+  /** Each with the promise that its socket closes. */
+  private readonly direct = new Map<DirectCall, Promise<void>>();
+  private singleCalls = 0;
+  /** The last call with a single answer is answered. */
+  private quiet: () => void = () => {};
+  private readonly health = new HealthImplementation({ "": "NOT_SERVING" });
+  private readonly names: string[] = [];
+  private readonly connections: Connections;
+  private readonly listeners = new Listeners("gRPC");
+  private guard: RpcGuard | undefined;
+
+  constructor(
+    private readonly config: ServerSettings,
+    makeTlsServer?: MakeTlsServer,
+  ) {
+    this.connections = new Connections(
+      makeTlsServer,
+      config.options,
+      (stream, headers, caller) => this.call(stream, headers, caller),
+      (socket, caller) => this.directCall(socket, caller),
+    );
+    // All that these ask of a server of grpc-js is to take a service.
+    const taking = {
+      addService: (definition: ServiceDefinition, handlers: UntypedServiceImplementation) =>
+        this.addMethods(definition, handlers),
+    } as unknown as Server;
+    this.health.addToServer(taking);
+    new ReflectionService(loadContracts()).addToServer(taking);
+  }
+
+  add(service: HostedService): void {
+    this.addMethods(service.definition, service.handlers);
+    this.names.push(`holdfast.v1.${service.name}`);
+    this.health.setStatus(`holdfast.v1.${service.name}`, "NOT_SERVING");
+  }
+
+  /** What grpc.health.v1 says, for the node and for each of its services. */
+  setServing(serving: boolean): void {
+    for (const name of ["", ...this.names]) this.health.setStatus(name, serving ? "SERVING" : "NOT_SERVING");
+  }
+
+  /** Listens on the configured address; answers the port. Every call passes `guard` first. */
+  listen(guard?: RpcGuard): Promise<number> {
+    this.guard = guard;
+    return this.listeners.listen(this.config.listen.grpc, (socket) => this.connections.add(socket));
+  }
+
+  /** Sends clients away: their streams end with the reason, while members go on talking to each other. */
+  dismissClients(): void {
+    this.endStreams((path) => !AMONG_MEMBERS.some((start) => path.startsWith(start)));
+  }
+
+  /** Takes no new connections, waits up to `graceMs` for calls that run, ends the streams, and closes what is left. */
+  async close(graceMs: number): Promise<void> {
+    this.listeners.close();
+    await within(realScheduler, graceMs, this.answered());
+    this.endStreams(() => true);
+    const closed = Promise.all([this.connections.close(), ...this.direct.values()]);
+    await within(realScheduler, LAST_WORDS_MS, closed);
+    this.listeners.cut();
+    await closed;
+  }
+
+  /** Handlers stand under the name of their method, or under the same with a small first letter. */
+  private addMethods(definition: ServiceDefinition, handlers: UntypedServiceImplementation): void {
+    for (const [name, method] of Object.entries(definition)) {
+      const own = (handlers[name] ?? handlers[method.originalName ?? ""]) as Method["handle"] | undefined;
+      if (own === undefined) continue;
+      const handle: Method["handle"] = (call, answer) =>
+        this.guard === undefined ? own(call, answer) : this.guard.serve(method.path, own, call, answer);
+      this.methods.set(method.path, { ...method, handle });
+    }
+  }
+
+  private call(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, caller: Caller): void {
+    const method = this.methods.get(headers[":path"] ?? "");
+    if (method === undefined || !headers["content-type"]?.startsWith("application/grpc"))
+      return refuseCall(stream, headers);
+    const incoming = { stream, headers, method, caller };
+    if (method.requestStream || method.responseStream) {
+      const call: StreamedCall = new StreamedCall(incoming, () => this.streams.delete(call));
+      this.streams.add(call);
+      call.begin();
+    } else {
+      this.singleCalls += 1;
+      new SingleCall(incoming, () => {
+        this.singleCalls -= 1;
+        if (this.singleCalls === 0) this.quiet();
+      }).begin();
+    }
+  }
+
+  private directCall(socket: Socket, caller: Caller): void {
+    const call = new DirectCall(socket, caller, this.methods, this.config.options.connectionSilenceMsMax);
+    this.direct.set(call, new Promise((resolve) => socket.on("close", () => resolve())));
+    socket.on("close", () => this.direct.delete(call));
+  }
+
+  private async answered(): Promise<void> {
+    if (this.singleCalls > 0) await new Promise<void>((resolve) => (this.quiet = resolve));
+  }
+
+  private endStreams(chosen: (path: string) => boolean): void {
+    const reason = new HoldfastError(ErrorCode.STOPPING, `${this.config.name} is stopping`);
+    for (const call of [...this.streams, ...this.direct.keys()])
+      if (chosen(call.method?.path ?? "")) call.finish(toServiceError(reason));
+  }
+}
+
+function loadContracts() {
+  const folder = fileURLToPath(new URL("../../../../proto/", import.meta.url));
+  const files = ["coordinator", "files", "witness", "admin", "raft"].map(
+    (name) => `holdfast/v1/${name}.proto`,
+  );
+  // Under the names that stand in the files: a client that has only reflection shall write what the documentation says.
+  return loadSync(files, { includeDirs: [folder], longs: String, keepCase: true });
+}

@@ -1,0 +1,103 @@
+import type { Socket } from "node:net";
+import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import { DirectLine, GREETING, PULSE_MS } from "../tcp-stream.js";
+import { HoldfastError } from "../../wire/errors.js";
+import { fromServiceError } from "../../wire/grpc-errors.js";
+import { type Carrier, MessageStream } from "./calls.js";
+import { type Caller, type Ending, invalid, type Method, unknownMethod } from "./exchange.js";
+
+/** No caller has a node show more often that it lives. */
+const PULSE_MS_MIN = 100;
+/** Of the first message, which names the method. */
+const OPENING_BYTES_MAX = 256;
+
+/** The node's side of a call on a direct line. Its handler cannot tell it from one over HTTP/2. */
+export class DirectCall implements Carrier {
+  readonly metadata = new Metadata();
+  /** Undefined until the caller has named it. */
+  method: Method | undefined;
+  private readonly messages: MessageStream = new MessageStream(this, true);
+  private readonly line: DirectLine;
+  private over = false;
+
+  /** The caller's greeting has been read. */
+  constructor(
+    private readonly socket: Socket,
+    private readonly caller: Caller,
+    private readonly methods: ReadonlyMap<string, Method>,
+    private readonly silenceMsMax: number,
+  ) {
+    this.line = new DirectLine(socket, {
+      onMessage: (bytes) => (this.method ? this.received(this.method, bytes) : this.open(bytes)),
+      onEnd: () => this.messages.push(null),
+      onMalformed: (why) => this.end(why),
+    });
+    this.line.keepAlive(PULSE_MS, silenceMsMax);
+    socket.on("data", (data: Buffer) => this.line.take(data));
+    socket.on("end", () => socket.destroy());
+    socket.on("close", () => this.end(null));
+    socket.write(GREETING);
+    socket.resume();
+  }
+
+  getDeadline(): number {
+    return Infinity;
+  }
+
+  getPeer(): string {
+    return this.caller.address;
+  }
+
+  getAuthContext(): object {
+    return this.caller.proven;
+  }
+
+  read(): void {
+    if (this.socket.isPaused()) this.socket.resume();
+  }
+
+  send(message: unknown, sent: () => void): void {
+    if (this.over || this.method === undefined) return;
+    let bytes: Buffer;
+    try {
+      bytes = this.method.responseSerialize(message);
+    } catch (error) {
+      return this.end(HoldfastError.from(error));
+    }
+    if (this.line.send(bytes)) sent();
+    else this.socket.once("drain", sent);
+  }
+
+  finish(ending?: Ending): void {
+    this.end(
+      ending === undefined || ending.code === status.OK ? null : fromServiceError(ending as ServiceError),
+    );
+  }
+
+  private open(bytes: Buffer): void {
+    const [path = "", pulse] = bytes.toString("utf8", 0, OPENING_BYTES_MAX).split(" ");
+    const method = this.methods.get(path);
+    if (!method?.requestStream || !method.responseStream) return this.end(unknownMethod(path));
+    if (Number(pulse) < PULSE_MS)
+      this.line.keepAlive(Math.max(PULSE_MS_MIN, Number(pulse)), this.silenceMsMax);
+    this.method = method;
+    method.handle(this.messages);
+  }
+
+  private received(method: Method, bytes: Buffer): void {
+    let message: unknown;
+    try {
+      message = method.requestDeserialize(bytes);
+    } catch (error) {
+      return this.end(invalid(`a request is not a message of its type: ${(error as Error).message}`));
+    }
+    if (!this.messages.deliver(message) && !this.over) this.socket.pause();
+  }
+
+  private end(error: HoldfastError | null): void {
+    if (this.over) return;
+    this.over = true;
+    this.line.end(error);
+    this.messages.over();
+  }
+}

@@ -1,0 +1,175 @@
+import { EventEmitter } from "node:events";
+import { connect, isIP, type OnReadOpts, type Socket } from "node:net";
+import { checkServerIdentity, connect as connectTls, type SecureContext } from "node:tls";
+import { parseAddress } from "../wire/address.js";
+import type { ChannelSecurity } from "../wire/channels.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { toServiceError } from "../wire/grpc-errors.js";
+import { ANSWER_BYTES_MAX } from "./messages.js";
+import { DIRECT_ALPN, DirectLine, GREETING, PULSE_MS } from "./tcp-stream.js";
+import { timerDelay } from "../runtime/scheduler.js";
+
+/** The caller's side of a two-way call, of grpc-js or on a direct line. It emits "data", "drain", and "end" or "error". */
+export interface TwoWayCall<Out> extends EventEmitter {
+  /** False when the next had better wait for "drain". */
+  write(message: Out): boolean;
+  /** What was written still leaves. */
+  end(): void;
+  cancel(): void;
+}
+
+/** What is called. */
+export interface TwoWayMethod<Out> {
+  readonly path: string;
+  readonly requestSerialize: (message: Out) => Buffer;
+  readonly responseDeserialize: (bytes: Buffer) => unknown;
+}
+
+/** Where a line goes, and how long it waits. */
+export interface DirectTarget {
+  /** As people wrote it: certificates are held against it. */
+  readonly address: string;
+  /** One of its IP addresses, where the caller has looked them up. */
+  readonly dialled?: string;
+  readonly security: ChannelSecurity;
+  readonly connectMs: number;
+  /** Absent: the caller notices by itself when a node is silent. */
+  readonly silence?: { readonly pulseMs: number; readonly lateMsMax: number };
+  /** Gives the dial up. */
+  readonly signal: AbortSignal;
+}
+
+/** All lines read into it between messages, and copy what they keep before the next read. */
+const scratch = Buffer.allocUnsafeSlow(64 * 1024);
+
+/**
+ * Opens a call on a direct line. Null: what answers there knows none, as an older node or a proxy for gRPC, and is to be called by
+ * gRPC. Throws NOT_READY where no connection is taken, DEADLINE_EXCEEDED where nothing answers.
+ */
+export function dialDirect<Out>(
+  target: DirectTarget,
+  method: TwoWayMethod<Out>,
+): Promise<TwoWayCall<Out> | null> {
+  const { address, security, signal } = target;
+  const place = parseAddress(target.dialled ?? address);
+  return new Promise((resolve, reject) => {
+    const context = typeof security === "function" ? security.context?.() : undefined;
+    if (place === null || context === undefined) return resolve(null);
+    let call: DirectCall<Out> | null = null;
+    let greeted = 0;
+    let reached = false;
+    const settle = (outcome: DirectCall<Out> | HoldfastError | null) => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", giveUp);
+      if (call === null) socket.destroy();
+      if (outcome instanceof HoldfastError) reject(outcome);
+      else resolve(outcome);
+    };
+    const fail = (code: ErrorCode, why: string) => settle(new HoldfastError(code, why));
+    const giveUp = () => fail(ErrorCode.CANCELLED, "the network was closed");
+    const take = (data: Buffer) => {
+      if (call !== null) return call.line.take(data);
+      if (!data.equals(GREETING.subarray(greeted, greeted + data.length))) return settle(null);
+      greeted += data.length;
+      if (greeted === GREETING.length) settle((call = new DirectCall(socket, method, target.silence)));
+    };
+    const onread: OnReadOpts = {
+      buffer: () => call?.line.reader.room() ?? scratch,
+      callback(length, into) {
+        take((into as Buffer).subarray(0, length));
+        return true;
+      },
+    };
+    const socket = openSocket(place, parseAddress(address)?.host ?? address, context, onread);
+    const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, `no answer within ${target.connectMs} ms`);
+    const timer = setTimeout(late, timerDelay(target.connectMs));
+    signal.addEventListener("abort", giveUp);
+    // What breaks a socket also closes it.
+    socket.on("error", () => undefined);
+    socket.on("connect", () => (reached = true));
+    socket.on(context === null ? "connect" : "secureConnect", () => socket.write(GREETING));
+    socket.on("close", () =>
+      reached ? settle(null) : fail(ErrorCode.NOT_READY, "connection refused or unreachable"),
+    );
+    if (signal.aborted) giveUp();
+  });
+}
+
+function openSocket(
+  { host, port }: { readonly host: string; readonly port: number },
+  name: string,
+  secureContext: SecureContext | null,
+  onread: OnReadOpts,
+): Socket {
+  const options = { host, port, onread };
+  if (secureContext === null) return connect(options);
+  return connectTls({
+    ...options,
+    ...(isIP(name) ? {} : { servername: name }),
+    secureContext,
+    rejectUnauthorized: true,
+    ALPNProtocols: [DIRECT_ALPN, "h2"],
+    checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
+  });
+}
+
+class DirectCall<Out> extends EventEmitter implements TwoWayCall<Out> {
+  readonly line: DirectLine;
+  /** Null: it ended well. Undefined: neither side has ended it. */
+  private outcome: HoldfastError | null | undefined;
+
+  constructor(
+    private readonly socket: Socket,
+    private readonly method: TwoWayMethod<Out>,
+    { pulseMs, lateMsMax } = { pulseMs: PULSE_MS, lateMsMax: Infinity },
+  ) {
+    super();
+    const hangUp = (outcome: HoldfastError | null) => this.hangUp(outcome);
+    const onMessage = (bytes: Buffer) => this.received(bytes);
+    this.line = new DirectLine(socket, { onMessage, onEnd: hangUp, onMalformed: hangUp }, ANSWER_BYTES_MAX);
+    this.line.keepAlive(pulseMs, lateMsMax);
+    this.line.send(Buffer.from(`${method.path} ${pulseMs}`));
+    socket.on("drain", () => this.emit("drain"));
+    socket.on("end", () => socket.destroy());
+    socket.on("close", () => {
+      const lost = `the connection is lost: ${socket.errored?.message ?? "the other side hung up"}`;
+      if (this.outcome === null) this.emit("end");
+      else this.emit("error", toServiceError(this.outcome ?? new HoldfastError(ErrorCode.NOT_READY, lost)));
+    });
+  }
+
+  write(message: Out): boolean {
+    let bytes: Buffer;
+    try {
+      bytes = this.method.requestSerialize(message);
+    } catch (error) {
+      this.hangUp(HoldfastError.from(error));
+      return false;
+    }
+    return this.line.send(bytes);
+  }
+
+  end(): void {
+    this.outcome ??= null;
+    this.line.end(null);
+  }
+
+  cancel(): void {
+    this.hangUp(new HoldfastError(ErrorCode.CANCELLED, "cancelled by the caller"));
+  }
+
+  private received(bytes: Buffer): void {
+    let message: unknown;
+    try {
+      message = this.method.responseDeserialize(bytes);
+    } catch (error) {
+      return this.hangUp(HoldfastError.from(error));
+    }
+    this.emit("data", message);
+  }
+
+  private hangUp(outcome: HoldfastError | null): void {
+    if (!this.socket.destroyed) this.outcome = outcome;
+    this.socket.destroy();
+  }
+}

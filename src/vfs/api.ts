@@ -1,0 +1,123 @@
+/** Identity and size of something in a share. */
+export interface VfsStat {
+  /** Survives rename, differs after delete and create. */
+  readonly fileId: string;
+  readonly directory: boolean;
+  readonly size: number;
+  readonly modifiedMs: number;
+  /** Beyond the millisecond, in units of 100 ns. */
+  readonly modifiedTicks: number;
+  readonly createdMs: number;
+  readonly createdTicks: number;
+  readonly readOnly: boolean;
+  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, and of a folder read-only 1. Absent: none. */
+  readonly marks?: number;
+  /** The archive attribute of this file was cleared, and it has not changed since. */
+  readonly archived?: boolean;
+  readonly linkCount: number;
+  /** Permission bits as the storage keeps them. */
+  readonly mode: number;
+}
+
+/** Room where a share lies, in bytes. */
+export interface VfsSpace {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  /** Of the free ones, what this process may use. */
+  readonly availableBytes: number;
+}
+
+/** Reads of a file through this host's page cache, which does not learn of other hosts' writes. */
+export interface CachedReads {
+  read(offset: number, length: number): Promise<Uint8Array>;
+  /** Drops what is cached of the file. */
+  drop(): Promise<void>;
+}
+
+/** An open file of the share. Offsets are bytes. A read returns what any host has written before. */
+export interface VfsFile {
+  /** Only where `read` has to bypass the page cache for that. */
+  readonly cached?: CachedReads | undefined;
+  read(offset: number, length: number): Promise<Uint8Array>;
+  write(offset: number, data: Uint8Array): Promise<void>;
+  truncate(size: number): Promise<void>;
+  /** Durable with the next sync. */
+  setAttributes(attributes: FileAttributes): Promise<void>;
+  /** Data is on stable storage when it resolves. */
+  sync(): Promise<void>;
+  stat(): Promise<VfsStat>;
+  close(): Promise<void>;
+}
+
+/** How a file is opened. */
+export interface OpenOptions {
+  readonly write: boolean;
+  /** Called when the storage says that the open file is stale: only another open can help. */
+  readonly onStale?: () => void;
+}
+
+/**
+ * A share: a directory that all file nodes reach. Paths are relative, "/"-separated and already validated; no
+ * operation ever leaves the directory, symlinks that lead out included. Errors are HoldfastError with file statuses.
+ * Real files in production, memory with injected faults in the simulation.
+ */
+export interface Vfs {
+  /** Null when nothing stands there. Never follows a symlink out of the share. */
+  stat(path: string): Promise<VfsStat | null>;
+  open(path: string, options: OpenOptions): Promise<VfsFile>;
+  /** Creates `path` exclusively; fails with OBJECT_NAME_COLLISION. Durable only after `syncDirectory`. */
+  create(path: string): Promise<VfsFile>;
+  /** Hard link; fails with OBJECT_NAME_COLLISION when the target exists. */
+  link(from: string, to: string): Promise<void>;
+  /** Atomic; replaces what stands at `to`. */
+  rename(from: string, to: string): Promise<void>;
+  unlink(path: string): Promise<void>;
+  /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
+  makeDirectory(path: string, mode?: number): Promise<void>;
+  removeDirectory(path: string): Promise<void>;
+  /** The names behind `after`, sorted, at most `limit`. */
+  list(
+    path: string,
+    after: string,
+    limit: number,
+  ): Promise<{ readonly names: readonly string[]; readonly more: boolean }>;
+  /** All names of a folder in parts, in no order, without those that Holdfast keeps for itself. No part is large. */
+  names(path: string): AsyncIterable<readonly string[]>;
+  /** For people: the first few things in a folder that `names` leaves out since a share does not serve them. */
+  unlisted(path: string): Promise<readonly string[]>;
+  /** What stands under names of one folder, in their order; null: nothing any more, or nothing that a share serves. */
+  statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]>;
+  /** The names in the directory are on stable storage when it resolves. */
+  syncDirectory(path: string): Promise<void>;
+  /** Durable when it resolves. */
+  setAttributes(path: string, attributes: VfsAttributes): Promise<void>;
+  /** Gives `path` the owner, group, mode and ACL of what stands at `from`; false when it cannot have them all. */
+  adopt(path: string, from: string): Promise<boolean>;
+  /** A new file at `to` (COLLISION when something stands there) with the same content: shared blocks where the file system can. */
+  copy(from: string, to: string): Promise<void>;
+  space(): Promise<VfsSpace>;
+  /** The folder keeps its place until the answered function is called, so it need not be walked to each time. */
+  pin?(path: string): Promise<() => void>;
+}
+
+/** What an open file may get besides content; what is absent stays. */
+export interface FileAttributes {
+  /** Before 1970 it is below zero. */
+  readonly modifiedMs?: number;
+  readonly modifiedTicks?: number;
+  readonly accessedMs?: number;
+  readonly accessedTicks?: number;
+  readonly mode?: number;
+}
+
+/** What a client may set besides content; what is absent stays. */
+export interface VfsAttributes extends FileAttributes {
+  readonly readOnly?: boolean;
+  /** As in `VfsStat`; kept where the storage can. */
+  readonly marks?: number;
+  /** Kept where marks are. A new `modifiedMs` without it counts as a change of the file. */
+  readonly archived?: boolean;
+  /** Kept where marks are. */
+  readonly createdMs?: number;
+  readonly createdTicks?: number;
+}

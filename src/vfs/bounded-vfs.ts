@@ -1,0 +1,64 @@
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { NodeLease } from "../runtime/api.js";
+import type { Vfs, VfsStat } from "./api.js";
+import { interceptVfs, type VfsCall } from "./intercept.js";
+import { SharedSyncs } from "./shared-syncs.js";
+import type { Claim, ThreadBudget } from "./thread-budget.js";
+
+/** Calls on one file in the kernel at once. A file that hangs holds no more threads than this, however often clients retry. */
+const BY_NAME_MAX = 2;
+const ON_DESCRIPTORS_MAX = 4;
+
+/** What a bounded share stands on. */
+export interface Bounds {
+  readonly share: string;
+  readonly budget: ThreadBudget;
+  /** The group whose threads it uses at present. */
+  readonly group: () => string;
+  /** Null: its changes need no lease, being of the node's own files. */
+  readonly lease: Pick<NodeLease, "leftMs" | "incarnation"> | null;
+}
+
+/** A share whose calls wait in this process, not in the kernel, once too many of them hang. */
+export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): Vfs {
+  const claim = ({ path, isOpen }: Pick<VfsCall, "path" | "isOpen">): Claim => ({
+    group: group(),
+    lane: `${isOpen ? "open" : "name"} ${share}/${path}`,
+    laneMax: isOpen ? ON_DESCRIPTORS_MAX : BY_NAME_MAX,
+  });
+  const bounded = interceptVfs(vfs, (call, run) => {
+    if (call.kind !== "change" || lease === null) return budget.run(claim(call), run);
+    const { incarnation } = lease;
+    return budget.run(claim(call), (waited) => {
+      // The caller checked the lease before the wait. By now another node may own the file.
+      if (waited && (lease.leftMs() <= 0 || lease.incarnation !== incarnation))
+        throw new HoldfastError(
+          ErrorCode.LEASE_LOST,
+          `${call.path}: the node lease ended while the call waited`,
+          {
+            retryAfterMs: 100,
+          },
+        );
+      return run();
+    });
+  });
+  /** Stats that have not begun yet: later ones of the same path share them, so retries do not pile up. */
+  const waiting = new Map<string, Promise<VfsStat | null>>();
+  const syncs = new SharedSyncs();
+  return {
+    ...bounded,
+    syncDirectory: (path) => syncs.run(path, () => bounded.syncDirectory(path)),
+    stat(path) {
+      const shared = waiting.get(path);
+      if (shared !== undefined) return shared;
+      let begun = false;
+      const stat = budget.run(claim({ path, isOpen: false }), () => {
+        begun = true;
+        waiting.delete(path);
+        return vfs.stat(path);
+      });
+      if (!begun) waiting.set(path, stat);
+      return stat;
+    },
+  };
+}

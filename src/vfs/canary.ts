@@ -1,0 +1,132 @@
+import type { Runtime, Timer } from "../runtime/api.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { Vfs } from "./api.js";
+import { ABSENT, ensureEffectsFolder } from "./names.js";
+import { EFFECTS_FOLDER } from "./paths.js";
+
+/** How often the share is written to. */
+const EVERY_MS = 500;
+/** The same while the node has no sessions. */
+const UNUSED_EVERY_MS = 3000;
+/** When a write has been due for so long, the other nodes are asked how the share does there. */
+const STALLED_MS = 500;
+/** When a write has been due for so long, the share does not answer. */
+const LATE_MS_MAX = 1000;
+/**
+ * Timely writes in a row after which another node is told that the share answers here. After a stall that all nodes shared,
+ * the others have the time between the first and the last to recover too.
+ */
+const PROOF_WRITES = 3;
+/** A node whose share stalls asks with each heartbeat. After a pause this long, a question is about a new stall. */
+const ASKED_MS = 2000;
+
+/** Writes and syncs this node's own small file on a share. */
+export async function testWrite(vfs: Vfs, node: string, count: number): Promise<void> {
+  const path = `${EFFECTS_FOLDER}/canary-${node}`;
+  const file = await vfs.open(path, { write: true }).catch(async (error: unknown) => {
+    if (!(error instanceof HoldfastError && ABSENT.has(error.code))) throw error;
+    await ensureEffectsFolder(vfs);
+    return vfs.create(path);
+  });
+  try {
+    await file.write(0, new TextEncoder().encode(`${count}`.padStart(12)));
+    await file.sync();
+  } catch (error) {
+    // A full disk still answers. Writers get the error themselves.
+    if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DISK_FULL) throw error;
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * Makes a test write on a share again and again. A node whose mount hangs or fails must not renew its lease: it would keep
+ * its sessions from a node that can serve them.
+ */
+export class Canary {
+  /** Why the latest write failed; empty if it did not. */
+  failure = "";
+  private answeredMs = -Infinity;
+  /** When the last round ended well. */
+  private wellMs: number;
+  /** The first and the latest question of another node whose share stalls, and the timely writes begun since the first. */
+  private readonly asked = { firstMs: -Infinity, lastMs: -Infinity, timely: 0 };
+  private timer: Timer | null = null;
+  private stopped = false;
+  private count = 0;
+
+  constructor(
+    private readonly runtime: Runtime,
+    private readonly node: string,
+    readonly share: string,
+    private readonly vfs: Vfs,
+    private readonly inUse: () => boolean = () => true,
+  ) {
+    this.wellMs = runtime.clock.monotonicMs();
+  }
+
+  start(): void {
+    void this.round();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.timer?.cancel();
+  }
+
+  /** False when the share has not answered for too long. */
+  get healthy(): boolean {
+    return this.overdueMs <= LATE_MS_MAX;
+  }
+
+  /** True from a while before it is unhealthy. */
+  get stalled(): boolean {
+    return this.overdueMs > STALLED_MS;
+  }
+
+  /** For a node whose own mount stalls: whether the share has been answering here since it began to ask. */
+  proves(): boolean {
+    const { asked } = this;
+    const nowMs = this.runtime.clock.monotonicMs();
+    if (nowMs - asked.lastMs > ASKED_MS) Object.assign(asked, { firstMs: nowMs, timely: 0 });
+    asked.lastMs = nowMs;
+    return asked.timely >= PROOF_WRITES && !this.stalled;
+  }
+
+  private get overdueMs(): number {
+    return this.runtime.clock.monotonicMs() - this.wellMs - EVERY_MS;
+  }
+
+  private async round(): Promise<void> {
+    const { clock } = this.runtime;
+    const { asked } = this;
+    const beganMs = clock.monotonicMs();
+    try {
+      if (
+        beganMs - this.answeredMs >= UNUSED_EVERY_MS ||
+        beganMs - asked.lastMs <= ASKED_MS ||
+        this.inUse()
+      ) {
+        await testWrite(this.vfs, this.node, ++this.count);
+        this.answeredMs = clock.monotonicMs();
+        const isTimely = beganMs >= asked.firstMs && this.answeredMs - beganMs <= LATE_MS_MAX;
+        asked.timely = isTimely ? asked.timely + 1 : 0;
+      }
+      this.wellMs = clock.monotonicMs();
+      this.failure = "";
+    } catch (thrown) {
+      const { code, message } = HoldfastError.from(thrown);
+      // The part that looks for the share says why it is absent.
+      const isNews = code !== ErrorCode.SHARE_UNAVAILABLE && message !== this.failure;
+      this.runtime.log[isNews ? "warn" : "debug"](
+        { share: this.share, error: message },
+        "the share refused a test write",
+      );
+      this.answeredMs = -Infinity;
+      asked.timely = 0;
+      this.failure = message;
+    }
+    if (!this.stopped)
+      this.timer = this.runtime.scheduler.after(EVERY_MS, () => void this.round(), "routine");
+  }
+}

@@ -1,0 +1,107 @@
+import { constants } from "node:os";
+import { errnoOf } from "../wire/errno.js";
+import { callLater } from "./system-call.js";
+
+/** The most that Linux keeps in one attribute, and in the list of their names. */
+const BYTES_MAX = 65_536;
+
+/**
+ * The calls of xattr(7), which Node lacks. Names are bytes, written as Latin-1. Failures are thrown as `node:fs` throws them, with
+ * the errno's name in `code`. Storage without extended attributes has none to get, list or remove.
+ */
+export interface ExtendedAttributes {
+  /** Null: it has none of that name. */
+  get(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
+  /** The same without following a link. */
+  getOwn(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
+  /** The same again, for a worker thread. */
+  getOwnSync(path: string, name: string, bytesMax: number): Buffer | null;
+  list(path: string): Promise<string[]>;
+  set(path: string, name: string, value: Buffer): Promise<void>;
+  remove(path: string, name: string): Promise<void>;
+}
+
+let loaded: Promise<ExtendedAttributes | null> | undefined;
+
+/** Null where the optional package `koffi` is not installed. */
+export function extendedAttributes(): Promise<ExtendedAttributes | null> {
+  loaded ??= systemCalls().catch(() => null);
+  return loaded;
+}
+
+/** True for the failure of storage that keeps no such attribute. */
+export function isUnsupported(error: unknown): boolean {
+  return errnoOf(error) === "ENOTSUP" || errnoOf(error) === "ENOSYS";
+}
+
+/** Most files lack the attribute that is asked for: no Error is built for that. */
+const ABSENT: ReadonlySet<number> = new Set([
+  constants.errno.ENODATA,
+  constants.errno.ENOTSUP,
+  constants.errno.ENOSYS,
+]);
+
+/** `result` is a length, or minus the errno. */
+function filled(buffer: Buffer, result: number, call: string): Buffer | null {
+  if (result >= 0) return buffer.subarray(0, result);
+  if (ABSENT.has(-result)) return null;
+  throw systemError(-result, call);
+}
+
+function systemError(errno: number, call: string): Error {
+  const [code = `errno ${errno}`] =
+    Object.entries(constants.errno).find(([, value]) => value === errno) ?? [];
+  return Object.assign(new Error(`${code}: ${call}`), { code, errno: -errno });
+}
+
+async function systemCalls(): Promise<ExtendedAttributes> {
+  const { default: koffi } = await import("koffi");
+  const system = koffi.load(null);
+  const bind = (name: string, result: string, ...types: string[]) => {
+    const call = system.func(name, result, ["const char *", ...types]);
+    // errno is valid only inside koffi's callback.
+    const checked = {
+      async: (...args: unknown[]) => {
+        const done = args.pop() as (error: Error | null, result: number) => void;
+        call.async(...args, (error: Error | null, value: number) =>
+          done(error, value < 0 ? -koffi.errno() : value),
+        );
+      },
+    };
+    return { call, later: (...args: unknown[]) => callLater(checked, ...args) };
+  };
+  const get = bind("getxattr", "int64_t", "void *", "void *", "size_t");
+  const getOwn = bind("lgetxattr", "int64_t", "void *", "void *", "size_t");
+  const list = bind("listxattr", "int64_t", "void *", "size_t");
+  const set = bind("setxattr", "int", "void *", "void *", "size_t", "int");
+  const remove = bind("removexattr", "int", "void *");
+  const bytesOf = (name: string) => Buffer.from(`${name}\0`, "latin1");
+  const getBy =
+    ({ later }: typeof get) =>
+    async (path: string, name: string, bytesMax = BYTES_MAX) => {
+      const value = Buffer.alloc(bytesMax);
+      return filled(value, await later(path, bytesOf(name), value, bytesMax), "getxattr");
+    };
+  return {
+    get: getBy(get),
+    getOwn: getBy(getOwn),
+    getOwnSync(path, name, bytesMax) {
+      const value = Buffer.alloc(bytesMax);
+      const length = Number(getOwn.call(path, bytesOf(name), value, bytesMax));
+      return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
+    },
+    async list(path) {
+      const buffer = Buffer.allocUnsafe(BYTES_MAX);
+      const names = filled(buffer, await list.later(path, buffer, BYTES_MAX), "listxattr");
+      return names?.toString("latin1").split("\0").slice(0, -1) ?? [];
+    },
+    async set(path, name, value) {
+      const result = await set.later(path, bytesOf(name), value, value.length, 0);
+      if (result < 0) throw systemError(-result, "setxattr");
+    },
+    async remove(path, name) {
+      const result = await remove.later(path, bytesOf(name));
+      if (result < 0 && !ABSENT.has(-result)) throw systemError(-result, "removexattr");
+    },
+  };
+}

@@ -1,0 +1,72 @@
+import type { Vfs, VfsFile } from "./api.js";
+
+/** One call into a share. */
+export interface VfsCall {
+  /** "lookup" reads names or attributes, "read" content. A "sync" or "close" changes nothing that others see. */
+  readonly kind: "lookup" | "read" | "change" | "sync" | "close";
+  readonly path: string;
+  /** It goes through a descriptor that is open already. */
+  readonly isOpen: boolean;
+}
+
+/** Runs a call, now or later, or throws in its place. */
+export type Interceptor = <T>(call: VfsCall, run: () => Promise<T>) => Promise<T>;
+
+/** The same share, with every call on it and on its files going through `around`. */
+export function interceptVfs(vfs: Vfs, around: Interceptor): Vfs {
+  const byName = <T>(kind: VfsCall["kind"], path: string, run: () => Promise<T>) =>
+    around({ kind, path, isOpen: false }, run);
+  const file = (path: string, open: VfsFile) =>
+    interceptFile(open, (kind, run) => around({ kind, path, isOpen: true }, run));
+  return {
+    stat: (path) => byName("lookup", path, () => vfs.stat(path)),
+    open: async (path, options) => file(path, await byName("lookup", path, () => vfs.open(path, options))),
+    create: async (path) => file(path, await byName("change", path, () => vfs.create(path))),
+    link: (from, to) => byName("change", to, () => vfs.link(from, to)),
+    rename: (from, to) => byName("change", to, () => vfs.rename(from, to)),
+    unlink: (path) => byName("change", path, () => vfs.unlink(path)),
+    makeDirectory: (path, mode) => byName("change", path, () => vfs.makeDirectory(path, mode)),
+    removeDirectory: (path) => byName("change", path, () => vfs.removeDirectory(path)),
+    list: (path, after, limit) => byName("lookup", path, () => vfs.list(path, after, limit)),
+    async *names(path) {
+      const parts = vfs.names(path)[Symbol.asyncIterator]();
+      try {
+        for (;;) {
+          const part = await byName("lookup", path, () => parts.next());
+          if (part.done) return;
+          yield part.value;
+        }
+      } finally {
+        await byName("close", path, async () => parts.return?.());
+      }
+    },
+    unlisted: (path) => byName("lookup", path, () => vfs.unlisted(path)),
+    statAll: (path, names) => byName("read", path, () => vfs.statAll(path, names)),
+    syncDirectory: (path) => byName("sync", path, () => vfs.syncDirectory(path)),
+    setAttributes: (path, attributes) => byName("change", path, () => vfs.setAttributes(path, attributes)),
+    adopt: (path, from) => byName("change", path, () => vfs.adopt(path, from)),
+    copy: (from, to) => byName("change", to, () => vfs.copy(from, to)),
+    space: () => byName("lookup", "", () => vfs.space()),
+    pin: (path) => byName("lookup", path, async () => (await vfs.pin?.(path)) ?? (() => undefined)),
+  };
+}
+
+export function interceptFile(
+  file: VfsFile,
+  around: <T>(kind: VfsCall["kind"], run: () => Promise<T>) => Promise<T>,
+): VfsFile {
+  const { cached } = file;
+  return {
+    cached: cached && {
+      read: (offset, length) => around("read", () => cached.read(offset, length)),
+      drop: () => around("read", () => cached.drop()),
+    },
+    read: (offset, length) => around("read", () => file.read(offset, length)),
+    write: (offset, data) => around("change", () => file.write(offset, data)),
+    truncate: (size) => around("change", () => file.truncate(size)),
+    setAttributes: (attributes) => around("change", () => file.setAttributes(attributes)),
+    sync: () => around("sync", () => file.sync()),
+    stat: () => around("lookup", () => file.stat()),
+    close: () => around("close", () => file.close()),
+  };
+}

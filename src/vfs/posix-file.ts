@@ -1,0 +1,111 @@
+import { constants, fchmod, fstatSync, ftruncate } from "node:fs";
+import type { DirectIo } from "./direct-io.js";
+import type { CachedReads, FileAttributes, VfsFile, VfsStat } from "./api.js";
+import type { SetTimes } from "./exact-times.js";
+import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
+import { errnoOf } from "../wire/errno.js";
+import { fileError, isStale } from "./posix-errors.js";
+import { nsOf, toVfsStat } from "./posix-stat.js";
+import type { SyncGuard } from "./sync-guard.js";
+
+/** A regular file behind a descriptor. */
+export class PosixFile implements VfsFile {
+  readonly cached: CachedReads | undefined;
+  /** A second descriptor of the file, which uses the page cache. */
+  private cachedFd: Promise<number> | null = null;
+  private closed = false;
+  /** A sync of the data alone might leave them behind. */
+  private attributesSet = false;
+
+  constructor(
+    private readonly fd: number,
+    private readonly what: string,
+    private readonly guard: SyncGuard,
+    private readonly setTimes: SetTimes,
+    /** What a local file system knows of an open file is in memory, and needs no thread to wait for it. */
+    private readonly isLocal: boolean,
+    private readonly onStale: () => void = () => {},
+    /** Null: the page cache of this storage can be trusted. */
+    direct: DirectIo | null = null,
+  ) {
+    if (direct === null) return;
+    // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
+    direct.bypass(fd);
+    const cachedFd = () => (this.cachedFd ??= openFd(`/proc/self/fd/${fd}`, constants.O_RDONLY));
+    this.cached = {
+      read: (offset, length) => this.run("read", async () => readAt(await cachedFd(), offset, length)),
+      drop: () => this.run("drop the cache of", () => direct.drop(fd)),
+    };
+  }
+
+  read(offset: number, length: number): Promise<Uint8Array> {
+    return this.run("read", () => readAt(this.fd, offset, length));
+  }
+
+  write(offset: number, data: Uint8Array): Promise<void> {
+    this.guard.check();
+    return this.run("write", () => writeAt(this.fd, offset, data));
+  }
+
+  truncate(size: number): Promise<void> {
+    this.guard.check();
+    return this.run(
+      "truncate",
+      () =>
+        new Promise((resolve, reject) => {
+          ftruncate(this.fd, size, (error) => (error === null ? resolve() : reject(error)));
+        }),
+    );
+  }
+
+  async setAttributes(attributes: FileAttributes): Promise<void> {
+    this.guard.check();
+    this.attributesSet = true;
+    await this.run("set attributes of", async () => {
+      const { mode, accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
+      if (mode !== undefined)
+        await new Promise<void>((resolve, reject) =>
+          fchmod(this.fd, mode, (error) => (error === null ? resolve() : reject(error))),
+        );
+      if (accessedMs === undefined && modifiedMs === undefined) return;
+      const stats = await statFd(this.fd);
+      await this.setTimes(
+        `/proc/self/fd/${this.fd}`,
+        accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
+        modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
+      );
+    });
+  }
+
+  async sync(): Promise<void> {
+    this.guard.check();
+    try {
+      await (this.attributesSet ? fullSync(this.fd) : dataSync(this.fd));
+    } catch (error) {
+      if (isStale(error)) this.onStale();
+      throw this.guard.failed(errnoOf(error), fileError(error, `sync ${this.what}`));
+    }
+  }
+
+  stat(): Promise<VfsStat> {
+    return this.run("stat", async () =>
+      toVfsStat(this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd)),
+    );
+  }
+
+  async close(): Promise<void> {
+    if (this.closed) return;
+    this.closed = true;
+    await this.cachedFd?.then(closeFd, () => undefined);
+    await closeFd(this.fd);
+  }
+
+  private async run<T>(operation: string, call: () => Promise<T>): Promise<T> {
+    try {
+      return await call();
+    } catch (error) {
+      if (isStale(error)) this.onStale();
+      throw fileError(error, `${operation} ${this.what}`);
+    }
+  }
+}

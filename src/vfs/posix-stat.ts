@@ -1,0 +1,65 @@
+import { type BigIntStats, lstatSync } from "node:fs";
+import type { VfsStat } from "./api.js";
+
+const NS_PER_MS = 1_000_000n;
+const NS_PER_TICK = 100n;
+const MODE_BITS = 0o7777n;
+const WRITE_BITS = 0o222n;
+
+/**
+ * The stable identity of a file: its inode number and, since numbers are used again, its birth time. The device number
+ * is left out on purpose: each host that mounts the same storage has another one. Where the file system keeps no birth
+ * time, the number alone must do.
+ */
+function fileIdOf(stats: BigIntStats, birthNs: bigint): string {
+  // Node's inode numbers are signed, and GlusterFS sets the top bit of each.
+  return `${BigInt.asUintN(64, stats.ino).toString(36)}-${birthNs.toString(36)}`;
+}
+
+let statxLost = false;
+
+/**
+ * After one `statx` that fails with EPERM, EINVAL or EOPNOTSUPP, libuv uses `stat` for the rest of the process, and gives ctime
+ * as the birth time. It shows on procfs, which has no birth times.
+ */
+export function birthTimesLost(): boolean {
+  statxLost ||= lstatSync("/proc/self", { bigint: true }).birthtimeNs !== 0n;
+  return statxLost;
+}
+
+/** Zero where it is not known: an identity with ctime in it would change with each write. */
+function birthOf({ birthtimeNs, ctimeNs }: BigIntStats): bigint {
+  return birthtimeNs === ctimeNs && birthTimesLost() ? 0n : birthtimeNs;
+}
+
+// Division of big integers rounds towards zero, which is up for what lies before 1970.
+export function floorOf(value: bigint, unit: bigint): bigint {
+  return value / unit - (value % unit < 0n ? 1n : 0n);
+}
+
+/** What is beyond the millisecond, as Windows counts it. */
+function ticksOf(ns: bigint): number {
+  return Number((ns - floorOf(ns, NS_PER_MS) * NS_PER_MS) / NS_PER_TICK);
+}
+
+/** The reverse: a time in nanoseconds. */
+export function nsOf(ms: number, ticks = 0): bigint {
+  return BigInt(ms) * NS_PER_MS + BigInt(ticks) * NS_PER_TICK;
+}
+
+/** The part of a stat that the file node works with. */
+export function toVfsStat(stats: BigIntStats): VfsStat {
+  const birthNs = birthOf(stats);
+  return {
+    fileId: fileIdOf(stats, birthNs),
+    directory: stats.isDirectory(),
+    size: Number(stats.size),
+    modifiedMs: Number(floorOf(stats.mtimeNs, NS_PER_MS)),
+    modifiedTicks: ticksOf(stats.mtimeNs),
+    createdMs: Number(birthNs / NS_PER_MS),
+    createdTicks: ticksOf(birthNs),
+    readOnly: (stats.mode & WRITE_BITS) === 0n,
+    linkCount: Number(stats.nlink),
+    mode: Number(stats.mode & MODE_BITS),
+  };
+}

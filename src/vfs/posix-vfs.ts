@@ -1,0 +1,395 @@
+import { type BigIntStats, constants, type Dirent } from "node:fs";
+import {
+  chmod,
+  link,
+  lstat,
+  mkdir,
+  opendir,
+  readFile,
+  rename,
+  rmdir,
+  statfs,
+  unlink,
+} from "node:fs/promises";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import { EFFECTS_FOLDER, RESERVED_PREFIX } from "./paths.js";
+import type { OwnedStat } from "./permissions.js";
+import { type Mount, mountWith } from "./shares/mounts.js";
+import { copyContent } from "./direct-io.js";
+import { exactTimes, type SetTimes } from "./exact-times.js";
+import { extendedAttributes } from "./extended-attributes.js";
+import { changeOf, type FileMarks, fileMarks, marked, versionAt } from "./file-marks.js";
+import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
+import { page } from "./page.js";
+import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
+import { errnoOf } from "../wire/errno.js";
+import { fileError, placeOf } from "./posix-errors.js";
+import { PosixFile } from "./posix-file.js";
+import { nsOf, toVfsStat } from "./posix-stat.js";
+import { checkKind, linkRefused, O_PATH, PosixWalk } from "./posix-walk.js";
+import { isFile, servedName, servedNames } from "./served-names.js";
+import { refuseSnapshots, snapshotName } from "./snapshots.js";
+import { StatThread } from "./stat-thread.js";
+import { SyncGuard } from "./sync-guard.js";
+
+const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
+
+/**
+ * A share on a real directory (Linux: it needs /proc/self/fd). Every operation walks from the root's descriptor without
+ * following links, so that no path and no race leads outside.
+ */
+export class PosixVfs implements Vfs {
+  private readonly stats = new StatThread();
+
+  private constructor(
+    private readonly walk: PosixWalk,
+    private readonly guard: SyncGuard,
+    private readonly setTimes: SetTimes,
+    private readonly extended: FileMarks | null,
+    /** The name that is refused in every directory. */
+    private readonly snapshots: string | null,
+  ) {}
+
+  /** `onFailure` hears of the first failed sync, after which nothing is written any more. `mountOf` is for tests. */
+  static async open(
+    root: string,
+    onFailure: (error: HoldfastError) => void = () => {},
+    mountOf: (mountId: string) => Promise<Mount | null> = readMount,
+  ): Promise<PosixVfs> {
+    const walk = await PosixWalk.open(root);
+    try {
+      const snapshots = snapshotName(await mountOf((await walk.place()).mountId));
+      return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), await fileMarks(), snapshots);
+    } catch (error) {
+      await walk.close();
+      throw fileError(error, root);
+    }
+  }
+
+  async stat(path: string): Promise<OwnedStat | null> {
+    const what = placeOf(path);
+    try {
+      return await this.at(path, what, async (name) => {
+        const stats = await lstat(name, { bigint: true });
+        checkKind(stats, this.walk.device, what);
+        const stat = await this.withMarks(name, toVfsStat(stats));
+        return isForeign(stats) ? { ...stat, foreign: true } : stat;
+      });
+    } catch (error) {
+      if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND) return null;
+      throw error;
+    }
+  }
+
+  open(path: string, options: OpenOptions): Promise<VfsFile> {
+    const what = placeOf(path);
+    const flags = (options.write ? constants.O_RDWR : constants.O_RDONLY) | OPEN_FLAGS;
+    return this.at(path, what, async (name) => {
+      // Looked at before it is opened: opening a device or a pipe already does something.
+      const before = await lstat(name, { bigint: true });
+      checkKind(before, this.walk.device, what);
+      if (before.isDirectory()) {
+        await checkDirectory(name, before, options.write);
+        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${what}: it is a folder`);
+      }
+      const fd = await (options.write ? openWritable(name, flags, before) : openFd(name, flags));
+      try {
+        const stats = await statFd(fd);
+        checkKind(stats, this.walk.device, what);
+        return new PosixFile(
+          fd,
+          path,
+          this.guard,
+          this.setTimes,
+          this.walk.isLocal,
+          options.onStale,
+          this.walk.direct,
+        );
+      } catch (error) {
+        await closeFd(fd);
+        throw error;
+      }
+    });
+  }
+
+  create(path: string): Promise<VfsFile> {
+    this.guard.check();
+    const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | OPEN_FLAGS;
+    return this.at(path, `create ${path}`, async (name) => {
+      return new PosixFile(
+        await openFd(name, flags, 0o666),
+        path,
+        this.guard,
+        this.setTimes,
+        this.walk.isLocal,
+        undefined,
+        this.walk.direct,
+      );
+    });
+  }
+
+  link(from: string, to: string): Promise<void> {
+    return this.between(from, to, `link ${from} to ${to}`, link);
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.between(from, to, `rename ${from} to ${to}`, rename);
+  }
+
+  unlink(path: string): Promise<void> {
+    this.guard.check();
+    return this.at(path, `delete ${path}`, unlink);
+  }
+
+  async makeDirectory(path: string, mode = 0o777): Promise<void> {
+    this.guard.check();
+    await this.at(path, `make folder ${path}`, (name) => mkdir(name, path === EFFECTS_FOLDER ? 0o700 : mode));
+  }
+
+  removeDirectory(path: string): Promise<void> {
+    this.guard.check();
+    return this.at(path, `remove folder ${path}`, rmdir);
+  }
+
+  setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
+    this.guard.check();
+    const what = `set attributes of ${path}`;
+    return this.pinned(path, what, async (name, stats) => {
+      const change = changeOf(attributes);
+      if (Object.keys(change).length > 0) await this.extended?.change(name, change);
+      if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
+      if (attributes.mode !== undefined) await chmod(name, attributes.mode);
+      const { accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
+      if (accessedMs !== undefined || modifiedMs !== undefined)
+        await setTimesIfOwner(name, () =>
+          this.setTimes(
+            name,
+            accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
+            modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
+          ),
+        );
+      // Last, since the storage may have rounded the time.
+      if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
+      await this.syncNamed(name, what);
+    });
+  }
+
+  adopt(path: string, from: string): Promise<boolean> {
+    this.guard.check();
+    const what = `give ${path} the rights of ${from}`;
+    return this.pinned(from, what, (oldName, oldStats) =>
+      this.pinned(path, what, async (name, stats) => {
+        const isWhole = await adopt(await extendedAttributes(), name, stats, {
+          name: oldName,
+          stats: oldStats,
+        });
+        await this.syncNamed(name, what);
+        return isWhole;
+      }),
+    );
+  }
+
+  copy(from: string, to: string): Promise<void> {
+    this.guard.check();
+    const what = `copy ${from} to ${to}`;
+    return this.pinned(from, what, (source) =>
+      this.at(to, what, (target) => copyContent(source, target, this.walk.direct)),
+    );
+  }
+
+  list(
+    path: string,
+    after: string,
+    limit: number,
+  ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
+    return page(this.names(path), after, limit);
+  }
+
+  async *names(path: string): AsyncGenerator<readonly string[]> {
+    const entries = await this.entries(path);
+    try {
+      yield* servedNames(entries);
+    } catch (error) {
+      throw fileError(error, placeOf(path));
+    }
+  }
+
+  async unlisted(path: string): Promise<readonly string[]> {
+    const found: string[] = [];
+    for await (const entry of await this.entries(path)) {
+      if (servedName(entry) !== null || String(entry.name).startsWith(RESERVED_PREFIX)) continue;
+      const kind = entry.isSymbolicLink()
+        ? "the link"
+        : isFile(entry)
+          ? "a name that is not UTF-8,"
+          : "the device, pipe or socket";
+      found.push(`${kind} ${JSON.stringify(String(entry.name))}`);
+      if (found.length === UNLISTED_SHOWN) break;
+    }
+    return found;
+  }
+
+  private entries(path: string): Promise<AsyncIterable<Dirent<Buffer>>> {
+    const what = placeOf(path);
+    return this.inDirectory(path, what, async (directory) => {
+      try {
+        const options = { encoding: "buffer", bufferSize: ENTRIES_AT_ONCE } as object;
+        return (await opendir(directory, options)) as unknown as AsyncIterable<Dirent<Buffer>>;
+      } catch (error) {
+        throw fileError(error, what);
+      }
+    });
+  }
+
+  statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
+    const what = placeOf(path);
+    return this.inDirectory(path, what, async (directory) => {
+      const stats = await (names.length > FEW
+        ? this.stats.ask(directory, names, this.walk.device)
+        : this.statEach(directory, names));
+      // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
+      if (stats.includes(null))
+        await lstat(directory).catch((error: unknown) => {
+          throw fileError(error, what);
+        });
+      return stats;
+    });
+  }
+
+  /** One after the other: a call into a share counts as one thread of the pool. */
+  private async statEach(directory: string, names: readonly string[]): Promise<(VfsStat | null)[]> {
+    const stats: (VfsStat | null)[] = [];
+    for (const name of names) {
+      const stat = await servedStat(`${directory}/${name}`, this.walk.device);
+      stats.push(stat && (await this.withMarks(`${directory}/${name}`, stat).catch(() => stat)));
+    }
+    return stats;
+  }
+
+  syncDirectory(path: string): Promise<void> {
+    this.guard.check();
+    const what = `sync folder ${path}`;
+    return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what));
+  }
+
+  space(): Promise<VfsSpace> {
+    return this.walk.inDirectory("", "measure the free space", async (directory) => {
+      try {
+        const { bsize, blocks, bfree, bavail } = await statfs(directory, { bigint: true });
+        const bytes = (count: bigint) => Math.min(Number(count * bsize), Number.MAX_SAFE_INTEGER);
+        return { totalBytes: bytes(blocks), freeBytes: bytes(bfree), availableBytes: bytes(bavail) };
+      } catch (error) {
+        throw fileError(error, "measure the free space");
+      }
+    });
+  }
+
+  pin(path: string): Promise<() => void> {
+    return this.walk.pin(path, placeOf(path));
+  }
+
+  /** Which directory this is, and on which mount; the latter is empty where the system does not tell. */
+  place(): Promise<{ readonly directory: string; readonly mountId: string }> {
+    return this.walk.place();
+  }
+
+  /** Gives the root's descriptor back. Files that are still open stay usable. */
+  async close(): Promise<void> {
+    await this.stats.close();
+    await this.walk.close();
+  }
+
+  private async withMarks(name: string, stat: VfsStat): Promise<VfsStat> {
+    return this.extended === null ? stat : marked(stat, await this.extended.readLater(name));
+  }
+
+  private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    refuseSnapshots(this.snapshots, path, what);
+    return this.walk.inDirectory(path, what, use);
+  }
+
+  private async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    refuseSnapshots(this.snapshots, path, what);
+    return this.walk.inParent(path, what, async (name) => {
+      try {
+        return await use(name);
+      } catch (error) {
+        if (errnoOf(error) === "ELOOP") throw linkRefused(what, path);
+        throw fileError(error, what);
+      }
+    });
+  }
+
+  private async syncNamed(name: string, what: string): Promise<void> {
+    const fd = await openFd(name, constants.O_RDONLY);
+    try {
+      await fullSync(fd);
+    } catch (error) {
+      throw this.guard.failed(errnoOf(error), fileError(error, what));
+    } finally {
+      await closeFd(fd);
+    }
+  }
+
+  // For calls that would follow a link at the end of a path: they get the very inode that was looked at.
+  private pinned<T>(
+    path: string,
+    what: string,
+    use: (name: string, stats: BigIntStats) => Promise<T>,
+  ): Promise<T> {
+    return this.at(path, what, async (name) => {
+      const fd = await openFd(name, O_PATH | constants.O_NOFOLLOW);
+      try {
+        const stats = await statFd(fd);
+        checkKind(stats, this.walk.device, what);
+        return await use(`/proc/self/fd/${fd}`, stats);
+      } finally {
+        await closeFd(fd);
+      }
+    });
+  }
+
+  private between(
+    from: string,
+    to: string,
+    what: string,
+    use: (from: string, to: string) => Promise<void>,
+  ): Promise<void> {
+    this.guard.check();
+    return this.at(from, what, (source) =>
+      this.at(to, what, (target) =>
+        use(source, target).catch((error: unknown) => {
+          if (errnoOf(error) !== "EXDEV") throw error;
+          throw new HoldfastError(
+            ErrorCode.NOT_SAME_DEVICE,
+            `${what}: the directories have different quotas or file systems (EXDEV)`,
+            { next: "copy it, then delete the source", cause: error },
+          );
+        }),
+      ),
+    );
+  }
+}
+
+async function readMount(mountId: string): Promise<Mount | null> {
+  return mountWith(await readFile("/proc/self/mountinfo", "utf8"), mountId);
+}
+
+/** Entries that are read in one go; the event loop is held while it takes them in. */
+const ENTRIES_AT_ONCE = 128;
+/** So many files are looked at without another thread. */
+const FEW = 16;
+
+/** Things that `unlisted` tells of. */
+const UNLISTED_SHOWN = 3;
+
+async function servedStat(name: string, device: bigint): Promise<VfsStat | null> {
+  try {
+    const stats = await lstat(name, { bigint: true });
+    checkKind(stats, device, name);
+    return toVfsStat(stats);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,302 @@
+import type { Runtime, Timer } from "../../runtime/api.js";
+import { within } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeLease } from "../../runtime/api.js";
+import type { Vfs } from "../api.js";
+import { boundedVfs } from "../bounded-vfs.js";
+import { isDisconnected } from "../posix-errors.js";
+import { ReplaceableVfs } from "../replaceable-vfs.js";
+import type { ThreadBudget } from "../thread-budget.js";
+import type { Belonging } from "./belonging.js";
+import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
+import { MountWatch } from "./mount-watch.js";
+import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
+import { Sight } from "./sight.js";
+import { tryStorage } from "./trial.js";
+import { OthersWatch } from "./watch-others.js";
+
+/** A directory that was opened. */
+export interface OpenedShare extends Vfs {
+  place(): Promise<{ readonly directory: string; readonly mountId: string }>;
+  close(): Promise<void>;
+}
+
+/** What a share keeper stands on. */
+export interface ShareKeeperEnv {
+  readonly node: string;
+  readonly share: string;
+  readonly path: string;
+  readonly runtime: Runtime;
+  /** Opens what stands at the path now. */
+  open(): Promise<OpenedShare>;
+  /** The mount with this number; null where it is not known. */
+  mount(id: string): Promise<Mount | null>;
+  /** The nodes of the cluster that may have the share, too. */
+  nodes(): readonly string[];
+  /** Those of them that serve it at present. */
+  serving(): readonly string[];
+  readonly belonging: Pick<Belonging, "check" | "known" | "accepted">;
+  readonly fileIds: FileIdRegister;
+  /** Of all shares of the node. */
+  readonly budget: ThreadBudget;
+  /** The operator accepts that several nodes serve a mount that is not coherent. */
+  readonly acceptIncoherent: boolean;
+  /** Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is taken up. */
+  contentRefusal?(): Promise<string>;
+}
+
+/** While the nodes get to know each other's mounts; while something is amiss, or not on record yet; and when all is well. */
+const CURIOUS_MS = 250;
+const LOOK_MS = 1_000;
+const REST_MS = 3_000;
+const FIRST_LOOK_MS = 2_000;
+/** So long nodes that are not there are waited for, before those that are agree which directory the share is. */
+const AGREE_ALONE_MS = 10_000;
+
+/**
+ * Sees to one share of this node: that what stands at its path is fit to be served, and that the nodes see each other's
+ * changes. Storage that is mounted late, or anew, is taken up by itself.
+ */
+export class ShareKeeper {
+  readonly share: string;
+  /** Unbounded; clients' calls go through `forClients`. */
+  readonly vfs: ReplaceableVfs;
+  /** For the canary, which must not wait behind clients' calls. */
+  readonly forProbes: Vfs;
+  /** Called when another mount takes the place of one that was in use. */
+  onRemount: () => void = () => {};
+  private readonly sight: Sight;
+  /** Null where the mount cannot cache. */
+  private others: OthersWatch | null = null;
+  private standing = false;
+  private place = "";
+  private mount: Mount | null = null;
+  private mountId = "";
+  /** Shares on one device hang together. */
+  private device: string;
+  private tried = false;
+  private timer: Timer | null = null;
+  private stopped = false;
+  private refusal = "its first look is not over: it waits for the cluster, or the storage hangs";
+  private told = "";
+  private readonly begunMs: number;
+
+  constructor(private readonly env: ShareKeeperEnv) {
+    this.begunMs = env.runtime.clock.monotonicMs();
+    this.share = env.share;
+    this.vfs = new ReplaceableVfs(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    this.device = env.path;
+    const { share, budget } = env;
+    this.forProbes = boundedVfs(this.vfs, { share, budget, group: () => this.probeGroup, lease: null });
+    this.sight = new Sight(env.node, () => Buffer.from(env.runtime.random.bytes(6)).toString("hex"));
+  }
+
+  /** Resolves after the first look, or when that takes long: a hung share must not keep a coordinator from its start. */
+  async start(): Promise<void> {
+    const first = this.look().then(() => this.next());
+    await within(this.env.runtime.scheduler, FIRST_LOOK_MS, first);
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.timer?.cancel();
+    this.sight.close();
+  }
+
+  /** The share as clients' calls reach it: bounded, and with a failed mount told from a refusal. */
+  forClients(lease: NodeLease): Vfs {
+    const { node, share, budget } = this.env;
+    const { vfs } = new MountWatch(node, share, this.vfs);
+    return boundedVfs(vfs, { share, budget, group: () => this.device, lease });
+  }
+
+  /** Why this node does not serve the share; empty while it does. */
+  get unserved(): string {
+    const why = this.refusal || this.leftToOthers();
+    return why === "" ? "" : `share ${this.env.share} (${this.env.path}): ${why}`;
+  }
+
+  /** What is wrong with a share that is served all the same. */
+  get doubts(): string[] {
+    const doubts: string[] = [];
+    const tell = (text: string) => doubts.push(`share ${this.env.share}: ${text}`);
+    const incoherence = this.incoherence();
+    if (incoherence !== "" && this.leftToOthers() === "")
+      tell(this.env.acceptIncoherent ? incoherence : `one node at a time serves it, since ${incoherence}`);
+    const apart = this.apart();
+    if (apart.length > 0)
+      tell(
+        `${apart.join(", ")} has it, too, and is not seen in ${this.env.path}: is it the same storage at all nodes?`,
+      );
+    return doubts;
+  }
+
+  /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
+  private incoherence(): string {
+    const { sight, mount } = this;
+    const late = [...new Set([...sight.lateFor(), ...(this.others?.late ?? [])])].sort();
+    if (late.length > 0)
+      return `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`;
+    const peers = sight.present().length;
+    const others = sight.otherNumbers();
+    if (others.length > 0 && others.length * 2 > peers)
+      return (
+        `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so locks do not meet and handles ` +
+        "do not survive a failover: mount it at all nodes in the same way, with numbers of the server's"
+      );
+    const isAlone = peers === 0 && this.othersServing().length === 0;
+    return mount === null || isAlone ? "" : mountProblem(mount);
+  }
+
+  /**
+   * A node with an incoherent mount serves only while no other does. It does not begin beside one, and of several that have
+   * begun, the first by name goes on.
+   */
+  private leftToOthers(): string {
+    const { node, acceptIncoherent } = this.env;
+    const incoherence = acceptIncoherent ? "" : this.incoherence();
+    if (incoherence === "") return "";
+    const hasBegun = this.env.serving().includes(node);
+    const others = this.othersServing().filter(
+      (name) => !hasBegun || name < node || !this.sight.isIncoherent(name),
+    );
+    if (others.length === 0) return "";
+    return `left to ${others.join(", ")}, since ${incoherence} (acceptIncoherent: true serves it all the same)`;
+  }
+
+  private othersServing(): string[] {
+    return this.env
+      .serving()
+      .filter((name) => name !== this.env.node)
+      .sort();
+  }
+
+  private get probeGroup(): string {
+    return `${this.device} probes`;
+  }
+
+  /** Nodes that serve another directory under the share's name, as long as nothing is on record that tells which is right. */
+  private apart(): string[] {
+    const { belonging, node } = this.env;
+    if (!belonging.known || belonging.accepted !== "" || this.refusal !== "" || !this.waited) return [];
+    const here = [node, ...this.sight.present()];
+    return this.env.serving().filter((name) => !here.includes(name));
+  }
+
+  private next(): void {
+    if (this.stopped) return;
+    const isWell = this.place !== "" && this.told === "" && this.env.belonging.accepted !== "";
+    const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : LOOK_MS;
+    this.timer = this.env.runtime.scheduler.after(
+      pauseMs,
+      () => void this.look().then(() => this.next()),
+      isWell && !this.sight.curious ? "routine" : undefined,
+    );
+  }
+
+  /** Its calls follow each other, so it takes one thread. */
+  private look(): Promise<void> {
+    const claim = { group: this.probeGroup, lane: `look ${this.share}`, laneMax: 1 };
+    return this.env.budget.run(claim, () => this.lookNow());
+  }
+
+  private async lookNow(): Promise<void> {
+    try {
+      this.refusal = await this.examine();
+      if (this.refusal === "")
+        await this.sight.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
+      else this.place = "";
+    } catch (thrown) {
+      // Whether storage in use answers is the canary's affair. The next look opens it anew: what is held may be stale.
+      const { code, message } = HoldfastError.from(thrown);
+      if (this.refusal !== "") this.refusal = message;
+      if (code !== ErrorCode.DISK_FULL) this.place = "";
+      this.env.runtime.log.debug({ share: this.env.share, error: message }, "a look at a share failed");
+    }
+    if (this.place !== "" && !this.stopped) void this.others?.watch(this.sight.lives());
+    this.tell();
+  }
+
+  /** Why what stands at the path is not served; empty when it is, and then it is what operations go to. */
+  private async examine(): Promise<string> {
+    if (this.standing && !this.env.belonging.known) return "";
+    const found = await this.env.open().catch((thrown: unknown) => HoldfastError.from(thrown));
+    if (found instanceof HoldfastError) {
+      if (!isDisconnected(found)) return `${found.message}; is the storage mounted?`;
+      throw new HoldfastError(found.code, `the mount has failed (${found.message}): mount it again`);
+    }
+    let kept = false;
+    try {
+      const { directory, mountId } = await found.place();
+      const place = `${directory} ${mountId}`;
+      const held = place === this.place;
+      // The nodes that are present were seen in the directory that is held; that says nothing of another one.
+      const agreed = held && this.agreed();
+      // Before anything is written: it may be another cluster's.
+      const stranger = await this.env.belonging.check(found, { held, agreed });
+      if (stranger !== "") return stranger;
+      // A node that serves and has not been met may be told birth times, and have an open with one under way.
+      const metAll = this.othersServing().every((name) => this.sight.present().includes(name));
+      const others = agreed && (metAll || this.waited) ? this.sight.othersSeeBirths() : undefined;
+      const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
+      if (unlike !== "") return unlike;
+      if (held && this.tried) return "";
+      const content = held ? "" : ((await this.env.contentRefusal?.()) ?? "");
+      if (content !== "") return content;
+      const fitness = await tryStorage(found, this.env.node);
+      this.tried = fitness !== "full";
+      if (fitness !== "full" && !fitness.fit) return fitness.why;
+      if (held) return "";
+      this.place = place;
+      this.mount = await this.env.mount(mountId);
+      this.vfs.stand(found);
+      this.device = directory.split(":")[0] ?? "";
+      const isRemount = this.standing && mountId !== this.mountId;
+      this.mountId = mountId;
+      if (isRemount || !this.standing)
+        this.others =
+          this.mount && mayCache(this.mount)
+            ? new OthersWatch(this.forProbes, this.env.runtime.scheduler)
+            : null;
+      if (isRemount) {
+        this.sight.remounted();
+        this.onRemount();
+      } else this.sight.begin();
+      this.standing = true;
+      kept = true;
+      return "";
+    } finally {
+      if (!kept) await found.close();
+    }
+  }
+
+  /** True when more than half of the nodes have this very directory before them. */
+  private agreed(): boolean {
+    const here = [this.env.node, ...this.sight.present()];
+    const most = (names: readonly string[]) =>
+      here.filter((name) => names.includes(name)).length * 2 > names.length;
+    if (most(this.env.nodes())) return true;
+    return this.waited && most(this.env.serving());
+  }
+
+  private get waited(): boolean {
+    return this.env.runtime.clock.monotonicMs() - this.begunMs >= AGREE_ALONE_MS;
+  }
+
+  private tell(): void {
+    const present = [this.unserved, ...this.doubts].filter((text) => text !== "").join("; ");
+    if (present === this.told) return;
+    this.told = present;
+    const { log } = this.env.runtime;
+    const share = this.env.share;
+    if (this.unserved !== "")
+      log.error(
+        { share, path: this.env.path, why: this.refusal || this.leftToOthers() },
+        "the share is not served",
+      );
+    else if (present !== "")
+      log.warn({ share, why: present }, "the share is served, but its storage is in doubt");
+    else log.info({ share, mount: this.mount }, "the share is served");
+  }
+}

@@ -1,0 +1,89 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { withoutBirth } from "../../wire/file-ids.js";
+import type { Vfs, VfsFile } from "../api.js";
+import { ensureEffectsFolder, removeIfThere, unless } from "../names.js";
+import { EFFECTS_FOLDER } from "../paths.js";
+
+/** What a storage was found to be. `full`: it has no room, so nothing can be told yet. */
+export type Fitness = { readonly fit: true } | { readonly fit: false; readonly why: string } | "full";
+
+const CONTENT = new TextEncoder().encode("Holdfast tries what this storage can do.\n");
+
+/**
+ * Tries in the share's own folder all that effects and takeovers stand on: a name that is given once, files that keep their
+ * identities and differ in them, bytes overwritten under an open descriptor, a rename that replaces, a sync. Leaves nothing behind. Throws where the storage fails altogether.
+ */
+export async function tryStorage(vfs: Vfs, node: string): Promise<Fitness> {
+  const names = ["a", "b", "c"].map((part) => `${EFFECTS_FOLDER}/trial-${node}-${part}`);
+  const clean = async () => {
+    for (const name of names) await removeIfThere(vfs, name);
+  };
+  try {
+    await ensureEffectsFolder(vfs);
+    await clean();
+    const why = await firstProblem(vfs, names as [string, string, string]);
+    return why === "" ? { fit: true } : { fit: false, why };
+  } catch (thrown) {
+    const error = HoldfastError.from(thrown);
+    if (error.code === ErrorCode.DISK_FULL) return "full";
+    if (error.code === ErrorCode.ACCESS_DENIED)
+      return { fit: false, why: `the node's user may not write there (${error.message})` };
+    throw error;
+  } finally {
+    await clean().catch(() => {});
+  }
+}
+
+async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, string]): Promise<string> {
+  const id = await withFile(vfs.create(first), async (file) => {
+    await file.write(0, CONTENT);
+    await file.sync();
+    return (await file.stat()).fileId;
+  });
+  if (await unless(ErrorCode.OBJECT_NAME_COLLISION, closed(vfs.create(first))))
+    return "a file can be created twice under one name";
+  const refused = await vfs.link(first, second).then(
+    () => null,
+    (thrown: unknown) => HoldfastError.from(thrown),
+  );
+  if (refused?.code === ErrorCode.DISK_FULL) throw refused;
+  if (refused !== null)
+    return `it has no hard links, which new files need (exFAT, FAT and some SMB servers have none; ${refused.message})`;
+  if (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(first, second)))
+    return "a hard link replaces what stands at its name";
+  const otherId = await withFile(vfs.create(third), async (file) => (await file.stat()).fileId);
+  // By the number alone: that is all of the identity where some host is not told birth times.
+  if (withoutBirth(otherId) === withoutBirth(id))
+    return `two files have the same inode number (${id}, ${otherId}), so a rename or a lock would hit the wrong one`;
+  await vfs.rename(second, third);
+  await vfs.syncDirectory(EFFECTS_FOLDER);
+  const [here, there, gone] = [await vfs.stat(first), await vfs.stat(third), await vfs.stat(second)];
+  if (gone !== null || there === null) return "a rename does not replace what stands at the new name";
+  if (here?.fileId !== id || there.fileId !== id)
+    return `files do not keep their inode number (${[id, here?.fileId, there.fileId].join(", ")})`;
+  return withFile(vfs.open(third, { write: true }), async (file) => {
+    const holds = async (content: Uint8Array) =>
+      Buffer.from(await file.read(0, content.length + 1)).equals(content);
+    if (!(await holds(CONTENT))) return "what was written is not what is read";
+    const other = CONTENT.toReversed();
+    return withFile(vfs.open(first, { write: true }), async (writer) => {
+      await writer.write(0, other);
+      return (await holds(other))
+        ? ""
+        : "an open file does not show bytes that another descriptor has overwritten";
+    });
+  });
+}
+
+async function withFile<T>(opening: Promise<VfsFile>, use: (file: VfsFile) => Promise<T>): Promise<T> {
+  const file = await opening;
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
+}
+
+async function closed(opening: Promise<VfsFile>): Promise<void> {
+  await (await opening).close();
+}

@@ -1,0 +1,63 @@
+import { Worker } from "node:worker_threads";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { VfsStat } from "./api.js";
+import { KernelGate } from "./kernel-gate.js";
+
+/** Names of one open folder to look at; `directory` as this process names it. */
+export interface StatQuestion {
+  readonly directory: string;
+  readonly names: readonly string[];
+  /** Of the share: what lies on another one is not served. */
+  readonly device: bigint;
+}
+
+/** What stands there, in the order of the question. */
+export interface StatAnswer {
+  readonly stats: readonly (VfsStat | null)[];
+}
+
+/** A listing that hangs keeps its thread, and the next one gets another: up to so many for one share. */
+const THREADS_MAX = 4;
+
+/** Looks at many files in threads of its own, which start when they are needed and keep no process alive. */
+export class StatThread {
+  private readonly gate = new KernelGate(THREADS_MAX);
+  private readonly idle = new Set<Worker>();
+
+  ask(directory: string, names: readonly string[], device: bigint): Promise<readonly (VfsStat | null)[]> {
+    return this.gate.run(
+      () => {},
+      async () => {
+        const [worker = this.start()] = this.idle;
+        this.idle.delete(worker);
+        const stats = await answerOf(worker, { directory, names, device });
+        this.idle.add(worker);
+        return stats;
+      },
+    );
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.idle].map((worker) => worker.terminate()));
+  }
+
+  private start(): Worker {
+    const worker = new Worker(new URL("./stat-worker.js", import.meta.url));
+    worker.on("error", () => undefined).on("exit", () => this.idle.delete(worker));
+    return worker;
+  }
+}
+
+function answerOf(worker: Worker, question: StatQuestion): Promise<readonly (VfsStat | null)[]> {
+  return new Promise((resolve, reject) => {
+    const ended = (why: unknown) =>
+      reject(new HoldfastError(ErrorCode.NOT_READY, `the thread that looks at files ended: ${String(why)}`));
+    worker.once("error", ended).once("exit", ended);
+    worker.once("message", ({ stats }: StatAnswer) => {
+      worker.off("error", ended).off("exit", ended).unref();
+      resolve(stats);
+    });
+    worker.ref();
+    worker.postMessage(question);
+  });
+}

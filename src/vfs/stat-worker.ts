@@ -1,0 +1,31 @@
+/**
+ * The other thread of `StatThread`. It calls the kernel without going through the event loop, which costs a third of what
+ * the same calls cost there, and holds up no other call, however long the share takes to answer.
+ */
+import { lstatSync } from "node:fs";
+import { parentPort } from "node:worker_threads";
+import type { VfsStat } from "./api.js";
+import { fileMarks, marked } from "./file-marks.js";
+import { toVfsStat } from "./posix-stat.js";
+import type { StatAnswer, StatQuestion } from "./stat-thread.js";
+
+parentPort?.on("message", (question: StatQuestion) => void look(question));
+
+async function look({ directory, names, device }: StatQuestion): Promise<void> {
+  const marks = await fileMarks();
+  const stats = names.map((name) => {
+    const stat = statOf(`${directory}/${name}`, device);
+    return stat && marks ? marked(stat, marks.read(`${directory}/${name}`)) : stat;
+  });
+  parentPort?.postMessage({ stats } satisfies StatAnswer);
+}
+
+function statOf(name: string, device: bigint): VfsStat | null {
+  try {
+    const stats = lstatSync(name, { bigint: true });
+    const served = (stats.isFile() || stats.isDirectory()) && stats.dev === device;
+    return served ? toVfsStat(stats) : null;
+  } catch {
+    return null;
+  }
+}
