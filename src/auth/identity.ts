@@ -1,9 +1,67 @@
+import { createHash } from "node:crypto";
+import { parseSid, WellKnownSid } from "../wire/sid.js";
+
 /** Who a client is, as authentication has established it. It belongs to the connection and is not replicated. */
 export interface Identity {
   /** The principal, under which the cluster records the client's sessions. */
   readonly name: string;
-  /** The user's SID, then those of the user's groups, as "S-1-5-...". */
+  /** The user's SID, then those of the user's groups with the primary group first, as "S-1-5-...". */
   readonly sids: readonly string[];
-  /** Names of the user's groups, where they are known. */
+  /** Names of the user's groups in lower case, where they are known. */
   readonly groups: readonly string[];
+}
+
+/** Every authenticated client is in these groups. */
+export const IMPLICIT_SIDS: readonly string[] = [
+  WellKnownSid.BUILTIN_USERS,
+  WellKnownSid.EVERYONE,
+  WellKnownSid.NETWORK,
+  WellKnownSid.AUTHENTICATED_USERS,
+];
+
+/**
+ * The SID of a local principal (`user:anna`, a certificate) or group (`group:sales`). ACLs on disk contain it, so the
+ * derivation must never change. The name takes two sub-authorities: with a 32-bit RID alone, two names could collide.
+ */
+export function localSid(clusterId: string, name: string): string {
+  const cluster = createHash("sha256").update(`holdfast cluster\0${clusterId}`).digest();
+  const account = createHash("sha256").update(`holdfast account\0${clusterId}\0${name}`).digest();
+  // RIDs below 1000 have fixed meanings.
+  const rid = 1000 + (account.readUInt32LE(4) >>> 2);
+  return `S-1-5-21-${cluster.readUInt32LE(0)}-${cluster.readUInt32LE(4)}-${account.readUInt32LE(0)}-${rid}`;
+}
+
+/** The identity of a principal that is in no group of its own. */
+export function localIdentity(clusterId: string, principal: string): Identity {
+  return { name: principal, sids: [localSid(clusterId, principal), ...IMPLICIT_SIDS], groups: [] };
+}
+
+/** Administrators may take ownership of any file and open it with backup intent. */
+export function isAdministrator({ sids }: Identity): boolean {
+  return sids.includes(WellKnownSid.BUILTIN_ADMINISTRATORS);
+}
+
+/** A list such as a share's `users`: principals, `group:NAME`, `group:SID` and `sid:SID`. */
+export class PrincipalList {
+  private readonly principals = new Set<string>();
+  private readonly sids = new Set<string>();
+  private readonly groups = new Set<string>();
+
+  constructor(entries: readonly string[]) {
+    for (const entry of entries) {
+      const [, kind, name = ""] = /^(group|sid):(.*)$/s.exec(entry) ?? [];
+      const sid = parseSid(name);
+      if (sid !== null) this.sids.add(sid);
+      else if (kind === "group") this.groups.add(name.normalize("NFC").toLowerCase());
+      else this.principals.add(entry);
+    }
+  }
+
+  includes({ name, sids, groups }: Identity): boolean {
+    return (
+      this.principals.has(name) ||
+      (this.sids.size > 0 && sids.some((sid) => this.sids.has(sid))) ||
+      groups.some((group) => this.groups.has(group))
+    );
+  }
 }

@@ -1,3 +1,4 @@
+import type { Identity } from "../auth/identity.js";
 import type { v1 } from "../wire/index.js";
 
 export type { NodeLease } from "../runtime/api.js";
@@ -11,8 +12,10 @@ export interface FileNode {
   connect(peer: PeerInfo, notify: (response: v1.IFileResponse) => void): FileChannel;
   /** The live channel that a session is attached to here, if any: for single calls of thin clients. */
   channelOfSession(sessionId: number): FileChannel | undefined;
-  /** What a principal may do with a share here. Calls check it by themselves: this is for telling clients beforehand. */
-  rightOf(principal: string, share: string): ShareRight;
+  /** The identity of a peer now. Keep no copy: groups change. */
+  identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
+  /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */
+  rightOf(who: Identity | string, share: string): ShareRight;
   /**
    * Tells of each session that comes to this node while its client, which makes single calls, does not know that yet: with the
    * client's identity, and the request by which it would take up session and handles.
@@ -39,6 +42,8 @@ export type ShareRight = "write" | "read" | "none";
 /** The client at the other end, as the transport has authenticated it. */
 export interface PeerInfo {
   readonly principal: string;
+  /** Of a domain user, whose groups come with the login. Read at each use. Absent: the node looks the principal up. */
+  readonly identity?: Identity | undefined;
   readonly address: string;
   /** For the audit log. Absent: the protocol notes its requests itself. */
   readonly protocol?: string;

@@ -141,6 +141,7 @@ export class Channel implements SessionChannel {
     }
     if (!request.bind) session.channels.clear();
     this.owned = session;
+    session.peer = this.peer;
     session.channels.add(this);
     return { session: { ...(await sessionInfo(this.core, session)), reconnected } };
   }

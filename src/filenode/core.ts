@@ -1,3 +1,4 @@
+import { type Identity, localIdentity } from "../auth/identity.js";
 import type { CoordinatorClient, Take } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { Signal } from "../runtime/signal.js";
@@ -36,7 +37,9 @@ export interface FileNodeOptions {
    */
   readonly fence?: "none" | "copy-on-takeover";
   /** Who may do what with a share; without it everybody may write. Read at each use. */
-  readonly rights?: ((principal: string, share: string) => ShareRight) | undefined;
+  readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
+  /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
+  readonly identify?: (principal: string) => Identity;
 }
 
 /** Between two looks whether the kernel is done with what was begun. */
@@ -120,8 +123,14 @@ export class NodeCore {
     return [...this.writeGates.values()].reduce((sum, gate) => sum + gate.busy, 0);
   }
 
-  rightOf(principal: string, share: string): ShareRight {
-    return this.options.rights?.(principal, share) ?? "write";
+  /** The identity of a peer or a session now. */
+  identityOf({ principal, identity }: Pick<PeerInfo, "principal" | "identity">): Identity {
+    return identity ?? this.options.identify?.(principal) ?? localIdentity("", principal);
+  }
+
+  rightOf(who: Identity | string, share: string): ShareRight {
+    const { rights } = this.options;
+    return rights?.(typeof who === "string" ? this.identityOf({ principal: who }) : who, share) ?? "write";
   }
 
   /** True once every member can apply what came with a cluster level; it never becomes false again. */

@@ -1,3 +1,4 @@
+import type { Identity } from "../auth/identity.js";
 import { sleep } from "../runtime/wait.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
@@ -75,8 +76,12 @@ export class FileNodeImpl implements FileNode {
     return first;
   }
 
-  rightOf(principal: string, share: string): ShareRight {
-    return this.core.rightOf(principal, share);
+  identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity {
+    return this.core.identityOf(peer);
+  }
+
+  rightOf(who: Identity | string, share: string): ShareRight {
+    return this.core.rightOf(who, share);
   }
 
   onChange(listener: Parameters<FileNode["onChange"]>[0]): () => void {

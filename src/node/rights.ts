@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { stat } from "node:fs/promises";
+import { type Identity, localIdentity } from "../auth/identity.js";
 import type { ShareRight } from "../filenode/api.js";
 import { LOOK_EVERY_MS, Settling } from "../auth/users/settled.js";
 import type { Log, Scheduler } from "../runtime/api.js";
@@ -27,6 +28,7 @@ export class Rights {
   /** Of the file as it was last read. Empty at first: it may have changed since the start read it. */
   private mark = "";
   private trouble = "";
+  private readonly clusterId: string;
   private readonly hasTls: boolean;
   /** Null: there is no file that could be read twice. */
   private readonly sources: (ConfigSources & { readonly file: string }) | null;
@@ -37,6 +39,7 @@ export class Rights {
     sources?: ConfigSources,
   ) {
     const { shares, tls, console } = config;
+    this.clusterId = config.cluster.id;
     this.hasTls = tls !== undefined;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
     this.judge = rightsOf(shares);
@@ -45,8 +48,13 @@ export class Rights {
     this.sources = sources && isFile ? { ...sources, file } : null;
   }
 
-  rightOf(principal: string, share: string): ShareRight {
-    return this.judge?.(principal, share) ?? "write";
+  /** The identity of a principal that has not brought one from a domain. */
+  identityOf(principal: string): Identity {
+    return localIdentity(this.clusterId, principal);
+  }
+
+  rightOf(who: Identity | string, share: string): ShareRight {
+    return this.judge?.(typeof who === "string" ? this.identityOf(who) : who, share) ?? "write";
   }
 
   /** The same as a function; undefined while everybody may do everything. */

@@ -1,5 +1,6 @@
 import { sleep } from "../runtime/wait.js";
 import { createHash } from "node:crypto";
+import { type Identity, PrincipalList } from "../auth/identity.js";
 import type { ShareRight } from "../filenode/api.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
@@ -86,15 +87,15 @@ function isInForce(replica: Pick<Replica, "state">, wanted: v1.IShareRecord): bo
 /** Who may do what with the shares of a configuration; undefined: everybody may do everything. */
 export function rightsOf(
   shares: readonly Share[],
-): ((principal: string, share: string) => ShareRight) | undefined {
+): ((identity: Identity, share: string) => ShareRight) | undefined {
   if (shares.every(({ users, writers }) => users === undefined && writers === undefined)) return undefined;
   const rules = new Map(
-    shares.map(({ name, users, writers }) => [name, { users: setOf(users), writers: setOf(writers) }]),
+    shares.map(({ name, users, writers }) => [name, { users: listOf(users), writers: listOf(writers) }]),
   );
-  return (principal, share) => {
+  return (identity, share) => {
     const { users, writers } = rules.get(share) ?? {};
-    if (users && !users.has(principal)) return "none";
-    return !writers || writers.has(principal) ? "write" : "read";
+    if (users && !users.includes(identity)) return "none";
+    return !writers || writers.includes(identity) ? "write" : "read";
   };
 }
 
@@ -108,6 +109,6 @@ export function rightsDigest(shares: readonly Share[]): string {
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }
 
-function setOf(names: readonly string[] | undefined): ReadonlySet<string> | undefined {
-  return names === undefined ? undefined : new Set(names);
+function listOf(entries: readonly string[] | undefined): PrincipalList | undefined {
+  return entries && new PrincipalList(entries);
 }

@@ -221,6 +221,7 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
+    identify: (principal) => rights.identityOf(principal),
     get rights() {
       return rights.ofShares;
     },

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { localIdentity } from "../../src/auth/identity.js";
 import { rightsDigest, rightsOf } from "../../src/node/share-settings.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
@@ -19,7 +20,7 @@ describe("who may use a share", () => {
   beforeEach(async () => {
     world = new World();
     world.init();
-    node = await world.start("n1", { rights });
+    node = await world.start("n1", { rights: (name, share) => rights(localIdentity("", name), share) });
     reader = await TestClient.make(1, "reader").open(node);
     writer = await TestClient.make(2, "writer").open(node);
     const open = await writer.openFile("f");
@@ -102,7 +103,9 @@ describe("users and writers of a share", () => {
   it("absent, mean everybody and all of them", () => {
     assert.equal(rightsOf([share]), undefined);
     const told = (more: Partial<Parameters<typeof rightsOf>[0][number]>) =>
-      ["a", "b"].map((principal) => rightsOf([{ ...share, ...more }])?.(principal, "demo"));
+      ["a", "b"].map((principal) =>
+        rightsOf([{ ...share, ...more }])?.(localIdentity("", principal), "demo"),
+      );
     assert.deepEqual(told({ users: ["a"] }), ["write", "none"]);
     assert.deepEqual(told({ writers: ["a"] }), ["write", "read"]);
     assert.deepEqual(told({ writers: [] }), ["read", "read"]);

@@ -132,7 +132,7 @@ export class World {
       lease,
       shares: new Map([["demo", vfs]]),
       ...(options.fence ? { fence: options.fence } : {}),
-      ...(options.rights ? { rights: options.rights } : {}),
+      ...(options.rights ? { rights: ({ name }, share) => options.rights?.(name, share) ?? "write" } : {}),
     });
     const made = { name, lease, node, vfs };
     this.nodes.set(name, made);

@@ -8,6 +8,7 @@ import { checkedConfig } from "../../src/node/check-config.js";
 import { checkConfig, loadConfig } from "../../src/node/config.js";
 import { NODE_EXIT, NodeExitError } from "../../src/runtime/exit-codes.js";
 import { optionsSchema } from "../../src/node/options.js";
+import { localIdentity } from "../../src/auth/identity.js";
 import { rightsOf } from "../../src/node/share-settings.js";
 
 const members = [
@@ -138,7 +139,7 @@ describe("node configuration", () => {
     };
     const right = rightsOf(checkConfig({ ...minimal, shares: [demo] }, "/").shares);
     const rights = ["user:carla", "user:jürgen", "Backup", "backup"].map((principal) =>
-      right?.(principal, "demo"),
+      right?.(localIdentity("", principal), "demo"),
     );
     assert.deepEqual(rights, ["write", "read", "read", "none"]);
   });

@@ -1,6 +1,7 @@
+import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import type { v1 } from "../../wire/index.js";
-import type { FileChannel } from "../api.js";
+import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
 import type { Orphans } from "../calls/orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
@@ -126,6 +127,8 @@ export class OwnedSession {
   frozenBy = "";
   /** Of the client that opened it here. Below cluster level 4 the record has none. */
   login = "";
+  /** The client that attached last. Null: none has since the session came to this node. */
+  peer: PeerInfo | null = null;
   /** It has sent content ahead of a name here. */
   staged = false;
   /** Set when this node is not the owner any more. */
@@ -147,6 +150,15 @@ export class OwnedSession {
 
   get id(): number {
     return this.record.id ?? 0;
+  }
+
+  get principal(): string {
+    return this.record.principal ?? "";
+  }
+
+  /** What its peer has brought, if anything. `NodeCore.identityOf(session)` always has an answer. */
+  get identity(): Identity | undefined {
+    return this.peer?.identity;
   }
 
   get epoch(): number {

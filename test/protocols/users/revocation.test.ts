@@ -38,7 +38,7 @@ describe("revocation over SMB", () => {
   let annasRight: ShareRight;
   const rightsChange = new Subscribers();
   const rights = {
-    rightOf: (principal: string) => (principal === "user:anna" ? annasRight : "write"),
+    rightOf: (principal: unknown) => (principal === "user:anna" ? annasRight : "write"),
     onChange: (listener: () => void) => rightsChange.add(listener),
   };
 
