@@ -1,10 +1,10 @@
-import { crc32 } from "node:zlib";
+import { changedWhileRead, VersionReader } from "../wire/file-version.js";
 import type { v1 } from "../wire/index.js";
 import { type CallOptions, callOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
 import type { Opener } from "./handle.js";
 import { parsePath } from "./paths.js";
-import { changedWhileRead, openReading, type Reading } from "./reading.js";
+import { openReading } from "./reading.js";
 
 /** How to read a whole file. */
 export interface ReadContentOptions extends CallOptions {
@@ -66,7 +66,7 @@ export interface SmallFile {
   readonly content: Uint8Array;
 }
 
-/** Small files of one folder in one call; what is large, open, or gone is left out. */
+/** Small files of one directory in one call; what is large, open, or gone is left out. */
 export async function readTogether(
   engine: SessionEngine,
   folder: string,
@@ -81,72 +81,20 @@ export async function readTogether(
   return came;
 }
 
-/** Any file, through a handle, with several pieces under way. */
+/** Any file, through a handle, with several reads in flight. */
 async function* readOpen(
   { session, engine }: ReadingClient,
   file: string,
   options: ReadContentOptions,
 ): AsyncGenerator<Uint8Array> {
-  const { holds } = options;
+  const chunkBytes = Math.min(options.chunkBytes ?? session.chunkBytesMax, session.chunkBytesMax);
+  const ahead = options.ahead ?? Math.ceil(AHEAD_BYTES / chunkBytes);
   const handle = await openReading(session, engine, file, callOptions(options), options.timeoutMs);
   try {
     options.onOpened?.(handle.info);
-    let length = 0;
-    let sum = 0;
-    for await (const piece of pieces(handle, session, options, Number.POSITIVE_INFINITY)) {
-      length += piece.length;
-      if (holds === undefined) sum = crc32(piece, sum);
-      yield piece;
-    }
-    if (!(await isChanged(handle))) return;
-    let same = 0;
-    let again = 0;
-    for await (const piece of pieces(handle, session, options, length)) {
-      if (holds === undefined) again = crc32(piece, again);
-      else if (!(await holds(same, piece))) break;
-      same += piece.length;
-    }
-    if (same === length && again === sum) return;
-    throw changedWhileRead(file);
+    const changed = () => changedWhileRead(file);
+    yield* new VersionReader(handle, { chunkBytes, ahead, changed }).whole(options.holds);
   } finally {
     await handle.close();
-  }
-}
-
-/** What tells one content of a file from another. */
-const VERSION = ["fileId", "size", "modifiedMs", "modifiedTicks", "beforeEpochMs"] as const;
-
-async function isChanged(handle: Reading): Promise<boolean> {
-  const now = await handle.stat();
-  return VERSION.some((field) => now[field] !== handle.info[field]);
-}
-
-/** The pieces of the first `end` bytes. */
-async function* pieces(
-  handle: Reading,
-  session: Opener,
-  options: ReadContentOptions,
-  end: number,
-): AsyncGenerator<Uint8Array> {
-  const chunk = Math.min(options.chunkBytes ?? session.chunkBytesMax, session.chunkBytesMax);
-  const ahead = options.ahead ?? Math.ceil(AHEAD_BYTES / chunk);
-  const size = Math.min(end, handle.info.size ?? 0);
-  const window: Promise<Uint8Array>[] = [];
-  let asked = 0;
-  const ask = () => {
-    const piece = handle.read(asked, Math.min(chunk, end - asked));
-    // A reader that stops early leaves pieces that are not awaited.
-    piece.catch(() => undefined);
-    window.push(piece);
-    asked += chunk;
-  };
-  for (;;) {
-    // Beyond the size of the open the file may have grown: one piece at a time, until one is short.
-    while (window.length < ahead && asked < size) ask();
-    if (window.length === 0 && asked < end) ask();
-    const piece = await window.shift();
-    if (piece === undefined) return;
-    if (piece.length > 0) yield piece;
-    if (piece.length < chunk) return;
   }
 }

@@ -1,5 +1,5 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
+import { changedWhileRead, type ReadableFile } from "../wire/file-version.js";
 import type { CallOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
 import type { Handle, Opener } from "./handle.js";
@@ -15,11 +15,7 @@ const TAKEN: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** A file that is read from its start to its end. */
-export interface Reading {
-  /** What it was when it was opened. */
-  readonly info: v1.IFileInfo;
-  read(offset: number, length: number): Promise<Uint8Array>;
-  stat(): Promise<v1.IFileInfo>;
+export interface Reading extends ReadableFile {
   close(): Promise<unknown>;
 }
 
@@ -77,11 +73,4 @@ export async function openReading(
       await (await latest.catch(() => null))?.handle.close(options);
     },
   };
-}
-
-/** What was read is not one version of the file. */
-export function changedWhileRead(file: string): HoldfastError {
-  return new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${file} was changed while it was read`, {
-    next: "read it again",
-  });
 }

@@ -1,15 +1,13 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
+import { changedWhileRead, GROWING_MS, rangeOf, versionOf, VersionReader } from "../wire/file-version.js";
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
-import { type Reader, versionOf } from "./reader.js";
-
-/** A file that was written so lately may be a log that still grows. */
-const LATELY_MS = 60_000;
+import type { ReopenedFile } from "./reopened-file.js";
 
 /** Sends one version of a file, or the rest of one; where it is changed meanwhile the answer breaks off before its end. */
 export async function download(
-  file: Reader,
+  file: ReopenedFile,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -18,17 +16,23 @@ export async function download(
   const head = headOf(file.path, info);
   const expected = request.headers["if-match"] ?? "*";
   if (expected !== "*" && !expected.includes(head.etag)) return void response.writeHead(412).end();
-  const range = rangeOf(request, head.etag, size);
+  const reader = new VersionReader(
+    { info, read: (offset, length) => file.read(offset, length), stat: () => file.stat() },
+    { chunkBytes: file.chunkBytes, changed: () => changedWhileRead(file.path) },
+  );
+  const isSame = (request.headers["if-range"] ?? head.etag) === head.etag;
+  const range = isSame ? rangeOf(request.headers.range, size) : null;
+  if (range === "unsatisfiable")
+    return void response.writeHead(416, { "content-range": `bytes */${size}` }).end();
   if (range !== null) {
     const { from, to } = range;
-    if (from >= size) return void response.writeHead(416, { "content-range": `bytes */${size}` }).end();
     const part = { "content-length": to - from, "content-range": `bytes ${from}-${to - 1}/${size}` };
-    return send(response, 206, { ...head, ...part }, file.unchanged(info, from, to));
+    return send(response, 206, { ...head, ...part }, reader.range({ info }, from, to));
   }
   // No length is promised for what may grow: the last chunk says that it is whole. HTTP/1.0 has no chunks.
-  if (Date.now() - num(info.modifiedMs) < LATELY_MS && request.httpVersion !== "1.0")
-    return send(response, 200, head, file.growing(info));
-  await send(response, 200, { ...head, "content-length": size }, file.unchanged(info, 0, size));
+  if (Date.now() - num(info.modifiedMs) < GROWING_MS && request.httpVersion !== "1.0")
+    return send(response, 200, head, reader.whole());
+  await send(response, 200, { ...head, "content-length": size }, reader.range({ info }));
 }
 
 /** Always as a download: what people have put there is never run as a part of this page. */
@@ -41,19 +45,6 @@ function headOf(path: string, info: v1.IFileInfo) {
     "accept-ranges": "bytes",
     etag: `"${info.fileId}-${versionOf(info)}"`,
   };
-}
-
-/** Where a download goes on. Null: all is sent, as for a file that has changed since, and for other kinds of range. */
-function rangeOf(
-  { headers }: IncomingMessage,
-  etag: string,
-  size: number,
-): { from: number; to: number } | null {
-  const [, first, last] = /^bytes=(\d+)-(\d*)$/.exec(headers.range ?? "") ?? [];
-  const has = headers["if-range"] ?? etag;
-  const end = last ? Number(last) + 1 : Infinity;
-  if (first === undefined || has !== etag || end <= Number(first)) return null;
-  return { from: Number(first), to: Math.min(size, end) };
 }
 
 async function send(

@@ -3,7 +3,7 @@ import type { Session } from "../client/index.js";
 import { num } from "../wire/format.js";
 import { download } from "./download.js";
 import type { EntryView } from "./picture.js";
-import { Reader } from "./reader.js";
+import { ReopenedFile } from "./reopened-file.js";
 
 const ENTRIES_SHOWN = 1_000;
 
@@ -43,7 +43,7 @@ export class ShareFiles {
   }
 
   async download(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const file = new Reader(await this.connected(), path, () => this.reconnects);
+    const file = new ReopenedFile(await this.connected(), path, () => this.reconnects);
     try {
       await download(file, request, response);
     } finally {

@@ -81,7 +81,7 @@ describe(`client: whole files (SEED=${SEED})`, () => {
         }
         return kept;
       };
-      assert.deepEqual(await world.settle(readWhile(() => {})), data);
+      assert.deepEqual(await world.settle(readWhile(() => {})), Buffer.concat([data, Buffer.from("more")]));
       const changed = readWhile((there) => there.fill(0, 100, 200));
       await assert.rejects(world.settle(changed), /changed while it was read/);
     });

@@ -97,17 +97,3 @@ function seconds(date: string | string[] | undefined): number | null {
   const ms = date === undefined ? Number.NaN : Date.parse(String(date));
   return Number.isNaN(ms) ? null : Math.floor(ms / 1000);
 }
-
-/** The bytes that a `Range` header asks of a file: null for all of them. Several ranges are answered by the whole. Throws 416. */
-export function rangeOf(header: string | undefined, size: number): { from: number; to: number } | null {
-  const match = /^bytes= ?(\d*) ?- ?(\d*) ?$/i.exec(header?.replace(/\s+/g, " ") ?? "");
-  if (match === null) return null;
-  const [, first = "", last = ""] = match;
-  if (first === "" && last === "") return null;
-  const from = first === "" ? Math.max(0, size - Number(last)) : Number(first);
-  const to = first === "" || last === "" ? size : Math.min(size, Number(last) + 1);
-  if (first !== "" && last !== "" && Number(last) < from) return null;
-  if (from >= size || (first === "" && Number(last) === 0))
-    throw new DavError(416, `the file has ${size} bytes`, null, { "content-range": `bytes */${size}` });
-  return { from, to };
-}

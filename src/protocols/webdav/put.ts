@@ -8,7 +8,7 @@ import type { Info } from "./files.js";
 import { locksAt } from "./locks.js";
 import type { Place } from "./places.js";
 import { inPieces, Upload } from "./upload.js";
-import { pieces } from "./version.js";
+import { readerOf } from "./version.js";
 
 /** PUT: a whole file, which takes its place at once when all of it is here; with `Content-Range` a part, in place. */
 export async function put(exchange: Exchange): Promise<void> {
@@ -154,7 +154,7 @@ async function putWithin(
   const upload = new Upload(exchange, place);
   const old = await exchange.files.open(place, "read");
   const whole = async function* () {
-    yield* pieces(old, 0, from);
+    yield* readerOf(old).chunks(0, from);
     let at = from;
     for await (const piece of body) {
       at += piece.length;
@@ -162,7 +162,7 @@ async function putWithin(
       yield piece;
     }
     if (at !== to) throw new DavError(400, TOO_SHORT);
-    yield* pieces(old, to, old.info.size ?? 0);
+    yield* readerOf(old).chunks(to, old.info.size ?? 0);
   };
   try {
     await upload.take(whole());

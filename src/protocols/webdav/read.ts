@@ -1,11 +1,12 @@
 import mime from "mime-types";
-import { currentOf, etagOf, modifiedOf, notModified, rangeOf, rangeStillFits } from "./conditions.js";
+import { rangeOf } from "../../wire/file-version.js";
+import { currentOf, etagOf, modifiedOf, notModified, rangeStillFits } from "./conditions.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { childOf, nameOf, type Place } from "./places.js";
 import { stream } from "./streaming.js";
-import { bytesOf, reading, versionOf } from "./version.js";
+import { readerOf, reading, versionToSend } from "./version.js";
 import { escaped } from "./xml.js";
 
 /**
@@ -31,11 +32,11 @@ export async function get(exchange: Exchange): Promise<void> {
   if ((await answerFor(exchange, place, info)) === null) return;
   await reading(exchange, place, async (file) => {
     const version =
-      exchange.header("range") === undefined ? await versionOf(exchange, file) : { info: file.info };
+      exchange.header("range") === undefined ? await versionToSend(exchange, file) : { info: file.info };
     // It may be another content by now.
     const answer = await answerFor(exchange, place, version.info);
     if (answer === null) return;
-    await stream(response, answer.status, answer.head, bytesOf(file, version, answer.from, answer.to));
+    await stream(response, answer.status, answer.head, readerOf(file).range(version, answer.from, answer.to));
   });
 }
 
@@ -58,6 +59,8 @@ async function answerFor(exchange: Exchange, place: Place, info: Info) {
   const range = rangeStillFits(request.headers["if-range"], current)
     ? rangeOf(exchange.header("range"), size)
     : null;
+  if (range === "unsatisfiable")
+    throw new DavError(416, `the file has ${size} bytes`, null, { "content-range": `bytes */${size}` });
   const { from, to } = range ?? { from: 0, to: size };
   const partial = range === null ? {} : { "content-range": `bytes ${from}-${to - 1}/${size}` };
   const status = range === null ? 200 : 206;

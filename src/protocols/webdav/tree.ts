@@ -7,7 +7,7 @@ import { type Lock, lockedBy, locksAt, locksBelow, noteOf } from "./locks.js";
 import { type Failure, failuresXml } from "./multistatus.js";
 import { childOf, isBelow, nameOf, parentOf, type Place, samePlace } from "./places.js";
 import { Upload } from "./upload.js";
-import { bytesOf, Changed, reading, versionOf } from "./version.js";
+import { Changed, readerOf, reading, versionToSend } from "./version.js";
 import type { DavSession } from "./sessions.js";
 
 /** Files of a folder that are worked on at a time. */
@@ -145,8 +145,8 @@ async function copyFile(exchange: Exchange, from: Place, to: Place, there: Info 
     const upload = new Upload(exchange, to);
     try {
       // The quick way bears no change at all, not even that the file grows.
-      const version = again ? await versionOf(exchange, source) : null;
-      await (version === null ? upload.copy(source, from) : upload.take(bytesOf(source, version)));
+      const version = again ? await versionToSend(exchange, source) : null;
+      await (version === null ? upload.copy(source, from) : upload.take(readerOf(source).range(version)));
       await upload.finish(there, modifiedOf((version ?? source).info));
     } catch (error) {
       upload.discard();

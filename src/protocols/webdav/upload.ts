@@ -6,7 +6,7 @@ import type { Info, OpenFile } from "./files.js";
 import { locksAt } from "./locks.js";
 import type { Place } from "./places.js";
 import type { DavSession } from "./sessions.js";
-import { bytesOf, checkUnchanged } from "./version.js";
+import { readerOf } from "./version.js";
 import type { v1 } from "../../wire/index.js";
 
 /** Pieces that are on their way to the disk at a time. */
@@ -85,12 +85,13 @@ export class Upload {
     const session = (this.session ??= await this.begin());
     this.size = source.info.size ?? 0;
     const apart = from.share !== this.place.share || session !== source.session;
-    if (apart || this.size <= limits.pieceBytesMax) return this.take(bytesOf(source, { info: source.info }));
+    if (apart || this.size <= limits.pieceBytesMax)
+      return this.take(readerOf(source).range({ info: source.info }));
     await this.exchange.files.call(
       { stage: { ...this.place, staged: this.staged, copy: source.handle } },
       session,
     );
-    await checkUnchanged(source);
+    await readerOf(source).checkUnchanged();
   }
 
   /** Puts it in the place of `before`. */
