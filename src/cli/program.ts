@@ -7,6 +7,7 @@ import { addCerts } from "./program/certs.js";
 import { addCheck, addDebug } from "./program/check.js";
 import { addDisasters } from "./program/disasters.js";
 import { addFiles } from "./program/files.js";
+import { addCommand, HELP_LAYOUT } from "./program/help.js";
 import { addEvents, addExplain, addFailovers } from "./program/history.js";
 import { addLists } from "./program/lists.js";
 import { addLock } from "./program/lock.js";
@@ -16,32 +17,28 @@ import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
 
 const EXIT_TABLE = `
-Exit codes: 0 ok, 1 failure, 2 usage, 3 degraded, 4 unavailable or no quorum,
-5 precondition (the world has moved), 6 already so, 7 outcome unknown,
-124 timed out.`;
+Run "holdfast COMMAND --help" for options and examples. To begin: holdfast up
 
-const COMPLETION_HELP = `
-bash: holdfast completion bash > /etc/bash_completion.d/holdfast
-zsh:  holdfast completion zsh > "\${fpath[1]}/_holdfast"
-fish: holdfast completion fish > ~/.config/fish/completions/holdfast.fish`;
+Exit codes: 0 ok, 1 failure, 2 usage, 3 degraded, 4 unavailable or no quorum,
+5 precondition failed, 6 nothing to change, 7 outcome unknown, 124 timed out.`;
 
 /** The whole command line. */
 export function buildProgram(): Command {
   const program = new Command("holdfast")
     .description(
-      "Clustered failover coordinator: file handles, locks and leases that outlive the server that granted them.",
+      "Clustered file server and failover coordinator: open files, locks and leases survive the failure of a node.",
     )
-    .version(version)
-    .option("--endpoints <list>", "nodes to ask, host:port,host:port (or HOLDFAST_ENDPOINTS)")
+    .version(version, "-V, --version", "print the version")
+    .option("--endpoints <list>", "nodes to contact, host:port,host:port (or HOLDFAST_ENDPOINTS)")
     .option("-o, --output <format>", "table, wide, json or yaml", "table")
     .option("--timeout <duration>", "longest wait, such as 500ms or 10s (default: 10s, for files 120s)")
-    .option("--tls-ca <file>", "CA of a cluster that listens with TLS (or HOLDFAST_TLS_CA)")
-    .option("--tls-cert <file>", "this client's certificate (or HOLDFAST_TLS_CERT)")
-    .option("--tls-key <file>", "its key (or HOLDFAST_TLS_KEY)")
-    .option("--stale", "answer from the asked node's own state, without a quorum")
+    .option("--tls-ca <file>", "the cluster's CA certificate (or HOLDFAST_TLS_CA)")
+    .option("--tls-cert <file>", "client certificate (or HOLDFAST_TLS_CERT)")
+    .option("--tls-key <file>", "client key (or HOLDFAST_TLS_KEY)")
+    .option("--stale", "read the contacted node's local state, without a quorum")
     .addHelpText("after", EXIT_TABLE)
-    // A page of a command is read alone: what every command takes stands there too.
-    .configureHelp({ showGlobalOptions: true })
+    .configureHelp(HELP_LAYOUT)
+    .helpOption("-h, --help", "show this help")
     .exitOverride();
   addProcesses(program);
   addLists(program);
@@ -60,28 +57,33 @@ export function buildProgram(): Command {
   addDisasters(program);
   addCerts(program);
   addCompletion(program);
-  program
-    .command("version")
-    .description("the same as --version")
-    .action(() => void process.stdout.write(`${version}\n`));
+  addCommand(program, "version", {
+    group: "Inspect",
+    does: "Print the version",
+    examples: ["holdfast version"],
+  }).action(() => void process.stdout.write(`${version}\n`));
   errorsInOneLine(program, "holdfast");
   return program;
 }
 
 function addCompletion(program: Command): void {
-  program
-    .command("completion <shell>")
-    .description("a script that lets bash, zsh or fish complete commands and options")
-    .addHelpText("after", COMPLETION_HELP)
-    .action((shell: string) => {
-      const script = completionFor(shell, program);
-      if (script === undefined)
-        throw usageError(`there is no completion for ${shell}`, `use one of ${shells.join(", ")}`);
-      process.stdout.write(script);
-    });
+  addCommand(program, "completion <shell>", {
+    group: "Maintain",
+    does: "Print a completion script for bash, zsh or fish",
+    examples: [
+      "holdfast completion bash > /etc/bash_completion.d/holdfast",
+      'holdfast completion zsh > "${fpath[1]}/_holdfast"',
+      "holdfast completion fish > ~/.config/fish/completions/holdfast.fish",
+    ],
+  }).action((shell: string) => {
+    const script = completionFor(shell, program);
+    if (script === undefined)
+      throw usageError(`there is no completion for ${shell}`, `use one of ${shells.join(", ")}`);
+    process.stdout.write(script);
+  });
 }
 
-/** What commander refuses is told like everything else: one line, which ends with the page that helps. */
+/** Prints commander's errors like all others: one line that ends with the next step. */
 function errorsInOneLine(command: Command, path: string): void {
   command.configureOutput({
     outputError: (text, write) => {

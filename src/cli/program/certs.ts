@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { CertsOptions } from "../commands/certs.js";
 import { action, atLeastOne } from "./action.js";
+import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/certs.js");
 
@@ -9,49 +10,62 @@ interface Flags {
   readonly days?: string;
 }
 
-/** Most browsers and libraries take no more from a node. */
+/** The longest validity that browsers accept for a server certificate. */
 const DAYS = "397";
 const AUTHORITY_DAYS = "3650";
 
 const read = ({ folder, days = DAYS }: Flags): CertsOptions => ({ folder, days: atLeastOne(days, "--days") });
 
-/** `certs`: for a first cluster, without an authority of the house. */
+/** `certs`: for a first cluster, where there is no CA yet. */
 export function addCerts(program: Command): void {
-  const certs = program
-    .command("certs")
-    .description("certificates for a cluster with TLS, and until when they are good");
+  const certs = addCommand(program, "certs", {
+    group: "Maintain",
+    does: "Create and list TLS certificates",
+    globals: "output",
+  });
   const withFolder = (command: Command, days: string) =>
     command
-      .option("--folder <folder>", "where they lie", "certs")
-      .option("--days <n>", "how long it is good for", days);
-  certs
-    .command("list", { isDefault: true })
-    .description("what there is")
-    .option("--folder <folder>", "where they lie", "certs")
+      .option("--folder <directory>", "directory of the certificates", "certs")
+      .option("--days <n>", "days until it expires", days);
+  addCommand(
+    certs,
+    "list",
+    {
+      does: "List the certificates and when they expire",
+      examples: ["holdfast certs list"],
+    },
+    { isDefault: true },
+  )
+    .option("--folder <directory>", "directory of the certificates", "certs")
     .action(
       action<[Flags]>(async (context, flags) => (await commands()).listCertificates(context, read(flags))),
     );
   withFolder(
-    certs.command("authority").description("the authority that signs all others, once"),
+    addCommand(certs, "authority", {
+      does: "Create the CA that signs all other certificates",
+      examples: ["holdfast certs authority"],
+    }),
     AUTHORITY_DAYS,
   ).action(action<[Flags]>(async (context, flags) => (await commands()).makeAuthority(context, read(flags))));
   withFolder(
-    certs
-      .command("node <name> [hosts...]")
-      .description(
-        "for a node, with the host names or addresses under which others reach it; again: renewed",
-      ),
+    addCommand(certs, "node <name> [hosts...]", {
+      does: "Create or renew a node's certificate, for its host names and addresses",
+      examples: ["holdfast certs node n1 n1.example.com 10.0.0.1"],
+    }),
     DAYS,
   ).action(
     action<[string, string[], Flags]>(async (context, name, hosts, flags) =>
       (await commands()).certifyNode(context, name, hosts, read(flags)),
     ),
   );
-  for (const [kind, text] of [
-    ["operator", "for somebody who may change the cluster; again: renewed"],
-    ["user", "for a program or a person; again: renewed"],
+  for (const [kind, does] of [
+    ["operator", "Create or renew the certificate of an operator, who may change the cluster"],
+    ["user", "Create or renew the certificate of a user or program"],
   ] as const)
-    withFolder(certs.command(`${kind} <name>`).description(text), DAYS).action(
+    withFolder(
+      addCommand(certs, `${kind} <name>`, { does, examples: [`holdfast certs ${kind} alice`] }),
+      DAYS,
+    ).action(
       action<[string, Flags]>(async (context, name, flags) =>
         (await commands()).certifyClient(context, name, kind === "operator", read(flags)),
       ),

@@ -1,52 +1,69 @@
 import { type Command, Option } from "commander";
 import type { TransferOptions } from "../commands/transfer.js";
 import { action } from "./action.js";
+import { addCommand } from "./help.js";
 
 const operations = () => import("../commands/operations.js");
 const schedule = () => import("../commands/schedule.js");
 const transfers = () => import("../commands/transfer.js");
 
-const reason = () => new Option("--reason <text>", "why, for the record").default("", "none");
+const reason = () => new Option("--reason <text>", "reason, for the event log").default("", "none");
 
 /** Which nodes get sessions, and who leads. */
 export function addSchedule(program: Command): void {
-  program
-    .command("cordon <node>")
-    .description("give a node no new sessions")
+  addCommand(program, "cordon <node>", {
+    group: "Maintain",
+    does: "Stop placing new sessions on a node",
+    examples: ["holdfast cordon n2 --reason 'disk replacement'"],
+    globals: "cluster+output",
+  })
     .addOption(reason())
     .action(
       action<[string, { reason: string }]>(async (context, node, o) =>
         (await schedule()).cordon(context, node, true, o.reason),
       ),
     );
-  program
-    .command("uncordon <node>")
-    .description("let a node have new sessions again")
+  addCommand(program, "uncordon <node>", {
+    group: "Maintain",
+    does: "Allow new sessions on a node again",
+    examples: ["holdfast uncordon n2"],
+    globals: "cluster+output",
+  })
     .addOption(reason())
     .action(
       action<[string, { reason: string }]>(async (context, node, o) =>
         (await schedule()).cordon(context, node, false, o.reason),
       ),
     );
-  program
-    .command("pause")
-    .description("no takeovers while somebody works on the network; ends by itself")
-    .option("--for <duration>", "at most 24h", "30m")
+  addCommand(program, "pause", {
+    group: "Maintain",
+    does: "Suspend failovers for a limited time, as during network maintenance",
+    examples: ["holdfast pause --for 15m --reason 'switch upgrade'"],
+    globals: "cluster+output",
+  })
+    .option("--for <duration>", "how long, at most 24h", "30m")
     .addOption(reason())
     .action(
       action<[{ for: string; reason: string }]>(async (context, o) =>
         (await schedule()).pauseTakeovers(context, o.for, o.reason),
       ),
     );
-  program
-    .command("resume")
-    .description("takeovers go on")
-    .action(action(async (context) => (await schedule()).resumeTakeovers(context)));
-  const leader = program.command("leader").description("leadership of the consensus group");
-  leader
-    .command("move")
-    .description("hand leadership over")
-    .addOption(new Option("--to <member>", "to this one").default("", "the best caught up"))
+  addCommand(program, "resume", {
+    group: "Maintain",
+    does: "Resume failovers after a pause",
+    examples: ["holdfast resume"],
+    globals: "cluster+output",
+  }).action(action(async (context) => (await schedule()).resumeTakeovers(context)));
+  const leader = addCommand(program, "leader", {
+    group: "Maintain",
+    does: "Manage Raft leadership",
+    globals: "cluster+output",
+  });
+  addCommand(leader, "move", {
+    does: "Transfer Raft leadership to another member",
+    examples: ["holdfast leader move --to n2"],
+  })
+    .addOption(new Option("--to <member>", "new leader").default("", "the most up to date"))
     .addOption(reason())
     .action(
       action<[{ to: string; reason: string }]>(async (context, o) =>
@@ -59,26 +76,34 @@ export function addSchedule(program: Command): void {
 export function addMoves(program: Command): void {
   const move = (command: Command) =>
     command
-      .option("--to <node>", "to this node; default: the placement rule chooses")
-      .option("--dry-run", "only show the plan, what speaks against it, and its hash")
-      .option("--apply-plan <hash>", "only if this is still the plan; else exit code 5")
-      .option("--force", "past an owner that does not answer; wants --reason")
-      .option("--async", "print the operation's id and leave it running")
+      .option("--to <node>", "target node (default: chosen by the placement rule)")
+      .option("--dry-run", "show the plan, its obstacles and its hash; change nothing")
+      .option("--apply-plan <hash>", "proceed only if the plan still has this hash; else exit 5")
+      .option("--force", "proceed even if the owner does not respond; requires --reason")
+      .option("--async", "print the operation's id and do not wait")
       .addOption(reason());
   move(
-    program
-      .command("transfer")
-      .description("move sessions to another node, without an error for their clients"),
+    addCommand(program, "transfer", {
+      group: "Maintain",
+      does: "Move sessions to another node, transparently to their clients",
+      examples: ["holdfast transfer --node n1 --to n2 --dry-run", "holdfast transfer --share demo --to n3"],
+      globals: "cluster+output",
+    }),
   )
-    .option("--session <id>", "this session")
-    .option("--handle <id>", "this handle alone, with its locks; its session's others stay")
-    .option("--share <name>", "all sessions with handles in this share")
-    .option("--node <name>", "all sessions of this node")
-    .option("--expect-owner <node>", "only if this node owns it; else exit code 5")
-    .option("--expect-epoch <epoch>", "only at this epoch; else exit code 5")
+    .option("--session <id>", "move this session")
+    .option("--handle <id>", "move only this handle, with its locks")
+    .option("--share <name>", "move all sessions with handles in this share")
+    .option("--node <name>", "move all sessions of this node")
+    .option("--expect-owner <node>", "proceed only if this node is the owner; else exit 5")
+    .option("--expect-epoch <epoch>", "proceed only at this epoch; else exit 5")
     .action(action<[TransferOptions]>(async (context, o) => (await transfers()).transfer(context, o)));
   move(
-    program.command("drain <node>").description("cordon a node and move everything that it owns away"),
+    addCommand(program, "drain <node>", {
+      group: "Maintain",
+      does: "Cordon a node and move all its sessions away",
+      examples: ["holdfast drain n2 --reason 'kernel upgrade'"],
+      globals: "cluster+output",
+    }),
   ).action(
     action<[string, TransferOptions]>(async (context, node, o) =>
       (await transfers()).transfer(context, { ...o, node }, true),
@@ -88,26 +113,36 @@ export function addMoves(program: Command): void {
 
 /** `ops`: what became of them. */
 export function addOperations(program: Command): void {
-  const ops = program.command("ops").description("transfers and drains, each an operation with an id");
-  ops
-    .command("list", { isDefault: true })
-    .description("all that are kept")
-    .action(action(async (context) => (await operations()).listOps(context)));
-  ops
-    .command("show <id>")
-    .description("one, session by session")
-    .action(
-      action<[string]>(async (context, id) => {
-        const { findOperation, showOperation } = await operations();
-        return showOperation(context, await findOperation(context, id));
-      }),
-    );
-  ops
-    .command("wait <id>")
-    .description("wait for its end; the exit code is its outcome")
-    .action(action<[string]>(async (context, id) => (await operations()).waitForOperation(context, id)));
-  ops
-    .command("cancel <id>")
-    .description("leave what is not moved yet")
-    .action(action<[string]>(async (context, id) => (await transfers()).cancelOperation(context, id)));
+  const ops = addCommand(program, "ops", {
+    group: "Maintain",
+    does: "List, wait for or cancel transfers and drains",
+    globals: "query",
+  });
+  addCommand(
+    ops,
+    "list",
+    {
+      does: "List recent operations",
+      examples: ["holdfast ops list"],
+    },
+    { isDefault: true },
+  ).action(action(async (context) => (await operations()).listOps(context)));
+  addCommand(ops, "show <id>", {
+    does: "Show an operation, session by session",
+    examples: ["holdfast ops show 42"],
+  }).action(
+    action<[string]>(async (context, id) => {
+      const { findOperation, showOperation } = await operations();
+      return showOperation(context, await findOperation(context, id));
+    }),
+  );
+  addCommand(ops, "wait <id>", {
+    does: "Wait for an operation to end; the exit code is its outcome",
+    examples: ["holdfast ops wait 42 --timeout 5m"],
+  }).action(action<[string]>(async (context, id) => (await operations()).waitForOperation(context, id)));
+  addCommand(ops, "cancel <id>", {
+    does: "Cancel an operation; sessions already moved stay moved",
+    examples: ["holdfast ops cancel 42"],
+    globals: "cluster+output",
+  }).action(action<[string]>(async (context, id) => (await transfers()).cancelOperation(context, id)));
 }

@@ -1,19 +1,25 @@
 import type { Command } from "commander";
 import { action } from "./action.js";
+import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/files.js");
 
 /** `files` and what it does with them. */
 export function addFiles(program: Command): void {
-  const files = program.command("files").description("files of a share, named share:/path");
-  files
-    .command("ls [folder]")
-    .description("a folder's entries, or the shares")
-    .action(action<[string | undefined]>(async (context, folder) => (await commands()).ls(context, folder)));
-  files
-    .command("put <local> <target>")
-    .description("copy a local file (or - for stdin) into a share")
-    .option("-r, --recursive", "a folder with all that it holds; what is there already stays")
+  const files = addCommand(program, "files", {
+    group: "Files and users",
+    does: "List, copy and manage the files of a share, named share:/path",
+    globals: "cluster+output",
+  });
+  addCommand(files, "ls [directory]", {
+    does: "List a directory, or the shares",
+    examples: ["holdfast files ls demo:/"],
+  }).action(action<[string | undefined]>(async (context, folder) => (await commands()).ls(context, folder)));
+  addCommand(files, "put <local> <target>", {
+    does: "Copy a local file (or - for stdin) into a share",
+    examples: ["holdfast files put report.pdf demo:/", "holdfast files put -r photos demo:/photos"],
+  })
+    .option("-r, --recursive", "copy a directory tree; existing files are kept")
     .action(
       action<[string, string, { recursive?: boolean }]>(async (context, local, target, o) =>
         o.recursive === true
@@ -21,10 +27,11 @@ export function addFiles(program: Command): void {
           : (await import("../files/put.js")).put(context, local, target),
       ),
     );
-  files
-    .command("get <source> [local]")
-    .description("copy a file out of a share")
-    .option("-r, --recursive", "a folder with all that it holds; what is there already stays")
+  addCommand(files, "get <source> [local]", {
+    does: "Copy a file out of a share",
+    examples: ["holdfast files get demo:/report.pdf"],
+  })
+    .option("-r, --recursive", "copy a directory tree; existing files are kept")
     .action(
       action<[string, string | undefined, { recursive?: boolean }]>(async (context, source, local, o) =>
         o.recursive === true
@@ -32,44 +39,51 @@ export function addFiles(program: Command): void {
           : (await import("../files/get.js")).get(context, source, local ?? "."),
       ),
     );
-  files
-    .command("cat <file>")
-    .description("print a file")
-    .action(action<[string]>(async (context, file) => (await commands()).cat(context, file)));
-  files
-    .command("stat <file>")
-    .description("what stands at a path")
-    .action(action<[string]>(async (context, file) => (await commands()).stat(context, file)));
-  files
-    .command("rm <file>")
-    .description("remove a file")
-    .option("-d, --directory", "an empty directory")
+  addCommand(files, "cat <file>", {
+    does: "Print a file",
+    examples: ["holdfast files cat demo:/notes.txt"],
+    globals: "cluster",
+  }).action(action<[string]>(async (context, file) => (await commands()).cat(context, file)));
+  addCommand(files, "stat <file>", {
+    does: "Show the metadata of a file or directory",
+    examples: ["holdfast files stat demo:/report.pdf"],
+  }).action(action<[string]>(async (context, file) => (await commands()).stat(context, file)));
+  addCommand(files, "rm <file>", {
+    does: "Remove a file",
+    examples: ["holdfast files rm demo:/report.pdf"],
+    globals: "cluster",
+  })
+    .option("-d, --directory", "remove an empty directory")
     .action(
       action<[string, { directory?: boolean }]>(async (context, file, o) =>
         (await commands()).remove(context, file, o.directory ?? false),
       ),
     );
-  files
-    .command("mv <from> <to>")
-    .description("rename within a share")
-    .option("--replace", "over what stands at the target")
+  addCommand(files, "mv <from> <to>", {
+    does: "Rename a file or directory within a share",
+    examples: ["holdfast files mv demo:/draft.txt demo:/final.txt"],
+    globals: "cluster",
+  })
+    .option("--replace", "replace an existing target")
     .action(
       action<[string, string, { replace?: boolean }]>(async (context, a, b, o) =>
         (await commands()).move(context, a, b, o.replace ?? false),
       ),
     );
-  files
-    .command("attrib <file>")
-    .description("show whether a file is read-only, or set it")
-    .option("--read-only", "neither written, replaced nor removed")
-    .option("--writable", "the opposite")
+  addCommand(files, "attrib <file>", {
+    does: "Show or set a file's read-only attribute",
+    examples: ["holdfast files attrib demo:/final.txt --read-only"],
+  })
+    .option("--read-only", "forbid writing, replacing and removing")
+    .option("--writable", "clear the read-only attribute")
     .action(
       action<[string, { readOnly?: boolean; writable?: boolean }]>(async (context, file, o) =>
         (await import("../files/attrib.js")).attrib(context, file, o),
       ),
     );
-  files
-    .command("mkdir <folder>")
-    .description("make a directory")
-    .action(action<[string]>(async (context, folder) => (await commands()).mkdir(context, folder)));
+  addCommand(files, "mkdir <directory>", {
+    does: "Create a directory",
+    examples: ["holdfast files mkdir demo:/photos"],
+    globals: "cluster",
+  }).action(action<[string]>(async (context, folder) => (await commands()).mkdir(context, folder)));
 }

@@ -1,34 +1,45 @@
 import type { Command } from "commander";
 import { parseSince } from "../since.js";
 import { action, atLeastOne } from "./action.js";
+import { addCommand } from "./help.js";
 
 const records = () => import("../commands/failovers.js");
 
 /** `failovers`: the records. */
 export function addFailovers(program: Command): void {
-  const record = program
-    .command("failovers")
-    .description("what failovers and transfers there were, with their phases");
-  record
-    .command("list", { isDefault: true })
-    .description("all that are kept")
-    .action(action(async (context) => (await records()).failovers(context)));
-  record
-    .command("show <id>")
-    .description("one of them")
-    .action(action<[string]>(async (context, id) => (await records()).failovers(context, id)));
+  const record = addCommand(program, "failovers", {
+    group: "Inspect",
+    does: "Show past failovers and transfers, with their phases",
+    globals: "query",
+  });
+  addCommand(
+    record,
+    "list",
+    {
+      does: "List recent failovers and transfers",
+      examples: ["holdfast failovers list"],
+    },
+    { isDefault: true },
+  ).action(action(async (context) => (await records()).failovers(context)));
+  addCommand(record, "show <id>", {
+    does: "Show one failover or transfer",
+    examples: ["holdfast failovers show 42"],
+  }).action(action<[string]>(async (context, id) => (await records()).failovers(context, id)));
 }
 
 /** `events`. */
 export function addEvents(program: Command): void {
-  program
-    .command("events")
-    .description("what happened, at all nodes, in the order of revisions")
+  addCommand(program, "events", {
+    group: "Inspect",
+    does: "Show the events of all nodes, in revision order",
+    examples: ["holdfast events --since 10m", "holdfast events --follow --all"],
+    globals: "cluster+output",
+  })
     .option("--since <when>", "a revision, 10m, 20:15 or 2026-12-18T20:15")
-    .option("-f, --follow", "stay and show what comes")
-    .option("--kind <kinds>", "only these kinds, comma between them")
-    .option("--all", "every kind, the opens and closes of clients too")
-    .option("--limit <n>", "at most so many", "1000")
+    .option("-f, --follow", "keep printing new events")
+    .option("--kind <kinds>", "only these kinds, comma-separated")
+    .option("--all", "all kinds, including clients' opens and closes")
+    .option("--limit <n>", "maximum number of events", "1000")
     .action(
       action<[{ since?: string; follow?: boolean; kind?: string; all?: boolean; limit: string }]>(
         async (context, options) =>
@@ -45,14 +56,14 @@ export function addEvents(program: Command): void {
 
 /** `explain`. */
 export function addExplain(program: Command): void {
-  program
-    .command("explain <what> [id]")
-    .description(
-      "why a session, handle or node (by id), or the leader, is where it is; or what an error code means",
-    )
-    .action(
-      action<[string, string | undefined]>(async (context, what, id) =>
-        (await import("../commands/explain.js")).explain(context, what, id),
-      ),
-    );
+  addCommand(program, "explain <what> [id]", {
+    group: "Inspect",
+    does: "Explain the state of a session, handle, node or the leader, or an error code",
+    examples: ["holdfast explain node n3", "holdfast explain leader", "holdfast explain SHARING_VIOLATION"],
+    globals: "query",
+  }).action(
+    action<[string, string | undefined]>(async (context, what, id) =>
+      (await import("../commands/explain.js")).explain(context, what, id),
+    ),
+  );
 }

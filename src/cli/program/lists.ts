@@ -2,15 +2,19 @@ import { type Command, Option } from "commander";
 import type { ListFilters } from "../commands/filters.js";
 import type { CliContext } from "../context.js";
 import { action, atLeastOne } from "./action.js";
+import { addCommand } from "./help.js";
 
 type Run = (context: CliContext, filters: ListFilters) => Promise<number>;
 
 /** `status`, and what is at which node. */
 export function addLists(program: Command): void {
-  program
-    .command("status")
-    .description("every node with its role, health and progress; the exit code is the verdict")
-    .option("-w, --watch [seconds]", "again and again, until Ctrl-C")
+  addCommand(program, "status", {
+    group: "Inspect",
+    does: "Show each node's role, health and lag; the exit code gives the cluster's health",
+    examples: ["holdfast status", "holdfast status -o wide --watch"],
+    globals: "cluster+output",
+  })
+    .option("-w, --watch [seconds]", "refresh until Ctrl-C")
     .action(
       action<[{ watch?: string | true }]>(async (context, { watch }) => {
         const { status, watchStatus } = await import("../commands/status.js");
@@ -19,40 +23,46 @@ export function addLists(program: Command): void {
           : watchStatus(context, 1_000 * (watch === true ? 2 : atLeastOne(watch, "--watch")));
       }),
     );
-  const list = (name: string, text: string, load: () => Promise<Run>) =>
-    program
-      .command(name)
-      .description(text)
+  const list = (name: string, does: string, load: () => Promise<Run>) =>
+    addCommand(program, name, {
+      group: "Inspect",
+      does,
+      examples: [`holdfast ${name}`, `holdfast ${name} --node n1 -o json`],
+      globals: "query",
+    })
       .addOption(new Option("--node <name>", "only what this node owns"))
       .action(action<[ListFilters]>(async (context, filters) => (await load())(context, filters)));
   list(
     "nodes",
-    "file nodes: status, sessions, handles",
+    "List the file nodes with their status and load",
     async () => (await import("../commands/nodes.js")).nodes,
   );
   list(
     "sessions",
-    "sessions: owner, epoch, state",
+    "List sessions with their owner, epoch and state",
     async () => (await import("../commands/sessions.js")).sessions,
-  ).option("--session <id>", "only this one");
-  list(
+  ).option("--session <id>", "only this session");
+  const handles = list(
     "handles",
-    "open handles: file, owner, state",
+    "List open handles, or close one",
     async () => (await import("../commands/handles.js")).handles,
   )
     .option("--session <id>", "only of this session")
     .option("--share <name>", "only in this share")
     .option("--path <path>", "only of this file")
-    .option("--all", "closed ones that are still answerable, too")
-    .command("close <handle>")
-    .description("close one in the name of an operator, by its id or the first digits of it")
-    .option("--reason <text>", "for the record and the client", "")
+    .option("--all", "include closed handles that are kept for retries");
+  addCommand(handles, "close <handle>", {
+    does: "Close a handle by force, given its id or a prefix of it",
+    examples: ["holdfast handles close 3fa85f64 --reason 'left open overnight'"],
+    globals: "cluster+output",
+  })
+    .option("--reason <text>", "reason, for the event log and the client", "")
     .action(
       action<[string, { reason: string }]>(async (context, handle, o) =>
         (await import("../commands/close-handle.js")).closeHandle(context, handle, o.reason),
       ),
     );
-  list("locks", "byte-range locks", async () => (await import("../commands/handles.js")).locks)
+  list("locks", "List byte-range locks", async () => (await import("../commands/handles.js")).locks)
     .option("--session <id>", "only of this session")
     .option("--share <name>", "only in this share")
     .option("--path <path>", "only on this file");

@@ -1,19 +1,29 @@
 import type { Command } from "commander";
 import { action, count } from "./action.js";
+import { addCommand } from "./help.js";
 
 const changes = () => import("../commands/change-members.js");
 
 /** `members` and how the group is changed. */
 export function addMembers(program: Command): void {
   const members = action(async (context) => (await import("../commands/members.js")).members(context));
-  const group = program.command("members").description("the consensus group").action(members);
-  group.command("list").description("the same as without a word").action(members);
-  group
-    .command("add <name>")
-    .description("a new member, without a vote at first")
-    .requiredOption("--id <number>", "its number in the group, never used before")
-    .requiredOption("--grpc <address>", "where the others reach it, host:port")
-    .option("--http <address>", "its metrics and health, host:port")
+  const group = addCommand(program, "members", {
+    group: "Maintain",
+    does: "List, add or remove Raft members",
+    globals: "query",
+  }).action(members);
+  addCommand(group, "list", {
+    does: "List the members (the default)",
+    examples: ["holdfast members list"],
+  }).action(members);
+  addCommand(group, "add <name>", {
+    does: "Add a member as a learner",
+    examples: ["holdfast members add n4 --id 4 --grpc 10.0.0.4:7401"],
+    globals: "cluster+output",
+  })
+    .requiredOption("--id <number>", "Raft id, never used before")
+    .requiredOption("--grpc <address>", "gRPC address for its peers, host:port")
+    .option("--http <address>", "address of its metrics and health checks, host:port")
     .action(
       action<[string, { id: string; grpc: string; http?: string }]>(async (context, name, o) =>
         (await changes()).addMember(context, name, {
@@ -23,26 +33,31 @@ export function addMembers(program: Command): void {
         }),
       ),
     );
-  group
-    .command("update <name>")
-    .description("tell the cluster where a member is now")
-    .option("--grpc <address>", "where the others reach it, host:port")
-    .option("--http <address>", "its metrics and health, host:port")
+  addCommand(group, "update <name>", {
+    does: "Change a member's addresses",
+    examples: ["holdfast members update n4 --grpc 10.0.0.14:7401"],
+    globals: "cluster+output",
+  })
+    .option("--grpc <address>", "gRPC address for its peers, host:port")
+    .option("--http <address>", "address of its metrics and health checks, host:port")
     .action(
       action<[string, { grpc?: string; http?: string }]>(async (context, name, o) =>
         (await changes()).updateMember(context, name, o),
       ),
     );
-  group
-    .command("promote <name>")
-    .description("give it a vote; refused while it lacks much of the log")
-    .action(action<[string]>(async (context, name) => (await changes()).promoteMember(context, name)));
-  group
-    .command("demote <name>")
-    .description("take its vote away; refused if the rest would have no majority alive")
-    .action(action<[string]>(async (context, name) => (await changes()).demoteMember(context, name)));
-  group
-    .command("remove <name>")
-    .description("take it out of the group; refused if the rest would have no majority alive")
-    .action(action<[string]>(async (context, name) => (await changes()).removeMember(context, name)));
+  addCommand(group, "promote <name>", {
+    does: "Make a learner a voter; rejected while it lags far behind",
+    examples: ["holdfast members promote n4"],
+    globals: "cluster+output",
+  }).action(action<[string]>(async (context, name) => (await changes()).promoteMember(context, name)));
+  addCommand(group, "demote <name>", {
+    does: "Make a voter a learner; rejected if quorum would be lost",
+    examples: ["holdfast members demote n4"],
+    globals: "cluster+output",
+  }).action(action<[string]>(async (context, name) => (await changes()).demoteMember(context, name)));
+  addCommand(group, "remove <name>", {
+    does: "Remove a member; rejected if quorum would be lost",
+    examples: ["holdfast members remove n4"],
+    globals: "cluster+output",
+  }).action(action<[string]>(async (context, name) => (await changes()).removeMember(context, name)));
 }

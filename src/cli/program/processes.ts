@@ -1,21 +1,27 @@
 import type { Command } from "commander";
 import { requireNodeParts } from "../node-parts.js";
 import { action, count } from "./action.js";
+import { addCommand } from "./help.js";
 
-const NODE_EXIT_TABLE = `
-Exit codes of a node: 0 stopped in order, 1 failed, 2 wrong flag or
-configuration, 66 data folder damaged or of another node, 67 data folder in use,
-69 address in use, 70 broken invariant, 73 data folder not writable, 74 disk
-failed.`;
+const NODE_EXIT_TABLE = `Exit codes of a node: 0 stopped gracefully, 1 failed, 2 invalid flag or
+configuration, 66 data directory corrupt or another node's, 67 data directory in
+use, 69 address in use, 70 invariant violated, 73 data directory not writable,
+74 disk failure.`;
 
 /** `up`, `demo`, `node`: what runs nodes. */
 export function addProcesses(program: Command): void {
-  program
-    .command("up")
-    .description("start three nodes on this host; Ctrl-C stops them")
-    .option("--base-port <port>", "gRPC ports from here on, HTTP 100 above", "7401")
-    .option("--data <folder>", "where the nodes and the share keep their data", "data")
-    .option("--restart", "start a node again by itself when it dies")
+  addCommand(program, "up", {
+    group: "Try",
+    does: "Start a three-node cluster on this host; Ctrl-C stops it",
+    examples: ["holdfast up", "holdfast up --base-port 8401 --data /tmp/holdfast"],
+  })
+    .option(
+      "--base-port <port>",
+      "first gRPC port; HTTP, SMB, WebDAV and the console use the ports 100, 200, 300 and 400 above",
+      "7401",
+    )
+    .option("--data <directory>", "directory for the nodes' data and the demo share", "data")
+    .option("--restart", "restart a node that dies")
     .action(
       action<[{ basePort: string; data: string; restart?: boolean }]>(async (context, o) => {
         const basePort = count(o.basePort, "--base-port", 7401);
@@ -23,10 +29,13 @@ export function addProcesses(program: Command): void {
         return up(context, { basePort, data: o.data, restart: o.restart ?? false });
       }),
     );
-  program
-    .command("console")
-    .description("the cluster in a browser: nodes, who waits for whom, open files, files; Ctrl-C ends it")
-    .option("--port <port>", "on 127.0.0.1; 0: any that is free", "0")
+  addCommand(program, "console", {
+    group: "Inspect",
+    does: "Open the web console: nodes, open files, locks and shares; Ctrl-C stops it",
+    examples: ["holdfast console"],
+    globals: "cluster",
+  })
+    .option("--port <port>", "port on 127.0.0.1; 0 picks a free one", "0")
     .option("--no-browser", "only print the address")
     .action(
       action<[{ port: string; browser: boolean }]>(async (context, o) => {
@@ -34,19 +43,20 @@ export function addProcesses(program: Command): void {
         return (await import("../commands/console.js")).openConsole(context, port, o.browser);
       }),
     );
-  program
-    .command("demo")
-    .description(
-      "play a failover story on three nodes and real files of its own, and check every claim in it",
-    )
-    .action(action(async (context) => (await import("../commands/demo.js")).demo(context)));
-  program
-    .command("node")
-    .description("run one node in the foreground; SIGTERM stops it in order")
-    .option("--config <file>", "its configuration, YAML")
-    .option("--set <path=value>", "one setting above the file's, such as options.leaseMs=2000", collect)
-    .option("--check", "only say whether the configuration is right")
-    .addHelpText("after", NODE_EXIT_TABLE)
+  addCommand(program, "demo", {
+    group: "Try",
+    does: "Run a failover demonstration on a temporary cluster, and verify each step",
+    examples: ["holdfast demo"],
+  }).action(action(async (context) => (await import("../commands/demo.js")).demo(context)));
+  addCommand(program, "node", {
+    group: "Maintain",
+    does: "Run one node in the foreground; SIGTERM stops it gracefully",
+    examples: ["holdfast node --config node.yaml", "holdfast node --config node.yaml --check"],
+    notes: NODE_EXIT_TABLE,
+  })
+    .option("--config <file>", "configuration file (YAML)")
+    .option("--set <path=value>", "override a setting, such as options.leaseMs=2000", collect)
+    .option("--check", "validate the configuration and exit")
     .action(async (o: { config?: string; set?: string[]; check?: boolean }) => {
       requireNodeParts();
       // Loaded only here: the rest of the command line needs neither database nor server.

@@ -1,5 +1,6 @@
 import { type Command, Option } from "commander";
 import { action } from "./action.js";
+import { addCommand } from "./help.js";
 
 const commands = () => import("../commands/users.js");
 
@@ -7,57 +8,64 @@ interface FileOption {
   readonly users?: string;
 }
 
-const file = () => new Option("--users <file>", "a users file, in place of the cluster's users");
+const file = () => new Option("--users <file>", "work on this users file instead of the cluster's users");
 
-const AFTER = `
-Users are kept in the cluster, and a change is in force at every node. With
---users the commands work on a file, which belongs on every node. A user of the
-cluster hides one of the same name in the file.`;
+const AFTER = `Users are stored in the cluster, and a change applies to every node. With --users
+the commands edit a file, which must be copied to every node. A user in the
+cluster overrides one of the same name in the file.`;
 
 /** `users`: who may use the shares over SMB and WebDAV. */
 export function addUsers(program: Command): void {
-  const users = program
-    .command("users")
-    .description("people who use shares over SMB and WebDAV")
-    .addHelpText("after", AFTER);
-  users
-    .command("passwd <name>")
-    .description("give somebody a new password, asked for twice or read from standard input; makes new users")
+  const users = addCommand(program, "users", {
+    group: "Files and users",
+    does: "Manage the users of SMB and WebDAV",
+    globals: "cluster+output",
+    notes: AFTER,
+  });
+  addCommand(users, "passwd <name>", {
+    does: "Create a user or set a password, read from the terminal or standard input",
+    examples: ["holdfast users passwd alice"],
+  })
     .addOption(file())
-    .option("--principal <name>", "who owns what this person opens (default: user:NAME)")
-    .option("--disable", "no password and no token lets this person in any more")
+    .option("--principal <name>", "principal that owns what this user opens (default: user:NAME)")
+    .option("--disable", "disable the user's password and tokens")
     .action(
       action<[string, FileOption & { principal?: string; disable?: boolean }]>(async (context, name, o) =>
         (await commands()).setPassword(context, name, o),
       ),
     );
-  users
-    .command("token <name> <label>")
-    .description("print a new token for a program or a phone: a password of its own, for WebDAV")
+  addCommand(users, "token <name> <label>", {
+    does: "Create and print a WebDAV token for a program or device",
+    examples: ["holdfast users token alice phone"],
+  })
     .addOption(file())
-    .option("--remove", "withdraw it")
+    .option("--remove", "revoke the token")
     .action(
       action<[string, string, FileOption & { remove?: boolean }]>(async (context, name, label, o) =>
         (await commands()).addToken(context, name, label, o),
       ),
     );
-  users
-    .command("list")
-    .description("who there is, and by what they log in")
+  addCommand(users, "list", {
+    does: "List the users and their credentials",
+    examples: ["holdfast users list"],
+    globals: "query",
+  })
     .addOption(file())
     .action(action<[FileOption]>(async (context, o) => (await commands()).listUsers(context, o.users)));
-  users
-    .command("import <file>")
-    .description("copy the users of a users file or an smbpasswd file into the cluster")
-    .option("--replace", "also those that the cluster has already")
+  addCommand(users, "import <file>", {
+    does: "Import a users file or an smbpasswd file into the cluster",
+    examples: ["holdfast users import smbpasswd"],
+  })
+    .option("--replace", "overwrite users that already exist")
     .action(
       action<[string, { replace?: boolean }]>(async (context, from, o) =>
         (await commands()).importUsers(context, from, o.replace ?? false),
       ),
     );
-  users
-    .command("remove <name>")
-    .description("remove somebody, and end what they have open")
+  addCommand(users, "remove <name>", {
+    does: "Remove a user and close their sessions",
+    examples: ["holdfast users remove alice"],
+  })
     .addOption(file())
     .action(
       action<[string, FileOption]>(async (context, name, o) =>
