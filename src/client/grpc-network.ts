@@ -2,7 +2,7 @@ import { type EventEmitter, setMaxListeners } from "node:events";
 import { createSecureContext } from "node:tls";
 import { type Client, connectivityState, credentials, Metadata } from "@grpc/grpc-js";
 import type { ChannelCredentials, ServiceError, VerifyOptions } from "@grpc/grpc-js";
-import { dialDirect, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
+import { dialTcp, type TwoWayCall, type TwoWayMethod } from "../rpc/tcp-dial.js";
 import type { Clock } from "../runtime/api.js";
 import { type ChannelSecurity, noSecurity, openChannel, whenConnected } from "../wire/channels.js";
 import { HoldfastError } from "../wire/errors.js";
@@ -42,14 +42,14 @@ const FRAMING_BYTES = 1024;
 const WINDOW_BYTES = 4 * 1024 * 1024;
 
 /**
- * Streams for files go on direct lines where nodes take them. For all else there is one channel per node,
+ * Streams for files use the raw TCP transport where nodes offer it. For all else there is one channel per node,
  * made and thrown away by us. grpc-js's own balancing and waiting are left out: a channel that once
  * failed backs off for longer than a failover takes, and one that hangs in a connect hangs for 20 s.
  */
 export class GrpcClientNetwork implements ClientNetwork {
   /** By address, those that serve one stream alone by address and a number. */
   readonly #clients = new Map<string, Client>();
-  readonly #lines = new Set<TwoWayCall<unknown>>();
+  readonly #tcpCalls = new Set<TwoWayCall<unknown>>();
   #lastOwn = 0;
   readonly #clock: Clock;
   readonly #security: ChannelSecurity;
@@ -72,10 +72,10 @@ export class GrpcClientNetwork implements ClientNetwork {
     ownConnection = false,
   ): Promise<ClientStream<v1.IFileRequest>> {
     const method = services.FileService["Session"] as Method;
-    const direct = this.#metadata === undefined ? await this.#direct(address, timeoutMs, method) : null;
-    if (direct !== null) {
-      forward(direct, address, events);
-      return new GrpcStream(direct, () => direct.cancel());
+    const tcp = this.#metadata === undefined ? await this.#tcp(address, timeoutMs, method) : null;
+    if (tcp !== null) {
+      forward(tcp, address, events);
+      return new GrpcStream(tcp, () => tcp.cancel());
     }
     if (!ownConnection) return this.#duplex(await this.#ready(address, timeoutMs), address, method, events);
     const key = `${address}#${++this.#lastOwn}`;
@@ -132,20 +132,20 @@ export class GrpcClientNetwork implements ClientNetwork {
   /** Closes all channels; open streams end. */
   close(): void {
     this.#closing.abort();
-    for (const line of this.#lines) line.cancel();
+    for (const call of this.#tcpCalls) call.cancel();
     for (const client of this.#clients.values()) client.close();
     this.#clients.clear();
   }
 
-  async #direct(address: string, connectMs: number, method: Method): Promise<TwoWayCall<unknown> | null> {
+  async #tcp(address: string, connectMs: number, method: Method): Promise<TwoWayCall<unknown> | null> {
     const target = { address, connectMs, security: this.#security, signal: this.#closing.signal };
-    const line = await dialDirect(target, method).catch((thrown: unknown) => {
+    const call = await dialTcp(target, method).catch((thrown: unknown) => {
       throw failedAt(address, thrown);
     });
-    if (line === null) return null;
-    this.#lines.add(line);
-    const forget = () => this.#lines.delete(line);
-    return line.on("end", forget).on("error", forget);
+    if (call === null) return null;
+    this.#tcpCalls.add(call);
+    const forget = () => this.#tcpCalls.delete(call);
+    return call.on("end", forget).on("error", forget);
   }
 
   #client(address: string, key = address): Client {

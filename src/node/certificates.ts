@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { createSecureContext, createServer, type SecureContext, type Server } from "node:tls";
 import type { Log, Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
-import { type ChannelSecurity, securityOf } from "../wire/channels.js";
+import { type ChannelSecurity, grpcOnly, noSecurity, securityOf } from "../wire/channels.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import type { MakeTlsServer } from "../rpc/server/connections.js";
@@ -156,4 +156,13 @@ function readPem(tls: Tls, field: (typeof FIELDS)[number]): Buffer {
       "correct the path, or make the file readable for this user",
     );
   }
+}
+
+/** How this node dials others. */
+export function dialSecurity(
+  { transport }: Pick<NodeConfig, "transport">,
+  certificates?: Certificates | null,
+): ChannelSecurity {
+  const security = certificates?.channel ?? noSecurity;
+  return transport === "grpc" ? grpcOnly(security) : security;
 }

@@ -113,6 +113,12 @@ export const configSchema = z.strictObject({
     .optional()
     .describe("Serves the console for browsers, as `holdfast console` does on an operator's own computer."),
   tls: tlsSchema.optional().describe("Encrypts, and proves who calls."),
+  transport: z
+    .enum(["tcp", "grpc"])
+    .default("tcp")
+    .describe(
+      "`grpc` turns the [raw TCP transport](protocol.md#the-raw-tcp-transport) off: this node neither offers nor dials it. Nodes may differ.",
+    ),
   insecure: z.boolean().default(false).describe("Allows to listen beyond loopback without `tls`."),
   labels: z
     .record(z.string().max(64), z.string().max(256))

@@ -9,9 +9,8 @@ import { enforceHeaderTimeout } from "../protocols/header-timeout.js";
 import type { Users } from "../auth/users/users.js";
 import type { Runtime } from "../runtime/index.js";
 import { every } from "../runtime/wait.js";
-import { noSecurity } from "../wire/channels.js";
 import { parseAddress } from "../wire/address.js";
-import type { Certificates } from "./certificates.js";
+import { type Certificates, dialSecurity } from "./certificates.js";
 import type { NodeConfig } from "./config.js";
 import { SESSION_PASS } from "./console-pass.js";
 import { SignIn } from "./console-sign-in.js";
@@ -48,7 +47,7 @@ export async function startConsole(
 ): Promise<() => Promise<void>> {
   if (config.console === undefined) return async () => {};
   const { listen, operators } = config.console;
-  const security = certificates?.channel ?? noSecurity;
+  const security = dialSecurity(config, certificates);
   useSecurity(security);
   const own = config.advertise.grpc;
   const others = config.cluster.members.map(({ grpc }) => grpc).filter((grpc) => grpc !== own);

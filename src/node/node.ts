@@ -5,7 +5,7 @@ import { adminHandlers } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
 import { companionship } from "./companion/of-node.js";
-import { Certificates } from "./certificates.js";
+import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
 import { lockDataFolder, prepareDataFolder, writePidFile } from "./data-folder.js";
@@ -41,7 +41,6 @@ import {
 } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
 import { DiskGuard, folderSpace, isDamage, REBUILD_FROM_PEERS } from "../storage/index.js";
-import { noSecurity } from "../wire/channels.js";
 import { limits } from "../wire/limits.js";
 import { NOTABLE_KINDS } from "../wire/notable-events.js";
 import { services } from "../wire/services.js";
@@ -170,7 +169,7 @@ async function assemble(
   const grpc = new GrpcServer(config, certificates?.server());
   // After the replica: it hands leadership over, and answers what it has taken, while others can reach it.
   undo.add("gRPC", () => grpc.close(CALLS_GRACE_MS));
-  const security = certificates?.channel ?? noSecurity;
+  const security = dialSecurity(config, certificates);
   const part = await startReplica(
     config,
     runtime,

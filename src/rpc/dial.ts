@@ -1,33 +1,33 @@
 import type { ChannelOptions, Client } from "@grpc/grpc-js";
 import { type ChannelSecurity, openChannel, whenConnected } from "../wire/channels.js";
 import { realClock } from "../runtime/clock.js";
-import { dialDirect, type DirectTarget, type TwoWayCall, type TwoWayMethod } from "./tcp-dial.js";
+import { dialTcp, type TcpTarget, type TwoWayCall, type TwoWayMethod } from "./tcp-dial.js";
 import type { HostAddress } from "../runtime/host-address.js";
 
 /** What answers nothing within this time is gone, or has moved. */
 export const CONNECT_MS = 1_000;
 
-/** A connection is probed after the first, and given up after the second: a host may vanish without a word. */
-export const SILENCE = { pulseMs: 3_000, lateMsMax: 5_000 };
+/** A connection is probed after the first, and given up after the second: a host may fail without a FIN. */
+export const SILENCE = { keepaliveMs: 3_000, timeoutMs: 5_000 };
 
 /** For a channel with a connection of its own, whose silence is noticed. */
-function watched({ pulseMs, lateMsMax }: typeof SILENCE): ChannelOptions {
+function watched({ keepaliveMs, timeoutMs }: typeof SILENCE): ChannelOptions {
   return {
-    "grpc.keepalive_time_ms": pulseMs,
-    "grpc.keepalive_timeout_ms": lateMsMax,
+    "grpc.keepalive_time_ms": keepaliveMs,
+    "grpc.keepalive_timeout_ms": timeoutMs,
     "grpc.keepalive_permit_without_calls": 1,
     "grpc.use_local_subchannel_pool": 1,
     "grpc.enable_retries": 0,
   };
 }
 
-/** A two-way call to another node with a connection of its own: a direct line where the node takes one, else gRPC. */
+/** A bidirectional stream to another node with a connection of its own: over the raw TCP transport where the node offers it, else gRPC. */
 export async function callNode<Out>(
-  target: Required<DirectTarget>,
+  target: Required<TcpTarget>,
   method: TwoWayMethod<Out>,
 ): Promise<TwoWayCall<Out>> {
-  const direct = await dialDirect(target, method);
-  if (direct !== null) return direct;
+  const tcp = await dialTcp(target, method);
+  if (tcp !== null) return tcp;
   const client = openChannel(target.address, target.security, watched(target.silence), target.dialled);
   const call = client.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize);
   return call.on("status", () => client.close());

@@ -5,28 +5,28 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
 import { frameMemory } from "../wire/piece.js";
 
-/** Before each message: its kind in one byte (for gRPC, 1 means packed), and its length in four. */
+/** Before each message: its kind in one byte (for gRPC, 1 means compressed), and its length in four. */
 const HEAD_BYTES = 5;
 
-/** An answer may be larger than a request, by what stands around the data that a request asked for. */
-export const ANSWER_BYTES_MAX = limits.messageBytesMax + 65_536;
+/** A response may be larger than a request, by what stands around the data that a request asked for. */
+export const RESPONSE_BYTES_MAX = limits.messageBytesMax + 65_536;
 
-/** Takes messages out of the bytes of a stream, however those were cut on their way. */
+/** Takes messages out of the bytes of a stream, however those were segmented. */
 export class MessageReader {
   private readonly head = Buffer.allocUnsafe(HEAD_BYTES);
   private headed = 0;
   private body: Buffer | null = null;
   private filled = 0;
 
-  /** `refuse` is called at the head of a message that is too large, and nothing should be taken after that. */
+  /** `reject` is called at the head of a message that is too large, and nothing should be taken after that. */
   constructor(
     private readonly onMessage: (bytes: Buffer, kind: number) => void,
-    private readonly refuse: (why: HoldfastError) => void,
+    private readonly reject: (why: HoldfastError) => void,
     private readonly bytesMax: number = limits.messageBytesMax,
   ) {}
 
   /** Where the rest of a message belongs that has begun: what is read there, and then taken, is not copied. */
-  room(): Buffer | undefined {
+  rest(): Buffer | undefined {
     return this.body?.subarray(this.filled);
   }
 
@@ -36,7 +36,7 @@ export class MessageReader {
         while (this.headed < HEAD_BYTES && at < data.length) this.head[this.headed++] = data[at++] as number;
         if (this.headed < HEAD_BYTES) return;
         const length = this.head.readUInt32BE(1);
-        if (length > this.bytesMax) return this.refuse(tooLarge(`it brings a message of ${length} bytes`));
+        if (length > this.bytesMax) return this.reject(tooLarge(`it brings a message of ${length} bytes`));
         this.body = frameMemory(length);
         this.filled = 0;
       }
@@ -73,30 +73,30 @@ export function writeMessage(stream: Writable, bytes: Buffer, kind = 0): boolean
   }
   stream.cork();
   stream.write(head);
-  const hasRoom = stream.write(bytes);
+  const isDrained = stream.write(bytes);
   stream.uncork();
-  return hasRoom;
+  return isDrained;
 }
 
-const UNPACK = new Map([
+const DECOMPRESS = new Map([
   ["gzip", promisify(gunzip)],
   ["deflate", promisify(inflate)],
 ]);
 
-/** What a packed message holds; throws HoldfastError. */
-export async function unpack(bytes: Buffer, encoding: string): Promise<Buffer> {
-  const open = UNPACK.get(encoding) as ((bytes: Buffer, options: object) => Promise<Buffer>) | undefined;
+/** The content of a compressed message; throws HoldfastError. */
+export async function decompress(bytes: Buffer, encoding: string): Promise<Buffer> {
+  const open = DECOMPRESS.get(encoding) as ((bytes: Buffer, options: object) => Promise<Buffer>) | undefined;
   if (open === undefined)
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `its messages are packed with ${encoding}`, {
-      next: "send them unpacked, or with gzip",
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `its messages are compressed with ${encoding}`, {
+      next: "send them uncompressed, or with gzip",
     });
   try {
     return await open(bytes, { maxOutputLength: limits.messageBytesMax });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === "ERR_BUFFER_TOO_LARGE")
-      throw tooLarge(`it brings a message of more than ${limits.messageBytesMax} bytes, packed`);
-    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `a message cannot be unpacked: ${message}`, {
+      throw tooLarge(`it brings a message of more than ${limits.messageBytesMax} bytes, compressed`);
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `a message cannot be decompressed: ${message}`, {
       next: "see how the client encodes its calls",
     });
   }

@@ -5,11 +5,11 @@ import { parseAddress } from "../wire/address.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
-import { ANSWER_BYTES_MAX } from "./messages.js";
-import { DIRECT_ALPN, DirectLine, GREETING, PULSE_MS } from "./tcp-stream.js";
+import { RESPONSE_BYTES_MAX } from "./messages.js";
+import { TCP_ALPN, TcpStream, PREFACE, KEEPALIVE_MS } from "./tcp-stream.js";
 import { timerDelay } from "../runtime/scheduler.js";
 
-/** The caller's side of a two-way call, of grpc-js or on a direct line. It emits "data", "drain", and "end" or "error". */
+/** The caller's side of a bidirectional stream, of grpc-js or of the raw TCP transport. It emits "data", "drain", and "end" or "error". */
 export interface TwoWayCall<Out> extends EventEmitter {
   /** False when the next had better wait for "drain". */
   write(message: Out): boolean;
@@ -25,8 +25,8 @@ export interface TwoWayMethod<Out> {
   readonly responseDeserialize: (bytes: Buffer) => unknown;
 }
 
-/** Where a line goes, and how long it waits. */
-export interface DirectTarget {
+/** Where a stream goes, and how long it waits. */
+export interface TcpTarget {
   /** As people wrote it: certificates are held against it. */
   readonly address: string;
   /** One of its IP addresses, where the caller has looked them up. */
@@ -34,31 +34,28 @@ export interface DirectTarget {
   readonly security: ChannelSecurity;
   readonly connectMs: number;
   /** Absent: the caller notices by itself when a node is silent. */
-  readonly silence?: { readonly pulseMs: number; readonly lateMsMax: number };
+  readonly silence?: { readonly keepaliveMs: number; readonly timeoutMs: number };
   /** Gives the dial up. */
   readonly signal: AbortSignal;
 }
 
-/** All lines read into it between messages, and copy what they keep before the next read. */
+/** All streams read into it between messages, and copy what they keep before the next read. */
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
 /**
- * Opens a call on a direct line. Null: what answers there knows none, as an older node or a proxy for gRPC, and is to be called by
+ * Opens a call over the raw TCP transport. Null: the peer does not offer it (`transport: grpc`, an older node, a gRPC proxy), and is to be called by
  * gRPC. Throws NOT_READY where no connection is taken, DEADLINE_EXCEEDED where nothing answers.
  */
-export function dialDirect<Out>(
-  target: DirectTarget,
-  method: TwoWayMethod<Out>,
-): Promise<TwoWayCall<Out> | null> {
+export function dialTcp<Out>(target: TcpTarget, method: TwoWayMethod<Out>): Promise<TwoWayCall<Out> | null> {
   const { address, security, signal } = target;
   const place = parseAddress(target.dialled ?? address);
   return new Promise((resolve, reject) => {
     const context = typeof security === "function" ? security.context?.() : undefined;
     if (place === null || context === undefined) return resolve(null);
-    let call: DirectCall<Out> | null = null;
-    let greeted = 0;
+    let call: TcpCall<Out> | null = null;
+    let echoed = 0;
     let reached = false;
-    const settle = (outcome: DirectCall<Out> | HoldfastError | null) => {
+    const settle = (outcome: TcpCall<Out> | HoldfastError | null) => {
       clearTimeout(timer);
       signal.removeEventListener("abort", giveUp);
       if (call === null) socket.destroy();
@@ -68,13 +65,13 @@ export function dialDirect<Out>(
     const fail = (code: ErrorCode, why: string) => settle(new HoldfastError(code, why));
     const giveUp = () => fail(ErrorCode.CANCELLED, "the network was closed");
     const take = (data: Buffer) => {
-      if (call !== null) return call.line.take(data);
-      if (!data.equals(GREETING.subarray(greeted, greeted + data.length))) return settle(null);
-      greeted += data.length;
-      if (greeted === GREETING.length) settle((call = new DirectCall(socket, method, target.silence)));
+      if (call !== null) return call.stream.take(data);
+      if (!data.equals(PREFACE.subarray(echoed, echoed + data.length))) return settle(null);
+      echoed += data.length;
+      if (echoed === PREFACE.length) settle((call = new TcpCall(socket, method, target.silence)));
     };
     const onread: OnReadOpts = {
-      buffer: () => call?.line.reader.room() ?? scratch,
+      buffer: () => call?.stream.reader.rest() ?? scratch,
       callback(length, into) {
         take((into as Buffer).subarray(0, length));
         return true;
@@ -87,7 +84,7 @@ export function dialDirect<Out>(
     // What breaks a socket also closes it.
     socket.on("error", () => undefined);
     socket.on("connect", () => (reached = true));
-    socket.on(context === null ? "connect" : "secureConnect", () => socket.write(GREETING));
+    socket.on(context === null ? "connect" : "secureConnect", () => socket.write(PREFACE));
     socket.on("close", () =>
       reached ? settle(null) : fail(ErrorCode.NOT_READY, "connection refused or unreachable"),
     );
@@ -108,31 +105,35 @@ function openSocket(
     ...(isIP(name) ? {} : { servername: name }),
     secureContext,
     rejectUnauthorized: true,
-    ALPNProtocols: [DIRECT_ALPN, "h2"],
+    ALPNProtocols: [TCP_ALPN, "h2"],
     checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
   });
 }
 
-class DirectCall<Out> extends EventEmitter implements TwoWayCall<Out> {
-  readonly line: DirectLine;
+class TcpCall<Out> extends EventEmitter implements TwoWayCall<Out> {
+  readonly stream: TcpStream;
   /** Null: it ended well. Undefined: neither side has ended it. */
   private outcome: HoldfastError | null | undefined;
 
   constructor(
     private readonly socket: Socket,
     private readonly method: TwoWayMethod<Out>,
-    { pulseMs, lateMsMax } = { pulseMs: PULSE_MS, lateMsMax: Infinity },
+    { keepaliveMs, timeoutMs } = { keepaliveMs: KEEPALIVE_MS, timeoutMs: Infinity },
   ) {
     super();
-    const hangUp = (outcome: HoldfastError | null) => this.hangUp(outcome);
+    const disconnect = (outcome: HoldfastError | null) => this.disconnect(outcome);
     const onMessage = (bytes: Buffer) => this.received(bytes);
-    this.line = new DirectLine(socket, { onMessage, onEnd: hangUp, onMalformed: hangUp }, ANSWER_BYTES_MAX);
-    this.line.keepAlive(pulseMs, lateMsMax);
-    this.line.send(Buffer.from(`${method.path} ${pulseMs}`));
+    this.stream = new TcpStream(
+      socket,
+      { onMessage, onEnd: disconnect, onMalformed: disconnect },
+      RESPONSE_BYTES_MAX,
+    );
+    this.stream.keepAlive(keepaliveMs, timeoutMs);
+    this.stream.send(Buffer.from(`${method.path} ${keepaliveMs}`));
     socket.on("drain", () => this.emit("drain"));
     socket.on("end", () => socket.destroy());
     socket.on("close", () => {
-      const lost = `the connection is lost: ${socket.errored?.message ?? "the other side hung up"}`;
+      const lost = `the connection is lost: ${socket.errored?.message ?? "the peer closed it"}`;
       if (this.outcome === null) this.emit("end");
       else this.emit("error", toServiceError(this.outcome ?? new HoldfastError(ErrorCode.NOT_READY, lost)));
     });
@@ -143,19 +144,19 @@ class DirectCall<Out> extends EventEmitter implements TwoWayCall<Out> {
     try {
       bytes = this.method.requestSerialize(message);
     } catch (error) {
-      this.hangUp(HoldfastError.from(error));
+      this.disconnect(HoldfastError.from(error));
       return false;
     }
-    return this.line.send(bytes);
+    return this.stream.send(bytes);
   }
 
   end(): void {
     this.outcome ??= null;
-    this.line.end(null);
+    this.stream.end(null);
   }
 
   cancel(): void {
-    this.hangUp(new HoldfastError(ErrorCode.CANCELLED, "cancelled by the caller"));
+    this.disconnect(new HoldfastError(ErrorCode.CANCELLED, "cancelled by the caller"));
   }
 
   private received(bytes: Buffer): void {
@@ -163,12 +164,12 @@ class DirectCall<Out> extends EventEmitter implements TwoWayCall<Out> {
     try {
       message = this.method.responseDeserialize(bytes);
     } catch (error) {
-      return this.hangUp(HoldfastError.from(error));
+      return this.disconnect(HoldfastError.from(error));
     }
     this.emit("data", message);
   }
 
-  private hangUp(outcome: HoldfastError | null): void {
+  private disconnect(outcome: HoldfastError | null): void {
     if (!this.socket.destroyed) this.outcome = outcome;
     this.socket.destroy();
   }

@@ -1,7 +1,6 @@
 /**
- * A direct line carries one two-way call of the gRPC contracts on a socket of its own, without HTTP/2, which costs more than most
- * messages do. It goes to the gRPC port. The caller sends the greeting and hears it back; then both send frames as gRPC does: a byte
- * for the kind, four for the length, the content.
+ * The raw TCP transport (docs/protocol.md) carries one bidirectional RPC on a socket of its own at the gRPC port. It spares
+ * HTTP/2, which costs more than most messages do.
  */
 import type { Socket } from "node:net";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -10,51 +9,51 @@ import { MessageReader, writeMessage } from "./messages.js";
 import type { Timer } from "../runtime/api.js";
 import { realScheduler } from "../runtime/scheduler.js";
 
-/** Long enough, and so ended, that any server of HTTP refuses it at once. */
-export const GREETING = Buffer.from("HOLDFAST DIRECT LINE VERSION/1\r\n\r\n");
-/** Its name in the handshake of TLS. */
-export const DIRECT_ALPN = "holdfast/1";
-/** How often a side shows that it lives, unless the caller asks for more. */
-export const PULSE_MS = 3_000;
+/** Any HTTP server rejects it at once, so that the caller can fall back to gRPC. */
+export const PREFACE = Buffer.from("HOLDFAST DIRECT LINE VERSION/1\r\n\r\n");
+/** The ALPN protocol id. */
+export const TCP_ALPN = "holdfast/1";
+/** The keepalive interval, unless the caller asks for a shorter one. */
+export const KEEPALIVE_MS = 3_000;
 
-/** The caller's first message is text: the path of the method, a space, and its `pulseMs`. An end holds an ErrorDetail, or nothing. */
-const KIND = { message: 0, pulse: 2, end: 3 } as const;
+/** The caller's first message is text: the path of the method, a space, and its `keepaliveMs`. An end holds an ErrorDetail, or nothing. */
+const KIND = { message: 0, keepalive: 2, end: 3 } as const;
 const BURST_MS = 0.1;
 const NOTHING = Buffer.alloc(0);
 
-/** What a line tells. */
-export interface LineEvents {
+/** What a stream reports. */
+export interface StreamEvents {
   onMessage(bytes: Buffer): void;
-  /** The other side has said all; with an error, the call has failed. */
+  /** The peer has half-closed the stream; with an error, the call has failed. */
   onEnd(error: HoldfastError | null): void;
-  /** What came is no frame, or too large. Nothing more is told. */
+  /** What came is no frame, or too large. No event follows. */
   onMalformed(why: HoldfastError): void;
 }
 
-/** Either side of a direct line, after the greeting. */
-export class DirectLine {
+/** Either side of a raw TCP stream, after the preface. */
+export class TcpStream {
   readonly reader: MessageReader;
   private timer: Timer | undefined;
   private sentMs = 0;
-  private silentPulses = 0;
-  private deaf = false;
+  private missed = 0;
+  private ignoring = false;
 
   constructor(
     private readonly socket: Socket,
-    private readonly events: LineEvents,
+    private readonly events: StreamEvents,
     bytesMax?: number,
   ) {
     const onFrame = (bytes: Buffer, kind: number) => this.frame(bytes, kind);
     this.reader = new MessageReader(onFrame, (why) => this.malformed(why), bytesMax);
     socket.setNoDelay(true);
-    socket.on("drain", () => (this.silentPulses = 0));
+    socket.on("drain", () => (this.missed = 0));
     socket.on("close", () => this.timer?.cancel());
   }
 
   /** Bytes from the socket; they are not kept. */
   take(data: Buffer): void {
-    if (this.deaf) return;
-    this.silentPulses = 0;
+    if (this.ignoring) return;
+    this.missed = 0;
     this.reader.take(data);
   }
 
@@ -62,54 +61,58 @@ export class DirectLine {
   send(bytes: Buffer, kind: number = KIND.message): boolean {
     const { socket } = this;
     if (!socket.writable) return false;
-    // One message leaves at once; those on its heels leave together, with one call of the system.
+    // One message leaves at once; those on its heels leave together, in one system call.
     if (socket.writableCorked === 0 && performance.now() - this.sentMs < BURST_MS) {
       socket.cork();
       process.nextTick(() => socket.uncork());
     }
-    const hasRoom = writeMessage(socket, bytes, kind);
+    const isDrained = writeMessage(socket, bytes, kind);
     this.sentMs = performance.now();
-    return hasRoom;
+    return isDrained;
   }
 
-  /** Says the last word, and listens no more. */
+  /** Sends the END frame, and ignores what still arrives. */
   end(error: HoldfastError | null): void {
-    this.deaf = true;
+    this.ignoring = true;
     this.send(error ? Buffer.from(v1.ErrorDetail.encode(error.toDetail()).finish()) : NOTHING, KIND.end);
     this.socket.end().resume();
   }
 
   /**
-   * Shows that this side lives, and hangs up when the other's sign is `lateMsMax` late: a host may vanish without a word. Pulses are
+   * Sends keepalives, and disconnects when the peer's is `timeoutMs` late: a failed host sends no FIN. Intervals are
    * counted and not time, so that a stall of this process is not held against the other.
    */
-  keepAlive(pulseMs: number, lateMsMax: number): void {
+  keepAlive(keepaliveMs: number, timeoutMs: number): void {
     const { socket } = this;
     this.timer?.cancel();
-    const pulse = () => {
-      this.keepAlive(pulseMs, lateMsMax);
+    const keepalive = () => {
+      this.keepAlive(keepaliveMs, timeoutMs);
       // A side that does not read cannot hear; it still sees whether its own bytes are taken.
-      if (socket.isPaused() && !socket.writableNeedDrain) this.silentPulses = 0;
-      const lateMs = (this.silentPulses++ - 1) * pulseMs;
-      if (lateMs >= lateMsMax) socket.destroy(new Error("the other side is silent"));
-      else if (performance.now() - this.sentMs > pulseMs / 2) this.send(NOTHING, KIND.pulse);
+      if (socket.isPaused() && !socket.writableNeedDrain) this.missed = 0;
+      const lateMs = (this.missed++ - 1) * keepaliveMs;
+      if (lateMs >= timeoutMs) socket.destroy(new Error("the other side is silent"));
+      else if (performance.now() - this.sentMs > keepaliveMs / 2) this.send(NOTHING, KIND.keepalive);
     };
-    // The quick ones are those of members. Clients may be thousands, whose pulses must not come in one moment.
-    this.timer = realScheduler.after(pulseMs, pulse, pulseMs < PULSE_MS ? "routine" : undefined);
+    // The quick ones are those of members. Clients may be thousands, whose keepalives must not come in one moment.
+    this.timer = realScheduler.after(
+      keepaliveMs,
+      keepalive,
+      keepaliveMs < KEEPALIVE_MS ? "routine" : undefined,
+    );
   }
 
   private frame(bytes: Buffer, kind: number): void {
-    if (this.deaf || this.socket.destroyed || kind === KIND.pulse) return;
+    if (this.ignoring || this.socket.destroyed || kind === KIND.keepalive) return;
     if (kind === KIND.message) return this.events.onMessage(bytes);
     if (kind !== KIND.end)
       return this.malformed(new HoldfastError(ErrorCode.INVALID_ARGUMENT, `no frame is of kind ${kind}`));
-    this.deaf = true;
+    this.ignoring = true;
     this.events.onEnd(bytes.length === 0 ? null : errorIn(bytes));
   }
 
   private malformed(why: HoldfastError): void {
-    if (this.deaf) return;
-    this.deaf = true;
+    if (this.ignoring) return;
+    this.ignoring = true;
     this.events.onMalformed(why);
   }
 }

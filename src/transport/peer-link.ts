@@ -149,7 +149,7 @@ export class PeerLink {
 
   #open(dialled: string): void {
     const { credentials: security, options } = this.#context;
-    const silence = { pulseMs: options.keepaliveMs, lateMsMax: options.keepaliveTimeoutMs };
+    const silence = { keepaliveMs: options.keepaliveMs, timeoutMs: options.keepaliveTimeoutMs };
     const { address } = this.address;
     const { signal } = this.#closing;
     callNode(

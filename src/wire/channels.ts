@@ -14,7 +14,7 @@ import { limits } from "./limits.js";
 
 /**
  * What a channel shows, and what it wants to see. A function makes it for each channel anew: so certificates may change, and
- * `verify` can judge the certificate of the node that answers. `context` is the same for direct lines, null without TLS; where it is
+ * `verify` can judge the certificate of the node that answers. `context` is the same for the raw TCP transport, null without TLS; where it is
  * absent, all calls go by gRPC.
  */
 export type ChannelSecurity =
@@ -28,6 +28,11 @@ export function securityOf(context: () => SecureContext | null): ChannelSecurity
     return now === null ? credentials.createInsecure() : credentials.createFromSecureContext(now, verify);
   };
   return Object.assign(forGrpc, { context });
+}
+
+/** The same security, for a caller that dials gRPC only. */
+export function grpcOnly(security: ChannelSecurity): ChannelSecurity {
+  return typeof security === "function" ? (verify: VerifyOptions) => security(verify) : security;
 }
 
 /** No TLS. */

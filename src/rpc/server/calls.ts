@@ -2,18 +2,18 @@ import { Duplex } from "node:stream";
 import type { Metadata } from "@grpc/grpc-js";
 import { type Ending, Exchange, type Incoming, invalid } from "./exchange.js";
 
-/** One request, one answer. */
-export class SingleCall extends Exchange {
+/** One request, one response. */
+export class UnaryCall extends Exchange {
   request: unknown = undefined;
 
   protected override onMessage(message: unknown): boolean {
-    if (this.request !== undefined) this.refuse(invalid("it brings more than one request"));
+    if (this.request !== undefined) this.reject(invalid("it brings more than one request"));
     this.request = message;
     return true;
   }
 
   protected override onEnd(): void {
-    if (this.request === undefined) return this.refuse(invalid("it brings no request"));
+    if (this.request === undefined) return this.reject(invalid("it brings no request"));
     this.method.handle(this, (error, reply) => {
       if (error) return this.finish(error);
       this.send(reply);
@@ -26,8 +26,8 @@ export class SingleCall extends Exchange {
   }
 }
 
-/** Many answers, to one request or to many. */
-export class StreamedCall extends Exchange {
+/** Many responses, to one request or to many. */
+export class StreamingCall extends Exchange {
   private readonly messages: MessageStream;
 
   constructor(incoming: Incoming, onClosed: () => void) {
@@ -48,7 +48,7 @@ export class StreamedCall extends Exchange {
 
   protected override onEnd(): void {
     if (this.method.requestStream) this.messages.push(null);
-    else if (this.messages.request === undefined) this.refuse(invalid("it brings no request"));
+    else if (this.messages.request === undefined) this.reject(invalid("it brings no request"));
     else this.method.handle(this.messages);
   }
 
@@ -57,7 +57,7 @@ export class StreamedCall extends Exchange {
   }
 }
 
-/** What carries the messages of a call: a stream of HTTP/2, or a direct line. */
+/** What carries the messages of a call: an HTTP/2 stream, or a raw TCP stream. */
 export type Carrier = Pick<
   Exchange,
   "metadata" | "getDeadline" | "getPeer" | "getAuthContext" | "read" | "send" | "finish"
@@ -104,7 +104,7 @@ export class MessageStream extends Duplex {
   /** A message has come. False: it wants no more for now. */
   deliver(message: unknown): boolean {
     if (!this.readableFlowing || this.readableLength > 0) return this.push(message);
-    // The same as a push, without the look for more that follows each.
+    // The same as a push, without the check for more that follows each.
     this.emit("data", message);
     return true;
   }

@@ -7,17 +7,17 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import type { Server as TlsServer, TlsOptions, TLSSocket } from "node:tls";
-import { DIRECT_ALPN, GREETING } from "../tcp-stream.js";
+import { TCP_ALPN, PREFACE } from "../tcp-stream.js";
 import type { Caller } from "./exchange.js";
 
-/** Makes a server of TLS that shows a certificate, and asks for one. */
+/** Makes a TLS server that presents a certificate, and asks for one. */
 export type MakeTlsServer = (options: TlsOptions) => TlsServer;
 
 /** A connection is probed this long after its last probe was answered. */
 const PROBE_MS = 3_000;
 
 /**
- * What a client may send before it hears that it was read. HTTP/2 has 64 KB: a large file then costs both sides twice the processor
+ * What a client may send before it hears that it was read. HTTP/2 has 64 KB: a large file then costs both sides twice the CPU
  * time, and over a network one round trip for each.
  */
 const WINDOW_BYTES = 1024 * 1024;
@@ -27,7 +27,7 @@ export interface ConnectionLimits {
   readonly connectionSilenceMsMax: number;
 }
 
-/** The connections of the gRPC port: those of HTTP/2 are served here, direct lines are handed on. */
+/** The connections of the gRPC port: those of HTTP/2 are served here, raw TCP streams are handed on. */
 export class Connections {
   private readonly server: Http2Server;
   private readonly tls: TlsServer | undefined;
@@ -42,7 +42,8 @@ export class Connections {
       headers: IncomingHttpHeaders,
       caller: Caller,
     ) => void,
-    private readonly onDirect: (socket: Socket, caller: Caller) => void,
+    /** Null: the raw TCP transport is not offered. */
+    private readonly onTcp: ((socket: Socket, caller: Caller) => void) | null,
   ) {
     this.server = createServer({
       settings: { maxConcurrentStreams: bounds.streamsPerConnectionMax, initialWindowSize: WINDOW_BYTES },
@@ -50,11 +51,11 @@ export class Connections {
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     this.server.on("session", (session) => this.serve(session));
-    this.tls = makeTlsServer?.({ ALPNProtocols: [DIRECT_ALPN, "h2"] });
+    this.tls = makeTlsServer?.({ ALPNProtocols: onTcp === null ? ["h2"] : [TCP_ALPN, "h2"] });
     this.tls?.on("tlsClientError", (_, socket) => socket.destroy());
     this.tls?.on("secureConnection", (socket) => {
       socket.on("error", () => undefined);
-      if (socket.alpnProtocol === DIRECT_ALPN) this.sort(socket);
+      if (socket.alpnProtocol === TCP_ALPN) this.sort(socket);
       else this.server.emit("connection", socket);
     });
   }
@@ -66,17 +67,17 @@ export class Connections {
     else this.tls.emit("connection", socket);
   }
 
-  /** The first bytes tell a direct line from HTTP/2. */
+  /** The first bytes tell the raw TCP transport from HTTP/2. */
   private sort(socket: Socket): void {
     const timer = setTimeout(() => socket.destroy(), PROBE_MS + this.bounds.connectionSilenceMsMax);
     let first = Buffer.alloc(0);
     const look = (data: Buffer) => {
       first = Buffer.concat([first, data]);
-      const greets = first.equals(GREETING.subarray(0, first.length));
-      if (greets && first.length < GREETING.length) return;
+      const isPreface = first.equals(PREFACE.subarray(0, first.length));
+      if (isPreface && first.length < PREFACE.length) return;
       clearTimeout(timer);
       socket.pause().off("data", look);
-      if (greets) return this.onDirect(socket, callerOf(socket as TLSSocket));
+      if (isPreface) return this.onTcp ? this.onTcp(socket, callerOf(socket as TLSSocket)) : socket.destroy();
       socket.unshift(first);
       this.server.emit("connection", socket);
     };
@@ -102,11 +103,11 @@ export class Connections {
     });
   }
 
-  /** A client whose host vanished without a word is noticed, and its streams with their memory go. */
+  /** A client whose host has failed is noticed, and its streams with their memory go. */
   private probe(session: ServerHttp2Session): () => void {
     const { socket } = session;
     let timer: NodeJS.Timeout;
-    // On a slow line the answer waits behind what the client has sent before.
+    // On a slow link the answer waits behind what the client has sent before.
     const wait = () => {
       const { bytesRead } = socket;
       timer = setTimeout(() => {

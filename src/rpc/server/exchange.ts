@@ -4,7 +4,7 @@ import { Metadata, type MethodDefinition, type ServiceError, status } from "@grp
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import { shorten } from "../../wire/text.js";
-import { ANSWER_BYTES_MAX, MessageReader, unpack, writeMessage } from "../messages.js";
+import { RESPONSE_BYTES_MAX, MessageReader, decompress, writeMessage } from "../messages.js";
 
 /** How a call ends, as handlers written for grpc-js say it. */
 export type Ending = Partial<Pick<ServiceError, "code" | "details" | "metadata">>;
@@ -34,7 +34,7 @@ const HEAD = {
   "content-type": "application/grpc+proto",
   "grpc-accept-encoding": "identity,deflate,gzip",
 };
-/** Node copies these, and sets `endStream` in the copy: where that is a new field, the engine makes a new shape for each answer. */
+/** Node copies these, and sets `endStream` in the copy: where that is a new field, V8 makes a new shape for each response. */
 const WITH_TRAILERS = { waitForTrailers: true, sendDate: false, endStream: false };
 const OK: Ending = { code: status.OK };
 
@@ -121,9 +121,9 @@ export abstract class Exchange extends EventEmitter {
     const reader = new MessageReader(
       (bytes, packed) => {
         if (packing === "identity" && !packed) take(bytes);
-        else this.inOrder(async () => (packed ? await unpack(bytes, packing) : bytes), take);
+        else this.inOrder(async () => (packed ? await decompress(bytes, packing) : bytes), take);
       },
-      (why) => this.refuse(why),
+      (why) => this.reject(why),
     );
     stream.on("data", (data: Buffer) => {
       if (!this.over) reader.take(data);
@@ -138,13 +138,13 @@ export abstract class Exchange extends EventEmitter {
     });
   }
 
-  /** There is room for more messages. */
+  /** The handler can take more messages. */
   read(): void {
     this.full = false;
     this.stream.resume();
   }
 
-  /** `sent`: there is room for the next. */
+  /** `sent` is called when backpressure allows the next. */
   send(message: unknown, sent: () => void = () => undefined): void {
     const { stream } = this;
     if (this.isOver) return;
@@ -152,7 +152,7 @@ export abstract class Exchange extends EventEmitter {
     try {
       bytes = this.encoded(message);
     } catch (error) {
-      return this.refuse(error);
+      return this.reject(error);
     }
     if (!this.answered) stream.respond(HEAD, WITH_TRAILERS);
     this.answered = true;
@@ -162,8 +162,8 @@ export abstract class Exchange extends EventEmitter {
 
   private encoded(message: unknown): Buffer {
     const bytes = this.method.responseSerialize(message);
-    if (bytes.length <= ANSWER_BYTES_MAX) return bytes;
-    throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `its answer has ${bytes.length} bytes`);
+    if (bytes.length <= RESPONSE_BYTES_MAX) return bytes;
+    throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `its response has ${bytes.length} bytes`);
   }
 
   /** Ends the call. */
@@ -185,7 +185,7 @@ export abstract class Exchange extends EventEmitter {
   }
 
   /** Ends the call with what is wrong about it. */
-  refuse(thrown: unknown): void {
+  reject(thrown: unknown): void {
     const { code, message, extras } = HoldfastError.from(thrown);
     const text = `the call of ${shorten(this.method.path, PATH_SHOWN)} is refused: ${message}`;
     this.finish(toServiceError(new HoldfastError(code, text, extras)));
@@ -193,10 +193,10 @@ export abstract class Exchange extends EventEmitter {
 
   private limit(timeout: string): void {
     const timeoutMs = msOf(timeout);
-    if (timeoutMs === null) return this.refuse(invalid(`its timeout is "${timeout}"`));
+    if (timeoutMs === null) return this.reject(invalid(`its timeout is "${timeout}"`));
     if (timeoutMs > TIMEOUT_MS_MAX) return;
     this.deadline = Date.now() + timeoutMs;
-    this.timer = setTimeout(() => this.refuse(TOO_LATE), timeoutMs);
+    this.timer = setTimeout(() => this.reject(TOO_LATE), timeoutMs);
   }
 
   private end(): void {
@@ -207,7 +207,7 @@ export abstract class Exchange extends EventEmitter {
     this.onOver();
   }
 
-  /** Where messages may be packed, one waits for the other. Nothing is read meanwhile: much may be packed into little. */
+  /** Where messages may be compressed, one waits for the other. Nothing is read meanwhile: a small message may expand greatly. */
   private inOrder<T>(unpacked: () => Promise<T>, take: (value: T) => void): void {
     const taken = (value: T) => {
       take(value);
@@ -217,7 +217,7 @@ export abstract class Exchange extends EventEmitter {
     this.unpacking = this.unpacking.then(unpacked).then(
       // A fault of a handler is none of the caller: no promise may catch it.
       (value) => process.nextTick(taken, value),
-      (error: unknown) => this.refuse(error),
+      (error: unknown) => this.reject(error),
     );
   }
 
@@ -227,7 +227,7 @@ export abstract class Exchange extends EventEmitter {
     try {
       message = this.method.requestDeserialize(bytes);
     } catch (error) {
-      return this.refuse(invalid(`its request is not a message of its type: ${(error as Error).message}`));
+      return this.reject(invalid(`its request is not a message of its type: ${(error as Error).message}`));
     }
     this.full = !this.onMessage(message);
     if (this.full) this.stream.pause();
@@ -255,7 +255,7 @@ export function unknownMethod(path: string): HoldfastError {
 }
 
 /** Answers a call of a method that is not served here, and what is no gRPC call at all. */
-export function refuseCall(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+export function rejectCall(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   stream.on("error", () => undefined);
   const error = unknownMethod(headers[":path"] ?? "");
   const isGrpc = headers["content-type"]?.startsWith("application/grpc");

@@ -38,7 +38,7 @@ export class RpcGuard {
     const subject = new Subject(provenName(call), call.getPeer(), this.policy, audit);
     call.subject = subject;
     const refusal = subject.refusal(who, method);
-    if (refusal !== null) return this.refuse(who, refusal, call, answer);
+    if (refusal !== null) return this.reject(who, refusal, call, answer);
     if (who !== "operator") return handle(call, answer);
     const note = (error?: Ending | null) => audit?.note(entryOf(subject, method, call.request, error));
     if (answer !== undefined)
@@ -63,7 +63,7 @@ export class RpcGuard {
     }
   }
 
-  private refuse(who: Who, refusal: HoldfastError, call: Call, answer: Answer): void {
+  private reject(who: Who, refusal: HoldfastError, call: Call, answer: Answer): void {
     // A refused peer comes back ten times a second.
     if (who === "peer" && refusal.message !== this.lastPeerRefused) {
       this.lastPeerRefused = refusal.message;

@@ -9,22 +9,23 @@ import { realScheduler } from "../../runtime/index.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
-import { SingleCall, StreamedCall } from "./calls.js";
+import { UnaryCall, StreamingCall } from "./calls.js";
 import { type ConnectionLimits, Connections, type MakeTlsServer } from "./connections.js";
-import { DirectCall } from "./tcp-call.js";
-import { type Caller, type Method, refuseCall } from "./exchange.js";
+import { TcpCall } from "./tcp-call.js";
+import { type Caller, type Method, rejectCall } from "./exchange.js";
 import type { RpcGuard } from "./guard.js";
 import { Listeners } from "../listeners.js";
 
 /** What members say to each other, and to the coordinators among them. */
 const AMONG_MEMBERS = ["/holdfast.v1.Peer/", "/holdfast.v1.Coordinator/Heartbeat"];
 
-/** At the end connections get this long to close in order: last answers are on their way, and not everybody hangs up. */
-const LAST_WORDS_MS = 200;
+/** At the end connections get this long to close gracefully: last responses are in flight, and not every peer disconnects. */
+const LINGER_MS = 200;
 
 interface ServerSettings {
   readonly name: string;
   readonly listen: { readonly grpc: string };
+  readonly transport: "tcp" | "grpc";
   readonly options: ConnectionLimits;
 }
 
@@ -38,11 +39,11 @@ export interface HostedService {
 /** The gRPC side of a node: all services on one port, with health and reflection. */
 export class GrpcServer {
   private readonly methods = new Map<string, Method>();
-  private readonly streams = new Set<StreamedCall>();
+  private readonly streams = new Set<StreamingCall>();
   /** Each with the promise that its socket closes. */
-  private readonly direct = new Map<DirectCall, Promise<void>>();
-  private singleCalls = 0;
-  /** The last call with a single answer is answered. */
+  private readonly tcpCalls = new Map<TcpCall, Promise<void>>();
+  private unaryCalls = 0;
+  /** Called when no unary RPC is in flight any more. */
   private quiet: () => void = () => {};
   private readonly health = new HealthImplementation({ "": "NOT_SERVING" });
   private readonly names: string[] = [];
@@ -58,7 +59,7 @@ export class GrpcServer {
       makeTlsServer,
       config.options,
       (stream, headers, caller) => this.call(stream, headers, caller),
-      (socket, caller) => this.directCall(socket, caller),
+      config.transport === "grpc" ? null : (socket, caller) => this.tcpCall(socket, caller),
     );
     // All that these ask of a server of grpc-js is to take a service.
     const taking = {
@@ -96,8 +97,8 @@ export class GrpcServer {
     this.listeners.close();
     await within(realScheduler, graceMs, this.answered());
     this.endStreams(() => true);
-    const closed = Promise.all([this.connections.close(), ...this.direct.values()]);
-    await within(realScheduler, LAST_WORDS_MS, closed);
+    const closed = Promise.all([this.connections.close(), ...this.tcpCalls.values()]);
+    await within(realScheduler, LINGER_MS, closed);
     this.listeners.cut();
     await closed;
   }
@@ -116,43 +117,43 @@ export class GrpcServer {
   private call(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, caller: Caller): void {
     const method = this.methods.get(headers[":path"] ?? "");
     if (method === undefined || !headers["content-type"]?.startsWith("application/grpc"))
-      return refuseCall(stream, headers);
+      return rejectCall(stream, headers);
     const incoming = { stream, headers, method, caller };
     if (method.requestStream || method.responseStream) {
-      const call: StreamedCall = new StreamedCall(incoming, () => this.streams.delete(call));
+      const call: StreamingCall = new StreamingCall(incoming, () => this.streams.delete(call));
       this.streams.add(call);
       call.begin();
     } else {
-      this.singleCalls += 1;
-      new SingleCall(incoming, () => {
-        this.singleCalls -= 1;
-        if (this.singleCalls === 0) this.quiet();
+      this.unaryCalls += 1;
+      new UnaryCall(incoming, () => {
+        this.unaryCalls -= 1;
+        if (this.unaryCalls === 0) this.quiet();
       }).begin();
     }
   }
 
-  private directCall(socket: Socket, caller: Caller): void {
-    const call = new DirectCall(socket, caller, this.methods, this.config.options.connectionSilenceMsMax);
-    this.direct.set(call, new Promise((resolve) => socket.on("close", () => resolve())));
-    socket.on("close", () => this.direct.delete(call));
+  private tcpCall(socket: Socket, caller: Caller): void {
+    const call = new TcpCall(socket, caller, this.methods, this.config.options.connectionSilenceMsMax);
+    this.tcpCalls.set(call, new Promise((resolve) => socket.on("close", () => resolve())));
+    socket.on("close", () => this.tcpCalls.delete(call));
   }
 
   private async answered(): Promise<void> {
-    if (this.singleCalls > 0) await new Promise<void>((resolve) => (this.quiet = resolve));
+    if (this.unaryCalls > 0) await new Promise<void>((resolve) => (this.quiet = resolve));
   }
 
   private endStreams(chosen: (path: string) => boolean): void {
     const reason = new HoldfastError(ErrorCode.STOPPING, `${this.config.name} is stopping`);
-    for (const call of [...this.streams, ...this.direct.keys()])
+    for (const call of [...this.streams, ...this.tcpCalls.keys()])
       if (chosen(call.method?.path ?? "")) call.finish(toServiceError(reason));
   }
 }
 
 function loadContracts() {
-  const folder = fileURLToPath(new URL("../../../../proto/", import.meta.url));
+  const directory = fileURLToPath(new URL("../../../../proto/", import.meta.url));
   const files = ["coordinator", "files", "witness", "admin", "raft"].map(
     (name) => `holdfast/v1/${name}.proto`,
   );
   // Under the names that stand in the files: a client that has only reflection shall write what the documentation says.
-  return loadSync(files, { includeDirs: [folder], longs: String, keepCase: true });
+  return loadSync(files, { includeDirs: [directory], longs: String, keepCase: true });
 }

@@ -1,42 +1,42 @@
 import type { Socket } from "node:net";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { DirectLine, GREETING, PULSE_MS } from "../tcp-stream.js";
+import { TcpStream, PREFACE, KEEPALIVE_MS } from "../tcp-stream.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
 import { type Carrier, MessageStream } from "./calls.js";
 import { type Caller, type Ending, invalid, type Method, unknownMethod } from "./exchange.js";
 
-/** No caller has a node show more often that it lives. */
-const PULSE_MS_MIN = 100;
+/** The shortest keepalive interval that a caller can ask for. */
+const KEEPALIVE_MS_MIN = 100;
 /** Of the first message, which names the method. */
 const OPENING_BYTES_MAX = 256;
 
-/** The node's side of a call on a direct line. Its handler cannot tell it from one over HTTP/2. */
-export class DirectCall implements Carrier {
+/** The node's side of a call over the raw TCP transport. Its handler cannot tell it from one over HTTP/2. */
+export class TcpCall implements Carrier {
   readonly metadata = new Metadata();
   /** Undefined until the caller has named it. */
   method: Method | undefined;
   private readonly messages: MessageStream = new MessageStream(this, true);
-  private readonly line: DirectLine;
+  private readonly stream: TcpStream;
   private over = false;
 
-  /** The caller's greeting has been read. */
+  /** The caller's preface has been read. */
   constructor(
     private readonly socket: Socket,
     private readonly caller: Caller,
     private readonly methods: ReadonlyMap<string, Method>,
     private readonly silenceMsMax: number,
   ) {
-    this.line = new DirectLine(socket, {
+    this.stream = new TcpStream(socket, {
       onMessage: (bytes) => (this.method ? this.received(this.method, bytes) : this.open(bytes)),
       onEnd: () => this.messages.push(null),
       onMalformed: (why) => this.end(why),
     });
-    this.line.keepAlive(PULSE_MS, silenceMsMax);
-    socket.on("data", (data: Buffer) => this.line.take(data));
+    this.stream.keepAlive(KEEPALIVE_MS, silenceMsMax);
+    socket.on("data", (data: Buffer) => this.stream.take(data));
     socket.on("end", () => socket.destroy());
     socket.on("close", () => this.end(null));
-    socket.write(GREETING);
+    socket.write(PREFACE);
     socket.resume();
   }
 
@@ -64,7 +64,7 @@ export class DirectCall implements Carrier {
     } catch (error) {
       return this.end(HoldfastError.from(error));
     }
-    if (this.line.send(bytes)) sent();
+    if (this.stream.send(bytes)) sent();
     else this.socket.once("drain", sent);
   }
 
@@ -75,11 +75,11 @@ export class DirectCall implements Carrier {
   }
 
   private open(bytes: Buffer): void {
-    const [path = "", pulse] = bytes.toString("utf8", 0, OPENING_BYTES_MAX).split(" ");
+    const [path = "", keepalive] = bytes.toString("utf8", 0, OPENING_BYTES_MAX).split(" ");
     const method = this.methods.get(path);
     if (!method?.requestStream || !method.responseStream) return this.end(unknownMethod(path));
-    if (Number(pulse) < PULSE_MS)
-      this.line.keepAlive(Math.max(PULSE_MS_MIN, Number(pulse)), this.silenceMsMax);
+    if (Number(keepalive) < KEEPALIVE_MS)
+      this.stream.keepAlive(Math.max(KEEPALIVE_MS_MIN, Number(keepalive)), this.silenceMsMax);
     this.method = method;
     method.handle(this.messages);
   }
@@ -97,7 +97,7 @@ export class DirectCall implements Carrier {
   private end(error: HoldfastError | null): void {
     if (this.over) return;
     this.over = true;
-    this.line.end(error);
+    this.stream.end(error);
     this.messages.over();
   }
 }

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { Server, ServerCredentials, type ServerDuplexStream, type ServiceError } from "@grpc/grpc-js";
 import fc from "fast-check";
 import { clientSecurity } from "../../src/client/grpc-network.js";
-import { Certificates } from "../../src/node/certificates.js";
+import { Certificates, dialSecurity } from "../../src/node/certificates.js";
 import { checkConfig } from "../../src/node/config.js";
 import { GrpcServer } from "../../src/rpc/server/server.js";
 import { callNode } from "../../src/rpc/dial.js";
-import { dialDirect, type DirectTarget, type TwoWayCall } from "../../src/rpc/tcp-dial.js";
-import { GREETING } from "../../src/rpc/tcp-stream.js";
+import { dialTcp, type TcpTarget, type TwoWayCall } from "../../src/rpc/tcp-dial.js";
+import { PREFACE } from "../../src/rpc/tcp-stream.js";
 import { memoryLog } from "../../src/testing/memory-runtime.js";
 import { provenName } from "../../src/wire/caller.js";
 import { noSecurity } from "../../src/wire/channels.js";
@@ -37,10 +37,18 @@ const Talk = {
 const echo = (call: Served) => void call.on("data", (bytes: Buffer) => call.write(bytes));
 const endings: (() => unknown)[] = [];
 
-async function node(handle = echo, tls?: CertificateFiles, connectionSilenceMsMax = 60_000) {
+async function node(
+  handle = echo,
+  tls?: CertificateFiles,
+  connectionSilenceMsMax = 60_000,
+  transport = "tcp",
+) {
   const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:0", http: "127.0.0.1:0" }];
   const options = { connectionSilenceMsMax };
-  const config = checkConfig({ name: "n1", cluster: { id: "c", members }, data: "d", options }, "/");
+  const config = checkConfig(
+    { name: "n1", cluster: { id: "c", members }, data: "d", options, transport },
+    "/",
+  );
   const server = new GrpcServer(config, tls && new Certificates(tls, memoryLog()).server());
   server.add({ name: "Test", definition: { Talk }, handlers: { Talk: handle } });
   endings.push(() => server.close(0));
@@ -55,15 +63,15 @@ async function stranger(serve: (socket: Socket) => void): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-function at(port: number, more: Partial<DirectTarget> = {}): Required<DirectTarget> {
+function at(port: number, more: Partial<TcpTarget> = {}): Required<TcpTarget> {
   const address = `127.0.0.1:${port}`;
   const { signal } = new AbortController();
-  const silence = { pulseMs: 100, lateMsMax: 60_000 };
+  const silence = { keepaliveMs: 100, timeoutMs: 60_000 };
   return { address, dialled: address, security: noSecurity, connectMs: 15_000, signal, silence, ...more };
 }
 
-async function open(target: DirectTarget, method = Talk): Promise<TwoWayCall<Buffer>> {
-  const call = (await dialDirect(target, method)) ?? assert.fail("no direct line");
+async function open(target: TcpTarget, method = Talk): Promise<TwoWayCall<Buffer>> {
+  const call = (await dialTcp(target, method)) ?? assert.fail("no raw TCP stream");
   return call.on("error", () => undefined);
 }
 
@@ -85,14 +93,14 @@ const OPENING = frame(0, Buffer.from(`${Talk.path} 100`));
 
 async function greeted(port: number): Promise<Socket> {
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
-  socket.write(GREETING);
+  socket.write(PREFACE);
   await once(socket, "data");
   return socket;
 }
 
 const closed = (socket: Socket) => new Promise((resolve) => socket.on("close", resolve));
 
-describe("a direct line", () => {
+describe("the raw TCP transport", () => {
   afterEach(async () => {
     for (const end of endings.splice(0)) await end();
   });
@@ -149,7 +157,7 @@ describe("a direct line", () => {
 
   it("is given up by the node when its caller is silent, and kept while that is only idle", async () => {
     const { port } = await node(echo, undefined, 300);
-    const idle = await open(at(port, { silence: { pulseMs: 100, lateMsMax: 300 } }));
+    const idle = await open(at(port, { silence: { keepaliveMs: 100, timeoutMs: 300 } }));
     for (let round = 0; round < 2; round++) {
       const silent = await greeted(port);
       silent.write(OPENING);
@@ -159,8 +167,8 @@ describe("a direct line", () => {
   });
 
   it("is given up by the caller when its node is silent", async () => {
-    const port = await stranger((socket) => socket.write(GREETING));
-    const call = await open(at(port, { silence: { pulseMs: 100, lateMsMax: 100 } }));
+    const port = await stranger((socket) => socket.write(PREFACE));
+    const call = await open(at(port, { silence: { keepaliveMs: 100, timeoutMs: 100 } }));
     assert.match((await failure(call)).message, /silent/);
   });
 
@@ -175,7 +183,7 @@ describe("a direct line", () => {
     const { port } = await node();
     let noise = Buffer.alloc(0);
     const noisy = await stranger((socket) => {
-      socket.once("data", () => socket.once("data", () => socket.end(noise)).write(GREETING));
+      socket.once("data", () => socket.once("data", () => socket.end(noise)).write(PREFACE));
     });
     const length = fc.option(fc.nat(2 ** 32 - 1), { nil: undefined, freq: 2 });
     const any = fc.tuple(fc.nat(4), fc.uint8Array(), length).map((parts) => frame(...parts));
@@ -228,8 +236,25 @@ describe("a direct line", () => {
         { security: clientSecurity(pem({ ...own, ca: foreign.ca })) },
         { security: clientSecurity(pem(own)), address: `other.invalid:${port}` },
       ])
-        assert.equal(await dialDirect(at(port, wrong), Talk), null);
+        assert.equal(await dialTcp(at(port, wrong), Talk), null);
     });
+
+    for (const secure of [false, true])
+      it(`is off with transport: grpc, ${secure ? "with" : "without"} TLS`, async () => {
+        const security = secure ? clientSecurity(pem(own)) : noSecurity;
+        const off = at((await node(echo, secure ? own : undefined, 60_000, "grpc")).port, { security });
+        assert.equal(await dialTcp(off, Talk), null);
+        const call = await callNode(off, Talk);
+        endings.push(() => call.on("error", () => undefined).cancel());
+        assert.equal(await answerTo(call, "by gRPC"), "by gRPC");
+
+        const { port } = await node(echo, secure ? own : undefined);
+        const certificates = secure ? new Certificates(own, memoryLog()) : undefined;
+        const dialling = (transport: "tcp" | "grpc") =>
+          at(port, { security: dialSecurity({ transport }, certificates) });
+        assert.equal(await dialTcp(dialling("grpc"), Talk), null);
+        assert.equal(await answerTo(await open(dialling("tcp")), "by TCP"), "by TCP");
+      });
 
     for (const secure of [false, true])
       it(`gives way to gRPC, ${secure ? "with" : "without"} TLS`, async () => {
