@@ -244,8 +244,7 @@ describe("the raw TCP transport", () => {
         const security = secure ? clientSecurity(pem(own)) : noSecurity;
         const off = at((await node(echo, secure ? own : undefined, 60_000, "grpc")).port, { security });
         assert.equal(await dialTcp(off, Talk), null);
-        const call = await callNode(off, Talk);
-        endings.push(() => call.on("error", () => undefined).cancel());
+        const call = (await callNode(off, Talk)).on("error", () => undefined);
         assert.equal(await answerTo(call, "by gRPC"), "by gRPC");
 
         const { port } = await node(echo, secure ? own : undefined);
