@@ -2,8 +2,9 @@ import { v1 } from "../wire/index.js";
 import { Deadlines } from "./deadlines.js";
 import { Journal, type Row } from "./row.js";
 import { EffectTable } from "./tables/effects.js";
+import { HandleRow } from "./tables/handle-row.js";
 import { HandleTable } from "./tables/handles.js";
-import { type LeaseRow, LeaseTable } from "./tables/leases.js";
+import { LeaseRow, LeaseTable } from "./tables/leases.js";
 import { NameTable } from "./tables/names.js";
 import { PendingTable } from "./tables/pending.js";
 import {
@@ -16,7 +17,7 @@ import {
   type UserRow,
 } from "./tables/records.js";
 import { KeyTable, type KeyRow } from "./tables/resume-keys.js";
-import { type SessionRow, SessionTable } from "./tables/sessions.js";
+import { SessionRow, SessionTable } from "./tables/sessions.js";
 
 /** Version of the record format that a cluster is founded with; it rises with the cluster's level. */
 export const FORMAT_VERSION = 1;
@@ -47,6 +48,10 @@ export class Store {
   /** Notes a change of a row; nothing is durable without it. */
   touch(row: Row): void {
     this.journal.touch(row);
+    if (row instanceof HandleRow) this.handles.crowds.regroup(row);
+    else if (row instanceof LeaseRow) this.leases.crowds.regroup(row);
+    else if (row instanceof SessionRow)
+      for (const handle of row.crowded ?? []) this.handles.crowds.regroup(handle);
   }
 
   /** Notes that a row is deleted. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { StateMachine } from "../../src/state/index.js";
 import { createStateMachine } from "../../src/state/index.js";
+import { crowding } from "../../src/state/tables/crowds.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
 
@@ -9,6 +10,17 @@ export function guid(text: string): Uint8Array {
   const bytes = new Uint8Array(16);
   for (let i = 0; i < 16; i++) bytes[i] = i < text.length ? text.charCodeAt(i) : 0x2e;
   return bytes;
+}
+
+/** Runs `apply` as if every file had many handles. */
+export function asCrowded<T>(apply: () => T): T {
+  const usual = crowding.rowsMin;
+  crowding.rowsMin = 1;
+  try {
+    return apply();
+  } finally {
+    crowding.rowsMin = usual;
+  }
 }
 
 export const READ = 0x1;
@@ -115,7 +127,9 @@ export class World {
   run(command: v1.ICommand): v1.ICommandResult {
     this.index++;
     const at = { index: this.index, clusterTimeMs: this.nowMs };
-    const { result, events } = this.machine.apply(wholeCommand(command), at);
+    // Every other command searches the index of crowded files, so that each test covers both ways.
+    const apply = () => this.machine.apply(wholeCommand(command), at);
+    const { result, events } = this.index % 2 === 0 ? asCrowded(apply) : apply();
     this.events = [...events];
     return this.closesTails ? this.closeTails(result) : result;
   }

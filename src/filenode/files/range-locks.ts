@@ -15,9 +15,14 @@ const SAFE = BigInt(Number.MAX_SAFE_INTEGER);
 
 /** From the wire form. */
 export function rangeLock(handle: string, lock: v1.ILockRecord): RangeLock {
+  const exclusive = lock.exclusive ?? false;
+  if (typeof lock.offset === "number" && typeof lock.length === "number") {
+    const end = lock.offset + lock.length;
+    if (Number.isSafeInteger(end)) return { handle, offset: lock.offset, last: end - 1, exclusive };
+  }
   const offset = toBigInt(lock.offset);
   const last = offset + toBigInt(lock.length) - 1n;
-  return { handle, offset: clamp(offset), last: clamp(last), exclusive: lock.exclusive ?? false };
+  return { handle, offset: clamp(offset), last: clamp(last), exclusive };
 }
 
 function clamp(position: bigint): number {

@@ -316,6 +316,7 @@ function end(tx: Tx, session: SessionRow, doom: Doom): void {
   r.replacedBy = r.id;
   r.frozenBy = "";
   r.deadlineMs = tx.nowMs;
+  tx.store.touch(session);
   for (const pending of tx.store.pending.ofSession(r.id))
     finishPending(tx, pending, fail(ErrorCode.CANCELLED, doom.text));
 }

@@ -2,7 +2,7 @@ import { parentOf } from "../../wire/paths.js";
 import { type BreakOperation, type BreakRule, breakRule } from "../rules/lease-break.js";
 import { LeaseBit, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import type { LeaseRow } from "../tables/leases.js";
+import type { LeaseRow, LeaseTraits } from "../tables/leases.js";
 import type { Tx } from "../tx.js";
 import { closeHandle } from "./closing.js";
 import { notify, setState, startBreak, storeBreak } from "./lease-rows.js";
@@ -25,7 +25,8 @@ export function breakLeases(
   actor: Actor,
 ): LeaseRow[] {
   const waiting: LeaseRow[] = [];
-  for (const lease of tx.store.leases.ofFile(share, fileId)) {
+  const isAffected = ({ r }: LeaseTraits) => breakRule(operation, toLeaseState(r.state)) !== null;
+  for (const lease of tx.store.leases.ofFile(share, fileId, isAffected)) {
     if (isOwn(lease, actor) && !isSharedOplock(lease)) continue;
     if (breakOne(tx, lease, operation)) waiting.push(lease);
   }
@@ -36,14 +37,15 @@ export function breakLeases(
 export function endsNoLease(tx: Tx, handle: HandleRow): boolean {
   const { share, path, fileId } = handle;
   const { leases } = tx.store;
+  const own = leases.of(handle);
   return (
-    leases.ofFile(share, fileId).every((lease) => isOwn(lease, handle) && !isSharedOplock(lease)) &&
+    !leases.among(share, fileId).some((lease) => lease !== own || isSharedOplock(lease)) &&
     !leases.paths.at(share, parentOf(path)).some((lease) => lease.r.directory)
   );
 }
 
 /** A read cache under an oplock ends with each change of the file, its holder's own too. */
-function isSharedOplock(lease: LeaseRow): boolean {
+function isSharedOplock(lease: LeaseTraits): boolean {
   return lease.r.oplock && lease.r.state === LeaseBit.read;
 }
 

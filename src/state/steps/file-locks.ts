@@ -12,11 +12,15 @@ import { byHandleId } from "./order.js";
 /** Other nodes that serve open handles of the file, each once, in the order of their names. */
 export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
   const here = handle.ownerNode;
-  let found: Set<string> | null = null;
-  for (const other of tx.store.handles.ofFile(handle.share, handle.fileId)) {
-    if (other.holds && other.ownerNode !== here) (found ??= new Set()).add(other.ownerNode);
+  const handles = tx.store.handles.among(handle.share, handle.fileId);
+  const nodes: string[] = [];
+  for (;;) {
+    const other = handles.find(
+      ({ holds, ownerNode }) => holds && ownerNode !== here && !nodes.includes(ownerNode),
+    );
+    if (other === undefined) return nodes.sort();
+    nodes.push(other.ownerNode);
   }
-  return found === null ? [] : [...found].sort();
 }
 
 /**
@@ -40,9 +44,8 @@ export function upNodes(tx: Tx, names: readonly string[]): v1.INodeIncarnation[]
 /** All locks on the file but those of `except`. */
 export function locksOn(tx: Tx, share: string, fileId: string, except: HandleRow | null): v1.IFileLock[] {
   const locks: v1.IFileLock[] = [];
-  const handles = tx.store.handles.ofFile(share, fileId);
-  for (const handle of handles.length < 2 ? handles : [...handles].sort(byHandleId)) {
-    if (handle === except || handle.locks.length === 0) continue;
+  const handles = tx.store.handles.among(share, fileId).filter((other) => other !== except && other.hasLocks);
+  for (const handle of handles.sort(byHandleId)) {
     const handleId = bytesOf(handle.id);
     for (const lock of handle.locks)
       locks.push({

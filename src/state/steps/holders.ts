@@ -5,6 +5,7 @@ import { contention, type Contender } from "../rules/contention.js";
 import { type OpenMode, sharesConflict } from "../rules/share-mode.js";
 import { LeaseBit, leaseText, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { HandleTraits } from "../tables/handles.js";
 import type { LeaseRow } from "../tables/leases.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakOne, isOwn } from "./breaks.js";
@@ -27,11 +28,16 @@ export function holdersOf(
   path: string,
   fileId: string,
   except: HandleRow | null,
+  test: (holder: HandleTraits) => boolean = () => true,
 ): HandleRow[] {
   return tx.store.handles
-    .onFile(share, path, fileId)
-    .filter((handle) => handle !== except && handle.holds)
+    .onFile(share, path, fileId, (handle) => handle !== except && handle.holds && test(handle))
     .sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+/** True for the holders that `absentHolders` and `shareModes` act on. */
+export function mayObstruct(holder: HandleTraits, aspirant: Aspirant): boolean {
+  return !holder.isConnected || sharesConflict(aspirant, modeOf(holder));
 }
 
 /**
@@ -94,7 +100,7 @@ export function shareModes(tx: Tx, holders: readonly HandleRow[], aspirant: Aspi
 }
 
 /** Access and share mode of a handle. */
-function modeOf(handle: HandleRow): OpenMode {
+function modeOf(handle: HandleTraits): OpenMode {
   return { access: handle.grantedAccess, share: handle.shareBits };
 }
 

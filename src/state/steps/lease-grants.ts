@@ -7,11 +7,13 @@ import { accessGroups, touchesContent } from "../rules/access.js";
 import { type GrantSituation, grantLease } from "../rules/lease-grant.js";
 import { toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
+import type { HandleTraits } from "../tables/handles.js";
 import { LeaseRow } from "../tables/leases.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { comingState, setState } from "./lease-rows.js";
 
+const LEASE_STATES = [0, 1, 3, 5, 7] as const;
 const ALL_RIGHTS = 7;
 const READ_ONLY_CACHE = 1;
 
@@ -95,29 +97,24 @@ function situation(
   oplock: boolean,
 ): GrantSituation {
   const { store } = tx;
-  let otherOpens = false;
-  let otherLocks = false;
-  let deleteMarked = false;
-  for (const other of store.handles.ofFile(handle.share, handle.fileId)) {
-    if (other.deleteSet) deleteMarked = true;
-    if (other === handle || !other.holds) continue;
-    if (known !== undefined && store.leases.of(other) === known) continue;
-    if (disturbsLeases(tx, other.grantedAccess)) otherOpens = true;
-    if (other.locks.length > 0) otherLocks = true;
-  }
-  const others = store.leases.ofFile(handle.share, handle.fileId).filter((lease) => lease !== known);
+  const handles = store.handles.among(handle.share, handle.fileId);
+  const sameLease: ReadonlySet<HandleTraits> | undefined = known?.handles;
+  const isOther = (other: HandleTraits) => other !== handle && other.holds && !sameLease?.has(other);
+  const leases = store.leases.among(handle.share, handle.fileId);
   return {
     asked: request.state ?? 0,
     held: known === undefined ? null : toLeaseState(known.r.state),
     breaking: known?.r.breaking ?? false,
     directory: handle.directory,
     mask: leaseMask(store.share(handle.share)),
-    otherOpens,
-    otherLeases: others.map((lease) => toLeaseState(comingState(lease))),
-    otherLocks,
-    deleteMarked,
+    otherOpens: handles.some((other) => isOther(other) && disturbsLeases(tx, other.grantedAccess)),
+    otherLeases: LEASE_STATES.filter((state) =>
+      leases.some((lease) => lease !== known && comingState(lease) === state),
+    ),
+    otherLocks: handles.some((other) => isOther(other) && other.hasLocks),
+    deleteMarked: handles.some((other) => other.deleteSet),
     oplock,
     wholeUpgrades: levelOf(store.cluster.r) >= 2,
-    otherOplocks: others.some((lease) => lease.r.oplock && comingState(lease) !== 0),
+    otherOplocks: leases.some((lease) => lease !== known && lease.r.oplock && comingState(lease) !== 0),
   };
 }

@@ -4,7 +4,7 @@ import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
 import { LeaseBit, leaseText, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import { LeaseRow } from "../tables/leases.js";
+import { LeaseRow, type LeaseTraits } from "../tables/leases.js";
 import type { Tx } from "../tx.js";
 import { noteFlushed } from "./names.js";
 
@@ -111,7 +111,7 @@ function countEpoch(lease: LeaseRow): void {
 }
 
 /** State that a lease will have when the break under way is over; its present one without a break. */
-export function comingState(lease: LeaseRow): number {
+export function comingState(lease: LeaseTraits): number {
   return toLeaseState(lease.r.breaking ? lease.r.state & lease.r.breakToRequired : lease.r.state);
 }
 

@@ -151,8 +151,12 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
 function isFileFull(tx: Tx, handle: HandleRow, more: number): boolean {
   if (levelOf(tx.store.cluster.r) < 4 || tx.store.handles.lockCount + more <= limits.locksPerFileMax)
     return false;
-  const handles = tx.store.handles.ofFile(handle.share, handle.fileId);
+  const handles = lockHolders(tx, handle);
   return handles.reduce((sum, other) => sum + other.locks.length, more) > limits.locksPerFileMax;
+}
+
+function lockHolders(tx: Tx, { share, fileId }: HandleRow): HandleRow[] {
+  return tx.store.handles.among(share, fileId).filter((other) => other.hasLocks);
 }
 
 /** Parks a lock that has to wait for other clients. */
@@ -171,8 +175,8 @@ function conflictingHolder(
   wanted: HeldLock,
 ): HandleRow | null {
   if (own.some((lock) => keepsOut(lock, true, wanted))) return handle;
-  for (const other of tx.store.handles.ofFile(handle.share, handle.fileId)) {
-    if (other === handle || other.locks.length === 0) continue;
+  for (const other of lockHolders(tx, handle)) {
+    if (other === handle) continue;
     if (other.locks.some((lock) => keepsOut(lock, false, wanted))) return other;
   }
   return null;

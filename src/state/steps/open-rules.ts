@@ -14,7 +14,15 @@ import { breakLeases } from "./breaks.js";
 import { closeAllDoomed, closeHandle } from "./closing.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { presentFileId } from "./file-ids.js";
-import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
+import {
+  absentHolders,
+  type Aspirant,
+  holdersOf,
+  mayObstruct,
+  shareModes,
+  type Step,
+  waitingText,
+} from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
 
@@ -75,7 +83,10 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const share = command.share;
   const path = command.path;
   const fileId = command.observed?.exists ? command.observed.fileId : "";
-  closeAllDoomed(tx, tx.store.handles.onFile(share, path, fileId));
+  closeAllDoomed(
+    tx,
+    tx.store.handles.onFile(share, path, fileId, (handle) => handle.mayBeDoomed),
+  );
   const effect = effectBeforeOpen(tx, command);
   if (effect !== null) return { waitFor: effectText(effect) };
   if (isSizeOutdated(tx, command, outcome))
@@ -89,10 +100,12 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
   if (command.closeMyOrphans && attempt.parked === null) closeOrphans(tx, session, share, path, fileId);
-  const holders = holdersOf(tx, share, path, fileId, reserved);
+  const holders = holdersOf(tx, share, path, fileId, reserved, (holder) => mayObstruct(holder, aspirant));
   const away = absentHolders(tx, holders, aspirant);
   if (away !== null) return away;
-  const marked = holders.some((holder) => holder.deleteSet && holder.path === path);
+  const marked = holdersOf(tx, share, path, fileId, reserved, (holder) => holder.deleteSet).some(
+    (holder) => holder.path === path,
+  );
   if (marked) return { refuse: fail(ErrorCode.DELETE_PENDING, `${share}:${path} is marked for deletion`) };
   const plain = plainRules(tx, session, command, outcome);
   if (plain !== null) return { refuse: plain };
@@ -116,7 +129,7 @@ function isSizeOutdated(
 
 /** Release valve (semantics.md H 25): a client that forgot its handle and opens again is not held off by itself. */
 function closeOrphans(tx: Tx, session: SessionRow, share: string, path: string, fileId: string): void {
-  for (const holder of holdersOf(tx, share, path, fileId, null)) {
+  for (const holder of holdersOf(tx, share, path, fileId, null, (handle) => !handle.isConnected)) {
     if (holder.isConnected || !holder.isOpen) continue;
     if (holder.client !== session.client || holder.principal !== session.r.principal) continue;
     closeHandle(tx, holder, "forced", "its client opened the file again");

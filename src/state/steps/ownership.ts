@@ -39,6 +39,8 @@ export function moveSession(
   const fence = owesFence(tx, session, node);
   r.previousOwner = from;
   tx.store.sessions.setOwner(session, node, incarnation);
+  // The closes below search for handles by their owner.
+  tx.store.touch(session);
   r.epoch++;
   r.frozenBy = "";
   // A client that settles elsewhere after a takeover is still on its way back from it.

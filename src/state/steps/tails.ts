@@ -160,13 +160,13 @@ export function noteWriterGone(tx: Tx, handle: HandleRow): void {
   if (!handle.isOpen || handle.directory || handle.fileId === "" || !isWriter(handle)) return;
   const here = handle.ownerNode;
   const appender = tx.store.handles
-    .ofFile(handle.share, handle.fileId)
+    .among(handle.share, handle.fileId)
     .some((other) => other.holds && other.ownerNode !== here && mayAppend(other));
   if (appender) noteEndMoved(tx, handle);
 }
 
 /** True for a handle that may move the end of the file, by a write or by an append. */
-export function mayAppend(handle: HandleRow): boolean {
+export function mayAppend(handle: Pick<HandleRow, "grantedAccess">): boolean {
   return (handle.grantedAccess & (Access.writeData | Access.appendData)) !== 0;
 }
 

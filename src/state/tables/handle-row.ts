@@ -116,6 +116,15 @@ export class HandleRow extends SmallFields {
     return session.connected && this.connection === session.connection && session.replacedBy === 0;
   }
 
+  /** Its session has noted an end that it may not outlive (steps/doomed.ts). */
+  get mayBeDoomed(): boolean {
+    return this.session.r.ends.length > 0;
+  }
+
+  get hasLocks(): boolean {
+    return this.locks.length > 0;
+  }
+
   /** Node that serves it: its session's owner. */
   get ownerNode(): string {
     return this.session.r.owner;

@@ -1,9 +1,56 @@
 import { v1 } from "../../wire/index.js";
 import type { Id } from "../ids.js";
+import { Crowds, type Grouping, type Searchable } from "./crowds.js";
 import type { HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { PathIndex } from "./path-index.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
+
+/** What a search among the handles of a file may test. */
+export type HandleTraits = Pick<
+  HandleRow,
+  | "holds"
+  | "isConnected"
+  | "mayBeDoomed"
+  | "ownerNode"
+  | "grantedAccess"
+  | "shareBits"
+  | "deleteSet"
+  | "hasLocks"
+>;
+
+const GROUPING: Grouping<HandleRow, HandleTraits> = {
+  traitsOf: ({
+    holds,
+    isConnected,
+    mayBeDoomed,
+    ownerNode,
+    grantedAccess,
+    shareBits,
+    deleteSet,
+    hasLocks,
+  }) => ({
+    holds,
+    isConnected,
+    mayBeDoomed,
+    ownerNode,
+    grantedAccess,
+    shareBits,
+    deleteSet,
+    hasLocks,
+  }),
+  keyOf: (row) => {
+    const flags =
+      +row.holds |
+      (+row.isConnected << 1) |
+      (+row.mayBeDoomed << 2) |
+      (+row.deleteSet << 3) |
+      (+row.hasLocks << 4);
+    return `${flags | (row.shareBits << 5)} ${row.grantedAccess} ${row.ownerNode}`;
+  },
+  joined: (row) => void (row.session.crowded ??= new Set()).add(row),
+  left: (row) => void row.session.crowded?.delete(row),
+};
 
 /** All handles, findable by id, create guid, path and file. The file and path indexes hold no tombstones. */
 export class HandleTable {
@@ -11,6 +58,9 @@ export class HandleTable {
   readonly byGuid = new LargeMap<HandleRow | HandleRow[]>();
   readonly paths = new PathIndex<HandleRow>();
   readonly #files = new Map<string, LargeMap<HandleRow | HandleRow[]>>();
+  /** Handles in place whose file id is not known yet, by path. */
+  readonly #unfiled = new Map<string, HandleRow | HandleRow[]>();
+  readonly crowds = new Crowds(GROUPING);
   lockCount = 0;
   /** Tombstones among them. */
   closedCount = 0;
@@ -39,7 +89,8 @@ export class HandleTable {
     if (row.kind !== v1.HandleKind.PERSISTENT) row.session.fragile++;
     row.session.handleTimeoutMinMs = Math.min(row.session.handleTimeoutMinMs, row.timeoutMs);
     this.paths.add(row.share, row.path, row);
-    if (row.fileId !== "") this.indexFile(row);
+    if (row.fileId === "") addTo(this.#unfiled, row.path, row);
+    else this.indexFile(row);
   }
 
   /** Enters a handle under its file, once that is known. */
@@ -47,6 +98,8 @@ export class HandleTable {
     let files = this.#files.get(row.share);
     if (files === undefined) this.#files.set(row.share, (files = new LargeMap()));
     addTo(files, row.fileId, row);
+    removeFrom(this.#unfiled, row.path, row);
+    this.crowds.add(row.share, row.fileId, row);
   }
 
   /** Takes a closed handle out of the way of others; it may stay as a tombstone. */
@@ -57,6 +110,8 @@ export class HandleTable {
       removeFrom(files, row.fileId, row);
       if (files.size === 0) this.#files.delete(row.share);
     }
+    if (row.fileId === "") removeFrom(this.#unfiled, row.path, row);
+    this.crowds.remove(row);
     if (row.kind !== v1.HandleKind.PERSISTENT) row.session.fragile--;
   }
 
@@ -80,13 +135,17 @@ export class HandleTable {
   refile(row: HandleRow, fileId: string): void {
     const files = this.#files.get(row.share);
     if (files !== undefined && row.fileId !== "") removeFrom(files, row.fileId, row);
+    this.crowds.remove(row);
+    const wasFiled = row.fileId !== "";
     row.fileId = fileId;
     if (fileId !== "") this.indexFile(row);
+    else if (wasFiled && row.isInPlace) addTo(this.#unfiled, row.path, row);
   }
 
   /** A handle follows its renamed file. */
   repath(row: HandleRow, path: string): void {
     this.paths.remove(row.share, row.path, row);
+    if (removeFrom(this.#unfiled, row.path, row)) addTo(this.#unfiled, path, row);
     row.path = path;
     this.paths.add(row.share, row.path, row);
   }
@@ -96,15 +155,22 @@ export class HandleTable {
     return listOf(this.#files.get(share)?.get(fileId));
   }
 
+  /** The same for searches, whose cost does not grow with the handles that they reject. */
+  among(share: string, fileId: string): Searchable<HandleRow, HandleTraits> {
+    return this.crowds.of(share, fileId, this.ofFile(share, fileId));
+  }
+
   /** Handles in place on the file, whether found by id (also under another link) or by path (id not known yet). */
-  onFile(share: string, path: string, fileId: string): readonly HandleRow[] {
-    const byPath = this.paths.at(share, path);
-    if (fileId === "") return byPath;
-    const byFile = this.ofFile(share, fileId);
-    if (byPath.length === 0) return byFile;
-    if (byFile.length === 0) return byPath.filter((row) => row.fileId === "" || row.fileId === fileId);
-    const extra = byPath.filter((row) => row.fileId === "");
-    return extra.length === 0 ? byFile : [...byFile, ...extra];
+  onFile(
+    share: string,
+    path: string,
+    fileId: string,
+    test: (row: HandleTraits) => boolean = () => true,
+  ): HandleRow[] {
+    if (fileId === "") return this.paths.at(share, path).filter(test);
+    const found = this.among(share, fileId).filter(test);
+    for (const row of listOf(this.#unfiled.get(path))) if (row.share === share && test(row)) found.push(row);
+    return found;
   }
 
   withGuid(guid: Id): readonly HandleRow[] {

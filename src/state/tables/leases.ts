@@ -4,6 +4,7 @@ import { idKey, Kind } from "../keys.js";
 import { type Full, maker } from "../record.js";
 import { Row } from "../row.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
+import { Crowds, fileKey, type Grouping, type Searchable } from "./crowds.js";
 import type { HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { PathIndex } from "./path-index.js";
@@ -57,20 +58,35 @@ export class LeaseRow extends Row {
   }
 }
 
+/** What a search among the leases of a file may test. */
+export interface LeaseTraits {
+  readonly r: Pick<LeaseRecord, "state" | "breaking" | "breakToRequired" | "oplock">;
+}
+
+const GROUPING: Grouping<LeaseRow, LeaseTraits> = {
+  traitsOf: ({ r: { state, breaking, breakToRequired, oplock } }) => ({
+    r: { state, breaking, breakToRequired, oplock },
+  }),
+  keyOf: ({ r }) => `${r.state} ${r.breaking} ${r.breakToRequired} ${r.oplock}`,
+};
+
 /** All leases, findable by client and key, by file and by path. */
 export class LeaseTable {
   readonly byId = new LargeMap<LeaseRow>();
   readonly paths = new PathIndex<LeaseRow>();
   readonly #files = new LargeMap<LeaseRow | LeaseRow[]>();
+  readonly crowds = new Crowds(GROUPING);
 
   add(row: LeaseRow): void {
     this.byId.set(row.id, row);
     addTo(this.#files, fileKey(row.r.share, row.r.fileId), row);
+    this.crowds.add(row.r.share, row.r.fileId, row);
     this.paths.add(row.r.share, row.r.path, row);
   }
 
   remove(row: LeaseRow): void {
     this.byId.delete(row.id);
+    this.crowds.remove(row);
     removeFrom(this.#files, fileKey(row.r.share, row.r.fileId), row);
     this.paths.remove(row.r.share, row.r.path, row);
   }
@@ -86,6 +102,8 @@ export class LeaseTable {
     removeFrom(this.#files, fileKey(row.r.share, row.r.fileId), row);
     row.r.fileId = fileId;
     addTo(this.#files, fileKey(row.r.share, fileId), row);
+    this.crowds.remove(row);
+    this.crowds.add(row.r.share, fileId, row);
   }
 
   get(client: Id, key: Id): LeaseRow | undefined {
@@ -97,15 +115,20 @@ export class LeaseTable {
     return this.get(handle.client, handle.leaseKey);
   }
 
-  /** In the order of client and key, on every member alike. */
-  ofFile(share: string, fileId: string): readonly LeaseRow[] {
+  /** The leases of a file, for searches whose cost does not grow with the leases that they reject. */
+  among(share: string, fileId: string): Searchable<LeaseRow, LeaseTraits> {
     if (fileId === "") return [];
-    const rows = listOf(this.#files.get(fileKey(share, fileId)));
-    return rows.length < 2 ? rows : [...rows].sort((a, b) => (a.id < b.id ? -1 : 1));
+    return this.crowds.of(share, fileId, listOf(this.#files.get(fileKey(share, fileId))));
   }
-}
 
-/** One string for share and file id. Neither contains a NUL. */
-export function fileKey(share: string, fileId: string): string {
-  return `${share}\0${fileId}`;
+  /** In the order of client and key, on every member alike. */
+  ofFile(
+    share: string,
+    fileId: string,
+    test: (row: LeaseTraits) => boolean = () => true,
+  ): readonly LeaseRow[] {
+    return this.among(share, fileId)
+      .filter(test)
+      .sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
 }

@@ -1,7 +1,7 @@
 import { parentOf } from "../../wire/paths.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
 import { PathIndex } from "./path-index.js";
-import { fileKey } from "./leases.js";
+import { fileKey } from "./crowds.js";
 import type { PendingRow } from "./records.js";
 
 /** Parked calls, findable by the file that they wait at, by session and by the node whose answer a lock waits for. */
