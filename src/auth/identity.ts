@@ -9,6 +9,8 @@ export interface Identity {
   readonly sids: readonly string[];
   /** Names of the user's groups in lower case, where they are known. */
   readonly groups: readonly string[];
+  /** See `absentDomainUser`. */
+  readonly groupsUnknown?: true;
 }
 
 /** Every authenticated client is in these groups. */
@@ -36,6 +38,22 @@ export function localIdentity(clusterId: string, principal: string): Identity {
   return { name: principal, sids: [localSid(clusterId, principal), ...IMPLICIT_SIDS], groups: [] };
 }
 
+/** The SID in a domain user's principal, `sid:S-1-5-21-...`; null for any other principal. */
+export function sidOfPrincipal(principal: string): string | null {
+  return principal.startsWith("sid:") ? parseSid(principal.slice("sid:".length)) : null;
+}
+
+/**
+ * Stands in for a domain user whose session has moved to this node and who has not authenticated here yet. The user's groups
+ * were known only to the previous owner, so every list that names a SID may include the user. It serves to keep the handles
+ * that the user has, and must never authorize a client's request. Undefined for other principals.
+ */
+export function absentDomainUser(principal: string): Identity | undefined {
+  const sid = sidOfPrincipal(principal);
+  if (sid === null) return undefined;
+  return { name: principal, sids: [sid, ...IMPLICIT_SIDS], groups: [], groupsUnknown: true };
+}
+
 /** Administrators may take ownership of any file and open it with backup intent. */
 export function isAdministrator({ sids }: Identity): boolean {
   return sids.includes(WellKnownSid.BUILTIN_ADMINISTRATORS);
@@ -57,9 +75,10 @@ export class PrincipalList {
     }
   }
 
-  includes({ name, sids, groups }: Identity): boolean {
+  includes({ name, sids, groups, groupsUnknown }: Identity): boolean {
     return (
       this.principals.has(name) ||
+      (groupsUnknown === true && this.sids.size > 0) ||
       (this.sids.size > 0 && sids.some((sid) => this.sids.has(sid))) ||
       groups.some((group) => this.groups.has(group))
     );

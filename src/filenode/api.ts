@@ -1,3 +1,4 @@
+import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { v1 } from "../wire/index.js";
 
@@ -14,6 +15,10 @@ export interface FileNode {
   channelOfSession(sessionId: number): FileChannel | undefined;
   /** The identity of a peer now. Keep no copy: groups change. */
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
+  /** A session's peer has authenticated again and may be in other groups now. */
+  identityChanged(sessionId: number): void;
+  /** Names for SIDs, and SIDs for names. */
+  readonly accounts: Accounts;
   /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */
   rightOf(who: Identity | string, share: string): ShareRight;
   /**

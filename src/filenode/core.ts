@@ -1,3 +1,4 @@
+import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
 import type { CoordinatorClient, Take } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
@@ -40,6 +41,8 @@ export interface FileNodeOptions {
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
   readonly identify?: (principal: string) => Identity;
+  /** Default: well-known SIDs alone. */
+  readonly accounts?: Accounts;
 }
 
 /** Between two looks whether the kernel is done with what was begun. */
@@ -54,6 +57,9 @@ export class NodeCore {
   readonly pending = new PendingCalls();
   /** Set by the way in for clients of single calls, see `FileNode`. */
   onUnattended: (peer: PeerInfo, attach: v1.IAttachRequest) => void = () => {};
+  /** Set by what revokes permissions, see `FileNode.identityChanged`. */
+  onIdentityChanged: (sessionId: number) => void = () => {};
+  readonly accounts: Accounts;
   /** Some session's client is away now, or it has another owner. */
   readonly sessionLet = new Signal();
   readonly pauses: Pauses;
@@ -82,6 +88,7 @@ export class NodeCore {
 
   constructor(readonly options: FileNodeOptions) {
     const { runtime, coordinator, node, lease } = options;
+    this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
     this.refusedOpens = new RefusedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
     this.listings = new Listings(runtime);

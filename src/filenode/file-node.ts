@@ -1,3 +1,4 @@
+import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import { sleep } from "../runtime/wait.js";
 import { HoldfastError } from "../wire/errors.js";
@@ -78,6 +79,14 @@ export class FileNodeImpl implements FileNode {
 
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity {
     return this.core.identityOf(peer);
+  }
+
+  identityChanged(sessionId: number): void {
+    this.core.onIdentityChanged(sessionId);
+  }
+
+  get accounts(): Accounts {
+    return this.core.accounts;
   }
 
   rightOf(who: Identity | string, share: string): ShareRight {

@@ -97,7 +97,7 @@ function unknownUsers({ shares, console, tls }: NodeConfig, read: ReadUsers | nu
     const entries = [...(share.users ?? []), ...(share.writers ?? [])];
     const seen = new Set(entries.filter((entry) => principals.has(entry)).map(plainPrincipal));
     for (const entry of entries) {
-      if (seen.has(plainPrincipal(entry))) continue;
+      if (seen.has(plainPrincipal(entry)) || /^(group|sid):/.test(entry)) continue;
       seen.add(plainPrincipal(entry));
       const meant = users.get(plainName(entry.replace(/^user:/, "")));
       const begins = `share ${share.name}: ${entry}`;

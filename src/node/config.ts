@@ -312,7 +312,12 @@ function checkShares(config: ParsedConfig): void {
       if (entries) share[field] = [...new Set(entries.flatMap((entry) => [entry, plainPrincipal(entry)]))];
     }
     const { users, writers } = share;
-    const stranger = users && writers?.find((writer) => !users.includes(plainPrincipal(writer)));
+    // Who is in a group cannot be known here.
+    const isGroup = (entry: string) => entry.startsWith("group:");
+    const stranger =
+      users === undefined || users.some(isGroup)
+        ? undefined
+        : writers?.find((writer) => !isGroup(writer) && !users.includes(plainPrincipal(writer)));
     if (stranger !== undefined)
       refuse(
         `configuration: shares: ${name}: ${stranger} is among its writers, but not among its users`,

@@ -138,6 +138,7 @@ async function assemble(
   const loopDelay = new LoopDelay(meter);
   const users = await openUsers(config, runtime);
   undo.add("watching the users file", () => users.close());
+  rights.follow(users);
   undo.add("watching the configuration file", rights.watch(realScheduler));
   const health = new HealthChecks();
   let started = false;

@@ -1,3 +1,4 @@
+import { absentDomainUser, type Identity } from "../auth/identity.js";
 import { useOf } from "../filenode/calls/rights.js";
 import type { NodeCore } from "../filenode/core.js";
 import { endRevoked } from "../filenode/sessions/endings.js";
@@ -36,7 +37,8 @@ export class Revocation {
   private readonly ends: (() => void)[];
 
   constructor(private readonly parts: RevocationParts) {
-    const { runtime, replica, users, rights } = parts;
+    const { runtime, replica, core, users, rights } = parts;
+    core.onIdentityChanged = (id) => void this.suspects.add(id);
     const suspectAll = () => void (this.allSuspect = true);
     this.ends = [
       users.onChange(suspectAll),
@@ -55,8 +57,10 @@ export class Revocation {
   private heard({ kind, session, handle }: v1.IEvent): void {
     const arrives = kind === EventKind.sessionOpened || kind === EventKind.sessionMoved;
     if (arrives && session?.owner === this.parts.core.node) this.suspects.add(session.id ?? 0);
-    if (kind === EventKind.handleOpened && handle && !this.mayHave(handle))
-      this.suspects.add(handle.sessionId ?? 0);
+    if (kind !== EventKind.handleOpened || !handle) return;
+    const opener = this.parts.replica.state.session(handle.sessionId ?? 0);
+    if (opener?.owner === this.parts.core.node && !this.mayHave(this.identityOf(opener), handle))
+      this.suspects.add(opener.id);
   }
 
   private async look(): Promise<void> {
@@ -93,7 +97,8 @@ export class Revocation {
   }
 
   /** False: nothing was left to revoke. */
-  private async revoke({ id, principal, login, resumeToken, replacedBy }: SessionRecord): Promise<boolean> {
+  private async revoke(session: SessionRecord): Promise<boolean> {
+    const { id, principal, login, resumeToken, replacedBy } = session;
     const { runtime, core, users, rights } = this.parts;
     const owned = core.sessions.get(id);
     const seal = login || owned?.login;
@@ -104,12 +109,16 @@ export class Revocation {
       runtime.log.info({ session: id, principal }, "a session was ended: its login was revoked");
       return true;
     }
-    if ([...core.options.shares.keys()].every((share) => rights.rightOf(principal, share) === "write"))
+    const identity = this.identityOf(session);
+    if ([...core.options.shares.keys()].every((share) => rights.rightOf(identity, share) === "write"))
       return false;
     // New files in a held directory are not on record until it is given back.
-    if (owned && [...owned.handles.values()].some(({ isHeld, record }) => isHeld && !this.mayHave(record)))
+    if (
+      owned &&
+      [...owned.handles.values()].some(({ isHeld, record }) => isHeld && !this.mayHave(identity, record))
+    )
       await core.holds.giveAllBack(owned);
-    return this.close(id, (handle) => !this.mayHave(handle), "the right to its share was revoked");
+    return this.close(id, (handle) => !this.mayHave(identity, handle), "the right to its share was revoked");
   }
 
   /** Closes handles as an operator would: what runs on them ends first. False: there were none. */
@@ -131,8 +140,15 @@ export class Revocation {
     return commands.length > 0;
   }
 
-  private mayHave({ principal, share, grantedAccess }: v1.IHandleRecord): boolean {
-    const right = this.parts.rights.rightOf(principal ?? "", share ?? "");
+  /** Groups of the domain are not replicated. After a failover they are checked when the client reconnects its handles. */
+  private identityOf({ id, principal, login }: SessionRecord): Identity {
+    const { core } = this.parts;
+    const peer = core.sessions.get(id)?.peer;
+    return core.identityOf(peer ?? { principal, identity: login ? undefined : absentDomainUser(principal) });
+  }
+
+  private mayHave(identity: Identity, { share, grantedAccess }: v1.IHandleRecord): boolean {
+    const right = this.parts.rights.rightOf(identity, share ?? "");
     if (right === "write") return true;
     return right === useOf({ desiredAccess: grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
   }

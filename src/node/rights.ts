@@ -1,6 +1,8 @@
 import { statSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import { type Identity, localIdentity } from "../auth/identity.js";
+import { ClusterAccounts } from "../auth/accounts.js";
+import type { Identity } from "../auth/identity.js";
+import type { Users } from "../auth/users/users.js";
 import type { ShareRight } from "../filenode/api.js";
 import { LOOK_EVERY_MS, Settling } from "../auth/users/settled.js";
 import type { Log, Scheduler } from "../runtime/api.js";
@@ -28,7 +30,9 @@ export class Rights {
   /** Of the file as it was last read. Empty at first: it may have changed since the start read it. */
   private mark = "";
   private trouble = "";
-  private readonly clusterId: string;
+  /** Users, groups and certificates, with their SIDs. */
+  readonly accounts: ClusterAccounts;
+  private users: Pick<Users, "members"> | null = null;
   private readonly hasTls: boolean;
   /** Null: there is no file that could be read twice. */
   private readonly sources: (ConfigSources & { readonly file: string }) | null;
@@ -39,7 +43,16 @@ export class Rights {
     sources?: ConfigSources,
   ) {
     const { shares, tls, console } = config;
-    this.clusterId = config.cluster.id;
+    this.accounts = new ClusterAccounts({
+      clusterId: config.cluster.id,
+      members: () => this.users?.members() ?? [],
+      principals: () => [
+        ...(tls === undefined ? ["anonymous"] : []),
+        ...(this.rules.operators ?? []),
+        ...this.rules.shares.flatMap(({ users = [], writers = [] }) => [...users, ...writers]),
+      ],
+    });
+    this.onChange(() => this.accounts.refresh());
     this.hasTls = tls !== undefined;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
     this.judge = rightsOf(shares);
@@ -48,9 +61,16 @@ export class Rights {
     this.sources = sources && isFile ? { ...sources, file } : null;
   }
 
+  /** From now on the groups of these users count, and a change of the users is a change of permissions. */
+  follow(users: Pick<Users, "members" | "onChange">): void {
+    this.users = users;
+    users.onChange(() => this.subscribers.tell());
+    this.accounts.refresh();
+  }
+
   /** The identity of a principal that has not brought one from a domain. */
   identityOf(principal: string): Identity {
-    return localIdentity(this.clusterId, principal);
+    return this.accounts.identityOf(principal);
   }
 
   rightOf(who: Identity | string, share: string): ShareRight {

@@ -221,6 +221,7 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
+    accounts: rights.accounts,
     identify: (principal) => rights.identityOf(principal),
     get rights() {
       return rights.ofShares;

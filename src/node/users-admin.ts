@@ -1,7 +1,18 @@
 import type { UntypedServiceImplementation } from "@grpc/grpc-js";
 import { parseHash } from "../auth/users/passwords.js";
 import { recordOf, stillInFile, userOf } from "../auth/users/records.js";
-import { checkLabel, checkName, plainName, type Token, type User } from "../auth/users/users-file.js";
+import {
+  checkGroup,
+  checkLabel,
+  checkName,
+  checkSid,
+  groupAmong,
+  groupKey,
+  type Membership,
+  plainName,
+  type Token,
+  type User,
+} from "../auth/users/users-file.js";
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
@@ -17,7 +28,7 @@ export interface UsersAdminParts {
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
   readonly clock: Clock;
   readonly timeoutMs: number;
-  readonly users: Pick<Users, "inFile">;
+  readonly users: Pick<Users, "inFile" | "members">;
   /** See `unguardedAddress`. */
   readonly unguarded: string | undefined;
 }
@@ -54,12 +65,13 @@ export class UsersAdmin {
       const user = this.find(key);
       if (user === undefined) return [];
       const { name, principal, ntHash, password, tokens, inCluster = false } = user;
+      const identity = { sid: user.sid ?? "", groups: (user.groups ?? []).map((group) => group.name) };
       const ways = {
         smb: ntHash !== null,
         password: password !== null,
         tokens: tokens.map(({ label }) => label),
       };
-      return [{ name, principal, ...ways, inCluster, inFile: users.inFile.has(key) }];
+      return [{ name, principal, ...ways, inCluster, inFile: users.inFile.has(key), ...identity }];
     });
     return { users: infos, nextPageToken: page.length < rest.length ? (page.at(-1) ?? "") : "" };
   }
@@ -72,7 +84,8 @@ export class UsersAdmin {
     const deadlineMs = await this.upToDate();
     const hidesFile = users.inFile.has(key);
     if (removed && hidesFile) throw stillInFile(request.name ?? "", nodeName);
-    const { user, what } = changed(this.find(key), request);
+    const { user, what } = changed(this.find(key), request, users.members());
+    if (!removed) this.checkStorable([user]);
     const ifRevision = replica.state.user(key)?.changedRevision ?? 0;
     const setUser = {
       user: recordOf(user),
@@ -93,11 +106,12 @@ export class UsersAdmin {
         ErrorCode.LIMIT_EXCEEDED,
         `one call imports at most ${limits.usersPerImportMax} users`,
       );
-    const records = (users ?? []).map((record) => recordOf(checked(record)));
+    const imported = (users ?? []).map(checked);
     const deadlineMs = await this.upToDate();
+    this.checkStorable(imported);
     const kept: string[] = [];
     const commands: v1.ICommand[] = [];
-    for (const user of records) {
+    for (const user of imported.map(recordOf)) {
       const ifRevision = replica.state.user(user.key ?? "")?.changedRevision ?? 0;
       if (ifRevision !== 0 && !replace) kept.push(user.name ?? "");
       else commands.push({ setUser: { user, ifRevision, what: "imported", requestedBy: requestedBy ?? "" } });
@@ -111,6 +125,18 @@ export class UsersAdmin {
   private find(key: string): User | undefined {
     const record = this.parts.replica.state.user(key);
     return record === undefined ? this.parts.users.inFile.get(key) : userOf(record);
+  }
+
+  private checkStorable(users: readonly User[]): void {
+    const user = users.find(({ sid, groups }) => sid !== undefined || groups?.length);
+    if (user === undefined || levelOf(this.parts.replica.state.cluster()) >= 5) return;
+    throw new HoldfastError(
+      ErrorCode.NOT_SUPPORTED,
+      `a member runs a version that cannot store the groups or SID of ${user.name}`,
+      {
+        next: "holdfast status -o wide shows which; upgrade it",
+      },
+    );
   }
 
   private checkGuarded(): void {
@@ -139,21 +165,31 @@ export class UsersAdmin {
   }
 }
 
-function changed(there: User | undefined, request: v1.IChangeUserRequest): Changed {
+function changed(
+  there: User | undefined,
+  request: v1.IChangeUserRequest,
+  members: Iterable<Membership>,
+): Changed {
   const { action, ntHash, passwordHash } = request;
   const name = there?.name ?? request.name ?? "";
   const principal = request.principal || (there?.principal ?? `user:${plainName(name)}`);
   if (action === "passwd") {
     if (!ntHash?.length && !passwordHash) throw invalid("passwd needs nt_hash or password_hash");
     const user = checked({ name, principal, ntHash: ntHash ?? null, passwordHash: passwordHash ?? "" });
-    return { user: { ...user, tokens: there?.tokens ?? [] }, what: there ? "has a new password" : "added" };
+    return {
+      user: { ...there, ...user, tokens: there?.tokens ?? [] },
+      what: there ? "has a new password" : "added",
+    };
   }
   if (there === undefined) throw invalid(`the cluster has no user ${name}`, "holdfast users list");
   const label = request.token?.label ?? "";
   const tokens = there.tokens.filter((token) => token.label !== label);
+  const group = request.group ?? "";
+  const groups = (there.groups ?? []).filter((each) => groupKey(each.name) !== groupKey(group));
+  const isMember = groups.length < (there.groups?.length ?? 0);
   switch (action) {
     case "disable":
-      return { user: { name, principal, ntHash: null, password: null, tokens: [] }, what: "disabled" };
+      return { user: { ...there, principal, ntHash: null, password: null, tokens: [] }, what: "disabled" };
     case "remove":
       return { user: { ...there, ntHash: null, password: null, tokens: [] }, what: "removed" };
     case "add-token": {
@@ -164,10 +200,24 @@ function changed(there: User | undefined, request: v1.IChangeUserRequest): Chang
       if (tokens.length === there.tokens.length)
         throw invalid(`${name} has no token ${label}`, "holdfast users list");
       return { user: { ...there, tokens }, what: `has lost the token ${label}` };
+    case "add-group": {
+      const user = isMember
+        ? there
+        : { ...there, groups: [...groups, checkGroup(groupAmong(members, group))] };
+      return { user, what: `is in the group ${group}` };
+    }
+    case "remove-group":
+      if (!isMember) throw invalid(`${name} is not in the group ${group}`, "holdfast users list");
+      return { user: { ...there, groups }, what: `has left the group ${group}` };
+    case "set-sid": {
+      const { sid: _, ...user } = there;
+      if (!request.sid) return { user, what: "has the derived SID" };
+      return { user: { ...user, sid: checkSid(request.sid) }, what: "has a new SID" };
+    }
     default:
       throw invalid(
         `there is no action ${JSON.stringify(action)}`,
-        "passwd, disable, remove, add-token or remove-token",
+        "passwd, disable, remove, add-token, remove-token, add-group, remove-group or set-sid",
       );
   }
 }
@@ -180,7 +230,14 @@ function checked(record: v1.IUserRecord): User {
   const tokens = (record.tokens ?? []).map(checkedToken);
   if (new Set(tokens.map(({ label }) => label)).size < tokens.length)
     throw invalid(`${name} has two tokens with one label`);
-  return { ...userOf(record), principal: record.principal || `user:${plainName(name)}`, tokens };
+  const user = userOf(record);
+  return {
+    ...user,
+    principal: record.principal || `user:${plainName(name)}`,
+    tokens,
+    ...(user.sid === undefined ? {} : { sid: checkSid(user.sid) }),
+    ...(user.groups === undefined ? {} : { groups: user.groups.map(checkGroup) }),
+  };
 }
 
 function checkedToken({ label, digest }: v1.IUserToken): Token {

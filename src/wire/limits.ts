@@ -131,6 +131,8 @@ export const limits = {
   /** Users in the cluster, and the tokens of each. */
   usersMax: 30_000,
   tokensPerUserMax: 100,
+  /** Local groups of one user. */
+  groupsPerUserMax: 128,
   /** Users in one call of an import: with all their tokens they fit one log entry. */
   usersPerImportMax: 64,
   /** What a session keeps of its login: a user's name and a MAC. */

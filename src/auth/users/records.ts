@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { formatHash, parseHash } from "./passwords.js";
-import { plainName, type User } from "./users-file.js";
+import { type Membership, plainName, type User } from "./users-file.js";
 
 /** The users in a node's copy of the replicated state. */
 export interface UserRecords {
@@ -11,10 +11,23 @@ export interface UserRecords {
 
 export const NO_RECORDS: UserRecords = { user: () => undefined, users: () => [] };
 
-export function userOf({ name, principal, ntHash, passwordHash, tokens }: v1.IUserRecord): User {
+export function membershipOf({ name, principal, sid, groups }: v1.IUserRecord): Membership {
+  const members = (groups ?? []).map((group) => ({
+    name: group.name ?? "",
+    ...(group.sid ? { sid: group.sid } : {}),
+  }));
   return {
     name: name ?? "",
     principal: principal ?? "",
+    ...(sid ? { sid } : {}),
+    ...(members.length > 0 ? { groups: members } : {}),
+  };
+}
+
+export function userOf(record: v1.IUserRecord): User {
+  const { ntHash, passwordHash, tokens } = record;
+  return {
+    ...membershipOf(record),
     ntHash: ntHash?.length ? Buffer.from(ntHash) : null,
     password: parseHash(passwordHash ?? ""),
     tokens: (tokens ?? []).map(({ label, digest }) => ({ label: label ?? "", digest: digest ?? "" })),
@@ -22,9 +35,10 @@ export function userOf({ name, principal, ntHash, passwordHash, tokens }: v1.IUs
   };
 }
 
-export function recordOf({ name, principal, ntHash, password, tokens }: User): v1.IUserRecord {
+export function recordOf({ name, principal, ntHash, password, tokens, sid, groups }: User): v1.IUserRecord {
   const passwordHash = password === null ? "" : formatHash(password);
-  return { key: plainName(name), name, principal, ntHash, passwordHash, tokens: [...tokens] };
+  const secrets = { ntHash, passwordHash, tokens: [...tokens] };
+  return { key: plainName(name), name, principal, ...secrets, sid: sid ?? "", groups: [...(groups ?? [])] };
 }
 
 /** Why a user is not removed from the cluster: the one in a file would count again, with the password that it has there. */

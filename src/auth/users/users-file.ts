@@ -1,14 +1,30 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
+import { parseSid } from "../../wire/sid.js";
 import { formatHash, parseHash, type PasswordHash } from "./passwords.js";
 
-/** A person who may use the shares over SMB or WebDAV. */
-export interface User {
+/** A local group, as the record of one of its members names it. It exists as long as it has a member. */
+export interface Group {
+  readonly name: string;
+  /** Absent: the SID that another member's record names, or else a derived one. */
+  readonly sid?: string;
+}
+
+/** The part of a user from which its identity follows. */
+export interface Membership {
   /** As the file has it. */
   readonly name: string;
-  /** Owns what this person opens, by whichever protocol and at whichever node. */
+  /** Owns what the user opens, by any protocol and at any node. */
   readonly principal: string;
-  /** The password as NTLM proves it; null: no logon over SMB. */
+  /** Absent: derived from the principal. */
+  readonly sid?: string;
+  /** The first is the primary group. */
+  readonly groups?: readonly Group[];
+}
+
+/** A local user, who may use the shares over SMB or WebDAV. */
+export interface User extends Membership {
+  /** The password as NTLM proves it; null: the user cannot authenticate over SMB. */
   readonly ntHash: Buffer | null;
   /** Null: no password opens WebDAV. */
   readonly password: PasswordHash | null;
@@ -32,9 +48,13 @@ export interface Account {
   readonly principal?: string;
 }
 
-type Line =
-  | { readonly kind: "account"; readonly account: Account }
-  | { readonly kind: "token"; readonly name: string; readonly token: Token };
+type Line = { readonly kind: "account"; readonly account: Account } | Detail;
+
+/** A further line of a user. */
+type Detail =
+  | { readonly kind: "token"; readonly name: string; readonly token: Token }
+  | { readonly kind: "sid"; readonly name: string; readonly sid: string }
+  | { readonly kind: "group"; readonly name: string; readonly group: Group };
 
 const NAME_LENGTH_MAX = 64;
 const LABEL = /^[\w.-]{1,32}$/;
@@ -50,6 +70,11 @@ export function plainName(spelling: string): string {
   return (local.split("@", 1)[0] ?? "").normalize("NFC").toLowerCase();
 }
 
+/** Group names are case-insensitive. */
+export function groupKey(name: string): string {
+  return name.normalize("NFC").toLowerCase();
+}
+
 /** The principal that an entry of a share's `users` or `writers` means: the name in `user:NAME` counts as at a login. */
 export function plainPrincipal(entry: string): string {
   return entry.replace(/(?<=^user:).*/s, plainName);
@@ -57,10 +82,40 @@ export function plainPrincipal(entry: string): string {
 
 /** Throws unless it may be the name of a person. */
 export function checkName(name: string): string {
-  if (name.length <= NAME_LENGTH_MAX && /^[^\p{C}:\\/@#"]+$/u.test(name) && name.trim() === name) return name;
+  if (isName(name)) return name;
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(name)} cannot be a user's name`, {
     next: NAME_WORDS,
   });
+}
+
+function isName(name: string): boolean {
+  return name.length <= NAME_LENGTH_MAX && /^[^\p{C}:\\/@#"]+$/u.test(name) && name.trim() === name;
+}
+
+/** The group with its SID in canonical form. Throws if the name or the SID is not valid. */
+export function checkGroup({ name, sid }: Group): Group {
+  if (!isName(name) || name.includes("$") || parseSid(name) !== null)
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(name)} cannot be a group's name`, {
+      next: `${NAME_WORDS}; a group's name has no $ and is not a SID`,
+    });
+  return sid === undefined ? { name } : { name, sid: checkSid(sid) };
+}
+
+/** The canonical form of a SID. Throws if the text is not one. */
+export function checkSid(text: string): string {
+  const sid = parseSid(text);
+  if (sid !== null) return sid;
+  throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is not a SID`, {
+    next: "write it as S-1-5-21-1-2-3-1104",
+  });
+}
+
+/** A group for a new member. It repeats the SID that other members name, so that the SID outlasts their membership. */
+export function groupAmong(members: Iterable<Membership>, name: string): Group {
+  const key = groupKey(name);
+  for (const { groups = [] } of members)
+    for (const group of groups) if (group.sid !== undefined && groupKey(group.name) === key) return group;
+  return { name };
 }
 
 /** Throws unless a token may have this label. */
@@ -74,29 +129,47 @@ export function checkLabel(label: string): void {
 /** Everybody in a users file, by `plainName`. Throws with the line that cannot be read. */
 export function parseUsers(text: string): Map<string, User> {
   const users = new Map<string, User>();
-  const tokens: { readonly name: string; readonly token: Token; readonly at: number }[] = [];
+  const details: { readonly line: Detail; readonly at: number }[] = [];
   text.split("\n").forEach((raw, i) => {
     const line = parseLine(raw, i + 1);
     if (line === null) return;
-    if (line.kind === "token") return void tokens.push({ name: line.name, token: line.token, at: i + 1 });
+    if (line.kind !== "account") return void details.push({ line, at: i + 1 });
     const { account } = line;
     const key = plainName(account.name);
     if (users.has(key)) refuse(i + 1, `${account.name} stands there twice`);
     users.set(key, { ...account, principal: account.principal ?? `user:${key}`, tokens: [] });
   });
-  for (const { name, token, at } of tokens) {
-    const user = users.get(plainName(name)) ?? refuse(at, `a token of ${name}, who has no line`);
-    if (user.tokens.some((each) => each.label === token.label))
-      refuse(at, `${name} has two tokens ${token.label}`);
-    users.set(plainName(name), { ...user, tokens: [...user.tokens, token] });
+  for (const { line, at } of details) {
+    const key = plainName(line.name);
+    const user = users.get(key) ?? refuse(at, `a ${line.kind} of ${line.name}, who has no line`);
+    users.set(key, withDetail(user, line, at));
   }
   return users;
+}
+
+function withDetail(user: User, line: Detail, at: number): User {
+  const { tokens, groups = [] } = user;
+  switch (line.kind) {
+    case "token":
+      if (tokens.some(({ label }) => label === line.token.label))
+        refuse(at, `${line.name} has two tokens ${line.token.label}`);
+      return { ...user, tokens: [...tokens, line.token] };
+    case "sid":
+      if (user.sid !== undefined) refuse(at, `${line.name} has two SIDs`);
+      return { ...user, sid: line.sid };
+    case "group":
+      if (groups.some(({ name }) => groupKey(name) === groupKey(line.group.name)))
+        refuse(at, `${line.name} is in the group ${line.group.name} twice`);
+      if (groups.length >= limits.groupsPerUserMax)
+        refuse(at, `${line.name} is in more than ${limits.groupsPerUserMax} groups`);
+      return { ...user, groups: [...groups, line.group] };
+  }
 }
 
 /** The text with this person's line new, in its old place; everything else stays. A principal that was set stays too. */
 export function withAccount(text: string, account: Account): string {
   return edited(text, account.name, (line) => {
-    if (line?.kind === "token") return "keep";
+    if (line !== undefined && line.kind !== "account") return "keep";
     const principal = account.principal ?? (line?.account.principal || undefined);
     return formatAccount({ ...account, ...(principal === undefined ? {} : { principal }) });
   });
@@ -111,6 +184,24 @@ export function withToken(text: string, name: string, token: Token): string {
 export function withoutToken(text: string, name: string, label?: string): string {
   return edited(text, name, (line) =>
     line?.kind === "token" && (label === undefined || line.token.label === label) ? null : "keep",
+  );
+}
+
+/** The text in which a user has this SID; null: the derived one. */
+export function withSid(text: string, name: string, sid: string | null): string {
+  const rest = edited(text, name, (line) => (line?.kind === "sid" ? null : "keep"));
+  return sid === null ? rest : `${rest}${name}:*:$sid$${sid}\n`;
+}
+
+/** The text in which a user is a member of the group. */
+export function withGroup(text: string, name: string, group: Group): string {
+  const rest = withoutGroup(text, name, group.name);
+  return `${rest}${name}:*:$group$${group.name}${group.sid === undefined ? "" : `$${group.sid}`}\n`;
+}
+
+export function withoutGroup(text: string, name: string, group: string): string {
+  return edited(text, name, (line) =>
+    line?.kind === "group" && groupKey(line.group.name) === groupKey(group) ? null : "keep",
   );
 }
 
@@ -137,7 +228,7 @@ function edited(text: string, name: string, change: (line?: Line) => string | nu
 }
 
 function nameOf(line: Line): string {
-  return line.kind === "token" ? line.name : line.account.name;
+  return line.kind === "account" ? line.account.name : line.name;
 }
 
 function formatAccount({ name, ntHash, password, principal }: Account): string {
@@ -151,16 +242,13 @@ function parseLine(raw: string, at: number): Line | null {
   if (text === "" || text.startsWith("#")) return null;
   const [name = "", nt = "", secret, ...principals] = text.split(":");
   if (secret === undefined) return refuse(at, "it wants name:NT hash or *:password hash or *");
-  try {
-    checkName(name);
-  } catch {
-    refuse(at, `${JSON.stringify(name)} cannot be a name: ${NAME_WORDS}`);
-  }
+  if (!isName(name)) refuse(at, `${JSON.stringify(name)} cannot be a name: ${NAME_WORDS}`);
   const samba = SMBPASSWD.exec(text);
   if (samba !== null) return { kind: "account", account: sambaAccount(name, samba[1] ?? "", samba[2] ?? "") };
   const token = TOKEN.exec(secret);
   if (token !== null)
     return { kind: "token", name, token: { label: token[1] ?? "", digest: token[2] ?? "" } };
+  if (/^\$(sid|group)\$/.test(secret)) return identityLine(name, [secret, ...principals].join(":"), at);
   if (nt !== "*" && !NT_HASH.test(nt)) refuse(at, "the NT hash is neither 32 hex digits nor *");
   const password = secret === "*" ? null : parseHash(secret);
   if (password === null && secret !== "*")
@@ -173,6 +261,17 @@ function parseLine(raw: string, at: number): Line | null {
     kind: "account",
     account: { name, ntHash, password, ...(principal === "" ? {} : { principal }) },
   };
+}
+
+/** `$sid$SID`, `$group$NAME` or `$group$NAME$SID`. */
+function identityLine(name: string, field: string, at: number): Detail {
+  try {
+    const [, group, sid] = /^\$group\$([^$]*)(?:\$(.*))?$/s.exec(field) ?? [];
+    if (group === undefined) return { kind: "sid", name, sid: checkSid(field.slice("$sid$".length)) };
+    return { kind: "group", name, group: checkGroup({ name: group, ...(sid === undefined ? {} : { sid }) }) };
+  } catch (error) {
+    return refuse(at, HoldfastError.from(error).message);
+  }
 }
 
 /** No login for accounts that are disabled (D), locked (L), without a password (N), or of machines and domains (W, S, I). */

@@ -8,10 +8,10 @@ import { GuessGuard } from "./guess-guard.js";
 import { byPassword, byToken, type LoggedIn, loginsOf, parseSeal, sealLogin } from "./logins.js";
 import { isPassword, parseHash, tokenDigest } from "./passwords.js";
 import { type ReadUsers, readUsersFile } from "./read-file.js";
-import { NO_RECORDS, userOf, type UserRecords } from "./records.js";
+import { membershipOf, NO_RECORDS, userOf, type UserRecords } from "./records.js";
 import { RefusalLog } from "./refusal-log.js";
 import { LOOK_EVERY_MS, Settling } from "./settled.js";
-import { plainName, type User } from "./users-file.js";
+import { type Membership, plainName, type User } from "./users-file.js";
 
 export type { LoggedIn } from "./logins.js";
 export type { User } from "./users-file.js";
@@ -94,6 +94,12 @@ export class Users {
   /** By `plainName`, hidden or not. */
   get inFile(): ReadonlyMap<string, User> {
     return this.read.users;
+  }
+
+  /** Every user who is not hidden. */
+  *members(): Iterable<Membership> {
+    for (const record of this.records.users()) yield membershipOf(record);
+    for (const [key, user] of this.read.users) if (this.records.user(key) === undefined) yield user;
   }
 
   /** The person that a name means in any spelling: `DOMAIN\name`, `name@domain`, in any case. */

@@ -3,13 +3,18 @@ import { formatHash, type PasswordHash } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { stillInFile } from "../../auth/users/records.js";
 import {
+  groupAmong,
+  groupKey,
   parseUsers,
   plainName,
   type Token,
   type User,
   withAccount,
+  withGroup,
+  withoutGroup,
   withoutToken,
   withoutUser,
+  withSid,
   withToken,
 } from "../../auth/users/users-file.js";
 import type { v1 } from "../../wire/index.js";
@@ -24,6 +29,9 @@ export interface UserRow {
   readonly smb: boolean;
   readonly webdav: boolean;
   readonly tokens: readonly string[];
+  readonly groups: readonly string[];
+  /** Null: derived from the principal. */
+  readonly sid: string | null;
   /** Where the user is kept; absent in the list of a file. */
   readonly source?: string;
 }
@@ -41,6 +49,10 @@ export interface UserStore {
   remove(name: string): Promise<void>;
   addToken(name: string, token: Token): Promise<void>;
   removeToken(name: string, label: string): Promise<void>;
+  addGroup(name: string, group: string): Promise<void>;
+  removeGroup(name: string, group: string): Promise<void>;
+  /** Null: the derived one. */
+  setSid(name: string, sid: string | null): Promise<void>;
   list(): Promise<UserRow[]>;
 }
 
@@ -72,12 +84,16 @@ function inCluster(context: CliContext): UserStore {
     },
     addToken: (name, token) => change({ name, action: "add-token", token }),
     removeToken: (name, label) => change({ name, action: "remove-token", token: { label } }),
+    addGroup: (name, group) => change({ name, action: "add-group", group }),
+    removeGroup: (name, group) => change({ name, action: "remove-group", group }),
+    setSid: (name, sid) => change({ name, action: "set-sid", sid: sid ?? "" }),
     async list() {
       const rows: UserRow[] = [];
       for await (const { users } of pages(context, "ListUsers", { stale: context.stale }))
-        for (const { name, principal, smb, password, tokens, inCluster, inFile } of users) {
+        for (const { name, principal, smb, password, tokens, groups, sid, inCluster, inFile } of users) {
           const source = inCluster ? (inFile ? "cluster, hides file" : "cluster") : "file";
-          rows.push({ name, principal, smb, webdav: password || tokens.length > 0, tokens, source });
+          const webdav = password || tokens.length > 0;
+          rows.push({ name, principal, smb, webdav, tokens, groups, sid: sid || null, source });
         }
       return rows;
     },
@@ -86,6 +102,10 @@ function inCluster(context: CliContext): UserStore {
 
 /** A node that is down does not hold a removal up for longer. */
 const ASK_MS = 2_000;
+
+function isMember({ groups = [] }: User, group: string): boolean {
+  return groups.some(({ name }) => groupKey(name) === groupKey(group));
+}
 
 function inFile(file: string): UserStore {
   const list = `holdfast users list --users ${file}`;
@@ -113,13 +133,27 @@ function inFile(file: string): UserStore {
           labels.length === 0 ? list : `name one of ${labels.join(", ")}`,
         );
       }),
+    addGroup: (name, group) =>
+      edit(name, (text, user) =>
+        isMember(user, group) ? text : withGroup(text, name, groupAmong(parseUsers(text).values(), group)),
+      ),
+    removeGroup: (name, group) =>
+      edit(name, (text, user) => {
+        if (isMember(user, group)) return withoutGroup(text, name, group);
+        throw usageError(`${name} is not in the group ${group}`, list);
+      }),
+    setSid: (name, sid) => edit(name, (text) => withSid(text, name, sid)),
     list: async () =>
-      [...readUsersFileSync(file).users.values()].map(({ name, principal, ntHash, password, tokens }) => ({
-        name,
-        principal,
-        smb: ntHash !== null,
-        webdav: password !== null || tokens.length > 0,
-        tokens: tokens.map((token) => token.label),
-      })),
+      [...readUsersFileSync(file).users.values()].map(
+        ({ name, principal, ntHash, password, tokens, groups = [], sid = null }) => ({
+          name,
+          principal,
+          smb: ntHash !== null,
+          webdav: password !== null || tokens.length > 0,
+          tokens: tokens.map((token) => token.label),
+          groups: groups.map((group) => group.name),
+          sid,
+        }),
+      ),
   };
 }

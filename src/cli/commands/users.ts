@@ -3,7 +3,7 @@ import { askInTurn } from "../../admin/ask.js";
 import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { recordOf } from "../../auth/users/records.js";
-import { checkLabel, checkName } from "../../auth/users/users-file.js";
+import { checkGroup, checkLabel, checkName, checkSid } from "../../auth/users/users-file.js";
 import { limits } from "../../wire/limits.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -58,6 +58,25 @@ export async function addToken(
   return EXIT.ok;
 }
 
+/** `holdfast users group NAME GROUP`. */
+export async function changeGroup(
+  context: CliContext,
+  name: string,
+  group: string,
+  options: { readonly users?: string; readonly remove?: boolean },
+): Promise<number> {
+  checkGroup({ name: group });
+  const store = userStore(context, options.users);
+  await (options.remove === true ? store.removeGroup(name, group) : store.addGroup(name, group));
+  return EXIT.ok;
+}
+
+/** `holdfast users sid NAME SID`. */
+export async function setSid(context: CliContext, name: string, sid: string, file?: string): Promise<number> {
+  await userStore(context, file).setSid(name, sid === "derived" ? null : checkSid(sid));
+  return EXIT.ok;
+}
+
 /** `holdfast users remove NAME`. */
 export async function removeUser(context: CliContext, name: string, file?: string): Promise<number> {
   await userStore(context, file).remove(name);
@@ -94,12 +113,17 @@ const COLUMNS: readonly Column<UserRow>[] = [
   { title: "WEBDAV", show: (row) => row.webdav },
   { title: "TOKENS", show: (row) => row.tokens.join(", ") },
 ];
+const GROUPS: Column<UserRow> = { title: "GROUPS", show: (row) => row.groups.join(", ") };
 const SOURCE: Column<UserRow> = { title: "SOURCE", show: (row) => row.source ?? "" };
 
 /** `holdfast users list`. */
 export async function listUsers(context: CliContext, file?: string): Promise<number> {
   const rows = await userStore(context, file).list();
-  const columns = file === undefined ? [...COLUMNS, SOURCE] : COLUMNS;
+  const columns = [
+    ...COLUMNS,
+    ...(rows.some(({ groups }) => groups.length > 0) ? [GROUPS] : []),
+    ...(file === undefined ? [SOURCE] : []),
+  ];
   printListing(context, {
     kind: "UserList",
     columns,

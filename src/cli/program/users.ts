@@ -45,6 +45,27 @@ export function addUsers(program: Command): void {
         (await commands()).addToken(context, name, label, o),
       ),
     );
+  addCommand(users, "group <name> <group>", {
+    does: "Add a user to a local group, which exists as long as it has members",
+    examples: ["holdfast users group alice sales"],
+  })
+    .addOption(file())
+    .option("--remove", "remove the user from the group")
+    .action(
+      action<[string, string, FileOption & { remove?: boolean }]>(async (context, name, group, o) =>
+        (await commands()).changeGroup(context, name, group, o),
+      ),
+    );
+  addCommand(users, "sid <name> <sid>", {
+    does: 'Give a user the SID that existing ACLs name; "derived" restores the default',
+    examples: ["holdfast users sid alice S-1-5-21-1-2-3-1104"],
+  })
+    .addOption(file())
+    .action(
+      action<[string, string, FileOption]>(async (context, name, sid, o) =>
+        (await commands()).setSid(context, name, sid, o.users),
+      ),
+    );
   addCommand(users, "list", {
     does: "List the users and their credentials",
     examples: ["holdfast users list"],

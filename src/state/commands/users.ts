@@ -18,7 +18,11 @@ export function setUser(tx: Tx, command: Decoded<v1.ISetUser>): v1.ICommandResul
     return fail(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
       next: "holdfast status -o wide shows which; upgrade it, or use a users file",
     });
-  const user = userRecord({ ...orEmpty(command.user, v1.UserRecord), changedRevision: tx.revision });
+  const user = userRecord({
+    ...orEmpty(command.user, v1.UserRecord),
+    changedRevision: tx.revision,
+    ...(levelOf(store.cluster.r) < 5 ? { sid: "", groups: [] } : {}),
+  });
   const problem = firstProblem(
     userProblem(user),
     labelProblem("what", command.what),
@@ -47,7 +51,18 @@ export function setUser(tx: Tx, command: Decoded<v1.ISetUser>): v1.ICommandResul
   return {};
 }
 
-function userProblem({ key, name, principal, ntHash, passwordHash, tokens }: UserRecord): Problem {
+function userProblem({
+  key,
+  name,
+  principal,
+  ntHash,
+  passwordHash,
+  tokens,
+  sid,
+  groups,
+}: UserRecord): Problem {
+  if (groups.length > limits.groupsPerUserMax)
+    return fail(ErrorCode.LIMIT_EXCEEDED, `a user is in at most ${limits.groupsPerUserMax} groups`);
   if (tokens.length > limits.tokensPerUserMax)
     return fail(ErrorCode.LIMIT_EXCEEDED, `a user has at most ${limits.tokensPerUserMax} tokens`, {
       next: `withdraw one of ${name}: holdfast users token NAME LABEL --remove`,
@@ -58,6 +73,8 @@ function userProblem({ key, name, principal, ntHash, passwordHash, tokens }: Use
     labelProblem("principal", principal),
     optionalGuidProblem("NT hash", ntHash),
     labelProblem("password hash", passwordHash, true),
+    labelProblem("SID", sid, true),
+    ...groups.map((group) => labelProblem("group name", group.name) ?? labelProblem("SID", group.sid, true)),
     ...tokens.map(({ label, digest }) => labelProblem("token label", label) ?? labelProblem("token", digest)),
   );
 }

@@ -97,7 +97,15 @@ describe("users in the cluster", () => {
     await admin.change({ name: "anna", action: "add-token", token: token("phone"), requestedBy: "root" });
     const first = await admin.list({ limit: 2 });
     const second = await admin.list({ limit: 2, pageToken: first.nextPageToken ?? "" });
-    const anna = { name: "anna", principal: "user:anna", smb: true, password: false, tokens: ["phone"] };
+    const anna = {
+      name: "anna",
+      principal: "user:anna",
+      smb: true,
+      password: false,
+      tokens: ["phone"],
+      sid: "",
+      groups: [],
+    };
     assert.deepEqual(first.users?.[0], { ...anna, inCluster: true, inFile: false });
     assert.deepEqual([second.users?.map(({ name }) => name), second.nextPageToken], [["Carla"], ""]);
     assert.equal(events.at(-1)?.text, "user anna has a new token phone, by root");
@@ -151,6 +159,50 @@ describe("users in the cluster", () => {
     await open.change({ name: "anna", action: "remove" });
     assert.equal(ignoredUsers(config, parts.replica.state), "");
     assert.equal(users.find("anna"), null);
+  });
+
+  it("keep their groups and SID over a new password, and while disabled", async () => {
+    await admin.import({ users: [{ name: "ben", groups: [{ name: "Old", sid: "S-1-22-2-100" }] }] });
+    await passwd("anna");
+    for (const group of ["old", "sales", "OLD", "gone"])
+      await admin.change({ name: "anna", action: "add-group", group });
+    await admin.change({ name: "anna", action: "remove-group", group: "Gone" });
+    await admin.change({ name: "anna", action: "set-sid", sid: "s-1-5-21-1-2-3-4" });
+    await passwd("anna", "another");
+    await admin.change({ name: "anna", action: "disable" });
+    const { sid, groups } = users.find("anna") ?? assert.fail();
+    assert.deepEqual(
+      [sid, groups],
+      ["S-1-5-21-1-2-3-4", [{ name: "Old", sid: "S-1-22-2-100" }, { name: "sales" }]],
+    );
+    for (const bad of [
+      { action: "set-sid", sid: "x" },
+      { action: "add-group" },
+      { action: "remove-group", group: "x" },
+    ])
+      await assert.rejects(admin.change({ name: "anna", ...bad }), { code: ErrorCode.INVALID_ARGUMENT });
+  });
+
+  it("have groups and a SID from level 5 on", () => {
+    const state = new StateWorld();
+    for (const level of [4, 5]) {
+      state.ok({ raiseLevel: { level, clusterUid: "0".repeat(32) } });
+      const name = `user${level}`;
+      state.ok({
+        setUser: {
+          user: { key: name, name, principal: name, sid: "S-1-5-9", groups: [{ name: "g" }] },
+          what: "added",
+        },
+      });
+    }
+    state.restart();
+    assert.deepEqual(
+      Array.from(state.machine.users(), ({ sid, groups }) => [sid, groups.length]),
+      [
+        ["", 0],
+        ["S-1-5-9", 1],
+      ],
+    );
   });
 
   it("wait for level 4, and are on disk from then on", () => {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { Identity } from "../../../src/auth/identity.js";
 import type { ShareRight } from "../../../src/filenode/api.js";
 import { followUsers } from "../../../src/node/open-users.js";
 import { Revocation } from "../../../src/node/revocation.js";
@@ -38,7 +39,8 @@ describe("revocation over SMB", () => {
   let annasRight: ShareRight;
   const rightsChange = new Subscribers();
   const rights = {
-    rightOf: (principal: unknown) => (principal === "user:anna" ? annasRight : "write"),
+    rightOf: (who: Identity | string) =>
+      (typeof who === "string" ? who : who.name) === "user:anna" ? annasRight : "write",
     onChange: (listener: () => void) => rightsChange.add(listener),
   };
 
