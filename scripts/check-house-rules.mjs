@@ -22,6 +22,7 @@ const FLOORS = {
   runtime: ["wire"],
   state: ["wire"],
   access: ["runtime", "wire"],
+  acl: ["wire"],
   auth: ["protocols", "runtime", "wire"],
   rpc: ["access", "runtime", "wire"],
   vfs: ["runtime", "wire"],
@@ -29,8 +30,8 @@ const FLOORS = {
   transport: ["raft", "rpc", "runtime", "wire"],
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
-  filenode: ["access", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
-  protocols: ["access", "auth", "filenode", "rpc", "runtime", "vfs", "wire"],
+  filenode: ["access", "acl", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
+  protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "vfs", "wire"],
   client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
   "admin-server": ["access", "coordinator", "filenode", "replica", "runtime", "state", "storage", "wire"],
@@ -38,7 +39,7 @@ const FLOORS = {
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
-FLOORS.cli = ["admin", "auth", "client", "console", "node", "protocols", "runtime", "wire"];
+FLOORS.cli = ["acl", "admin", "auth", "client", "console", "node", "protocols", "runtime", "vfs", "wire"];
 
 /** Names of the folders of src that a file imports. */
 function* folders(path, text) {
