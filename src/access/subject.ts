@@ -61,8 +61,8 @@ function refusalOf(who: Who, what: string, name: string): HoldfastError {
   const denied = (text: string, next: string) => new HoldfastError(code, `${what} ${text}`, { next });
   if (who === "operator")
     return denied(
-      `is for operators, and the certificate of ${name} is none of an operator's`,
-      "give an operator's with --tls-cert and --tls-key, or add the name to tls.operators of every node",
+      `is for operators, and the certificate of ${name} is not an operator's`,
+      "give an operator's certificate with --tls-cert and --tls-key, or add the name to tls.operators of every node",
     );
   if (who === "member" || who === "peer")
     return denied(

@@ -37,17 +37,17 @@ function newMember(
   const highest = Math.max(0, ...used, ...present.map((member) => member.raftId ?? 0));
   const above = `take the next free number: --id ${highest + 1}`;
   if (raftId < 1 || raftId > limits.raftIdMax)
-    throw refused(`member id ${raftId} is not from 1 to ${limits.raftIdMax}`, above);
+    throw refused(`member id ${raftId} is not between 1 and ${limits.raftIdMax}`, above);
   if (!NODE_NAME.test(name))
     throw refused(`member name ${JSON.stringify(name)} must be ${NODE_NAME_WORDS}`, "give another name");
   mustBeDialable(grpc, "give the address where it listens for gRPC");
   if (http !== "") mustBeDialable(http, "give the address where it listens for HTTP");
   for (const member of present) {
     if (member.raftId === raftId && member.name === name && member.grpcAddress === grpc)
-      throw new HoldfastError(ErrorCode.NO_CHANGE, `${name} is member ${raftId} already`, { next: LOOK });
+      throw new HoldfastError(ErrorCode.NO_CHANGE, `${name} is already member ${raftId}`, { next: LOOK });
     if (member.raftId === raftId || member.name === name)
       throw refused(
-        `${member.name} is member ${member.raftId}; a new member needs a name that nobody has, and a number that was never used`,
+        `${member.name} is member ${member.raftId}; a new member needs an unused name and an id that was never used`,
         above,
       );
     if (member.grpcAddress === grpc)
@@ -57,7 +57,7 @@ function newMember(
       );
   }
   // Its former disk is remembered: the others would take the new one for a wiped one.
-  if (used.includes(raftId)) throw refused(`member number ${raftId} was used before`, above);
+  if (used.includes(raftId)) throw refused(`member id ${raftId} was used before`, above);
   return asked;
 }
 
@@ -81,7 +81,7 @@ export function movedMember(asked: v1.IMemberRecord, present: readonly v1.IMembe
       "give the member's own address",
     );
   if (grpcAddress === found.grpcAddress && httpAddress === (found.httpAddress ?? ""))
-    throw new HoldfastError(ErrorCode.NO_CHANGE, `${found.name} is known at ${grpcAddress} already`, {
+    throw new HoldfastError(ErrorCode.NO_CHANGE, `${found.name} already has the address ${grpcAddress}`, {
       next: LOOK,
     });
   return { ...found, grpcAddress, httpAddress };

@@ -46,7 +46,7 @@ export async function moveLeader(
   }
   const target = request.to ? memberByName(replica, request.to) : bestFollower(replica);
   if (target === before.leaderId) {
-    throw new HoldfastError(ErrorCode.NO_CHANGE, `${nameOf(target)} leads already`, {
+    throw new HoldfastError(ErrorCode.NO_CHANGE, `${nameOf(target)} is already the leader`, {
       next: "holdfast status",
     });
   }
@@ -55,7 +55,7 @@ export async function moveLeader(
   // Its promotion may not have come as far as this node.
   if (!votes()) await replica.readBarrier(began + timeoutMs);
   if (!votes()) {
-    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${nameOf(target)} has no vote and cannot lead`, {
+    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${nameOf(target)} is a learner and cannot lead`, {
       next: `holdfast members promote ${nameOf(target)}`,
     });
   }
@@ -74,7 +74,7 @@ export async function moveLeader(
   }
   throw new HoldfastError(
     ErrorCode.OUTCOME_UNKNOWN,
-    `${nameOf(before.leaderId)} still leads after ${timeoutMs} ms; the transfer was begun`,
+    `${nameOf(before.leaderId)} still leads after ${timeoutMs} ms; the transfer has started`,
     { next: "holdfast status" },
   );
 }
@@ -85,7 +85,7 @@ function notMoved(refused: v1.IErrorDetail, from: string, to: string): HoldfastE
   if (error.code !== ErrorCode.DEADLINE_EXCEEDED) return error;
   return new HoldfastError(
     ErrorCode.OUTCOME_UNKNOWN,
-    `${to} has not taken over from ${from} in time, and may do so yet`,
+    `${to} has not taken over from ${from} in time, but may still do so`,
     { next: "holdfast status" },
   );
 }

@@ -75,7 +75,7 @@ export class NodeNotes {
     const { leaderId, term, isLeader } = replica.leader();
     if (leaderId === this.leader && (leaderId === 0 || term === this.term)) return;
     if (leaderId !== 0) this.note("leader-changed", `${this.env.nameOf(leaderId)} leads in term ${term}`);
-    else this.note("leader-lost", `no leader is known here in term ${term}`);
+    else this.note("leader-lost", `no leader is known to this node in term ${term}`);
     if (isLeader)
       this.note("leader-elected", `elected in term ${term}: ${replica.status().lastElectionCause}`);
     this.leader = leaderId;
@@ -89,8 +89,8 @@ export class NodeNotes {
       this.note(
         full ? "disk-full" : "disk-has-room",
         full
-          ? "the data folder's disk is full: what needs space is refused"
-          : "the data folder's disk has room again",
+          ? "the data directory's disk is full: requests that need space are rejected"
+          : "the data directory's disk has free space again",
       );
     this.full = full;
     this.lookAtProblems();
@@ -105,7 +105,7 @@ export class NodeNotes {
     else
       this.note(
         "lease-lost",
-        `the node lease has run out: no files are served${why === "" ? "" : `; ${why}`}`,
+        `the node lease has expired: no files are served${why === "" ? "" : `; ${why}`}`,
       );
   }
 
@@ -119,7 +119,7 @@ export class NodeNotes {
     for (const [key, { text, looks }] of this.problems) {
       if (present.has(key)) continue;
       this.problems.delete(key);
-      if (looks >= LASTING_LOOKS) this.note("problem-over", `over: ${text}`);
+      if (looks >= LASTING_LOOKS) this.note("problem-over", `resolved: ${text}`);
     }
   }
 }

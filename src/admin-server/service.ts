@@ -80,9 +80,13 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
     PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
       if (levelOf(replica.state.cluster()) < 2)
-        throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that knows no pause", {
-          next: "holdfast status -o wide shows which; upgrade it",
-        });
+        throw new HoldfastError(
+          ErrorCode.NOT_SUPPORTED,
+          "a member runs a version that does not support pause",
+          {
+            next: "holdfast status -o wide shows which; upgrade it",
+          },
+        );
       return command({ pauseTakeovers: request });
     }),
     PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
@@ -111,9 +115,9 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
 function requireSight(call: object, share: string | null | undefined): void {
   const subject = subjectOf(call);
   if (!share || subject.sees(share)) return;
-  const text = `${subject.principal} may not use a share ${JSON.stringify(share)}`;
+  const text = `${subject.principal} may not use share ${JSON.stringify(share)}`;
   throw new HoldfastError(ErrorCode.ACCESS_DENIED, text, {
-    next: "holdfast files ls shows those that it may",
+    next: "holdfast files ls shows the shares that it may use",
   });
 }
 
@@ -167,7 +171,7 @@ async function explained(
       wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
     }));
   const summary = view.text(reply.summary);
-  const marked = alone ? `${summary} (From this node alone, without a quorum.)` : summary;
+  const marked = alone ? `${summary} (From this node's local state, without a quorum.)` : summary;
   return { ...reply, steps: dated ?? [], summary: marked, clusterTimeMs: Math.round(world.nowMs) };
 }
 

@@ -49,7 +49,7 @@ async function openView(parts: SnapshotParts, stale: boolean): Promise<StateSnap
     if (view.index >= wanted) return view;
     await view.close();
     if (clock.monotonicMs() > deadlineMs)
-      throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `the disk of ${parts.nodeName} is behind`, {
+      throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `the disk of ${parts.nodeName} lags behind`, {
         next: "ask another member: holdfast --endpoints HOST:PORT snapshot save FILE",
       });
     await pause(LOOK_MS);

@@ -242,9 +242,9 @@ const LOOK: Partial<Record<keyof AdminCalls, string>> = {
 };
 
 function unknownOutcome(method: keyof AdminCalls, address: string): HoldfastError {
-  const text = `${address} did not answer: it may have been done, or be done yet`;
+  const text = `${address} did not respond: the request may have been applied, or may still be`;
   return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, text, {
-    next: `${LOOK[method] ?? "holdfast status"}, before it is asked for again`,
+    next: `${LOOK[method] ?? "holdfast status"}, before you retry`,
   });
 }
 
@@ -252,10 +252,10 @@ function unknownOutcome(method: keyof AdminCalls, address: string): HoldfastErro
 export function nobody(errors: readonly { address: string; error: HoldfastError }[]): HoldfastError {
   const telling = errors.find((each) => each.error.code !== ErrorCode.NOT_READY)?.error;
   const list = errors.map((each) => `${each.address}: ${each.error.message}`).join("; ");
-  return new HoldfastError(telling?.code ?? ErrorCode.NOT_READY, `no endpoint could answer (${list})`, {
+  return new HoldfastError(telling?.code ?? ErrorCode.NOT_READY, `no endpoint responded (${list})`, {
     next:
       telling === undefined
-        ? "name its nodes with --endpoints host:port,..., or start a cluster to try with holdfast up"
+        ? "name its nodes with --endpoints host:port,..., or start a local cluster with holdfast up"
         : (telling.extras.next ?? "holdfast status"),
   });
 }

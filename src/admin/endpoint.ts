@@ -111,7 +111,7 @@ export class AdminEndpoint {
         { deadline: Date.now() + timeoutMs },
         (error: ServiceError | null, response?: object) => {
           clearTimeout(timer);
-          if (unsent) reject(new HoldfastError(ErrorCode.NOT_READY, "no connection in time"));
+          if (unsent) reject(new HoldfastError(ErrorCode.NOT_READY, "connection timed out"));
           else if (error !== null) reject(plain(fromServiceError(error)));
           else resolve(response as AdminCalls[M][1]);
         },
@@ -144,14 +144,14 @@ export class AdminEndpoint {
 const REASONS: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, "connection refused"],
   [/ENOTFOUND|Name resolution failed/, "its name cannot be resolved"],
-  [/EHOSTUNREACH|ENETUNREACH/, "no route to it"],
-  [/ECONNRESET|Connection dropped/, "the connection broke"],
+  [/EHOSTUNREACH|ENETUNREACH/, "no route to host"],
+  [/ECONNRESET|Connection dropped/, "the connection was lost"],
   [
     /Failed to connect/,
-    "it takes the connection and says nothing: if the cluster uses TLS, give --tls-ca, --tls-cert and --tls-key",
+    "it accepts the connection but does not respond: if the cluster uses TLS, give --tls-ca, --tls-cert and --tls-key",
   ],
-  [/Protocol error/, "what listens there does not speak gRPC"],
-  [/waiting for|Deadline exceeded/i, "no answer in time"],
+  [/Protocol error/, "the server there does not speak gRPC"],
+  [/waiting for|Deadline exceeded/i, "no response in time"],
 ];
 
 /** The transport's words for a node that cannot be reached, made short enough for a row of a table. */

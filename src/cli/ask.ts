@@ -7,8 +7,8 @@ export async function consent(question: string, yes: boolean): Promise<void> {
   if (yes) return;
   if (process.stdin.isTTY !== true)
     throw usageError(
-      "this wants consent, and there is nobody to ask",
-      `add --yes, which answers: ${question}`,
+      "confirmation is required, and standard input is not a terminal",
+      `add --yes to confirm: ${question}`,
     );
   const ask = createInterface({ input: process.stdin, output: process.stderr });
   try {

@@ -15,7 +15,7 @@ export async function fullHandle(
   includeClosed = false,
 ): Promise<Uint8Array> {
   if (!/^[0-9a-f]{1,32}$/i.test(prefix))
-    throw usageError(`${name} ${prefix} is no handle id`, "holdfast handles");
+    throw usageError(`${name} ${prefix} is not a handle id`, "holdfast handles");
   const reply = await askAny(context, "ListHandles", { id: prefix.toLowerCase(), includeClosed });
   const ids = reply.handles.map((handle) => handle.id);
   const [first, ...more] = ids;

@@ -86,7 +86,9 @@ export class NodeProcess {
 /** Makes this process the companion of a node. Null: its file system has no sockets, and the node does without. */
 export function accompany(context: CliContext, node: LocalNode): Promise<Server | null> {
   return startCompanion(node.data, () => {}).catch((error: unknown) => {
-    context.say(`${node.name} has no companion, so clients wait for its lease if it dies: ${String(error)}`);
+    context.say(
+      `${node.name} has no watchdog, so if it dies, failover waits for its lease to expire: ${String(error)}`,
+    );
     return null;
   });
 }

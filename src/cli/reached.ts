@@ -57,7 +57,7 @@ export function chosen(context: CliContext, answers: readonly Answer<v1.INodeSta
   const strange = [...groups.values()]
     .filter((group) => group !== most)
     .flatMap(({ addresses }) => addresses);
-  context.say(`${strange.join(", ")} left out: another cluster than ${most.cluster}`);
+  context.say(`${strange.join(", ")} ignored: not in cluster ${most.cluster}`);
   const endpoints = context.endpoints.filter((address) => !strange.includes(address));
   return { context: { ...context, endpoints }, cluster: most.cluster };
 }

@@ -136,7 +136,7 @@ export function retryAfter(error: HoldfastError): number {
 /** What a call had come to at its deadline. */
 export function tooLate({ spec }: Call): string {
   if (spec.blocking !== true) return "the deadline passed";
-  return `the deadline passed while it waited for a lock of ${spec.handle?.path ?? "a file"}; holdfast locks shows who has it`;
+  return `the deadline passed while waiting for a lock on ${spec.handle?.path ?? "a file"}; holdfast locks shows the holder`;
 }
 
 /** What a caller gets whose call has not happened: at the deadline the reason says more than the deadline itself. */

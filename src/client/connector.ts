@@ -204,7 +204,7 @@ export async function greet(
   const address = typeof to === "string" ? to : to.address;
   const late = new HoldfastError(
     ErrorCode.DEADLINE_EXCEEDED,
-    `${address} did not answer within ${timeoutMs} ms`,
+    `${address} did not respond within ${timeoutMs} ms`,
   );
   const over = new AbortController();
   const timer = scheduler.after(timeoutMs, () => over.abort(late));
@@ -234,6 +234,9 @@ function attached({ link, answer }: Greeted): Attached {
   const info = answer.session;
   if (info?.sessionId) return { link, info };
   link.close();
-  const error = new HoldfastError(ErrorCode.INTERNAL, "the node answered the session step without a session");
+  const error = new HoldfastError(
+    ErrorCode.INTERNAL,
+    "the node's response to the session request has no session",
+  );
   throw new Nowhere(new Map([[link.address, error]]));
 }

@@ -253,6 +253,6 @@ export class CoordinatorLink {
     const [code, what] = open
       ? [ErrorCode.OUTCOME_UNKNOWN, "it may or may not have happened"]
       : [ErrorCode.DEADLINE_EXCEEDED, "it was not done"];
-    call.reject(new HoldfastError(code, `no answer from a coordinator before the deadline: ${what}`));
+    call.reject(new HoldfastError(code, `no response from a coordinator before the deadline: ${what}`));
   }
 }

@@ -115,7 +115,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
       else if (!first)
         this.loseHandle(
           handle,
-          new HoldfastError(ErrorCode.FILE_CLOSED, "a plain handle ends with its connection"),
+          new HoldfastError(ErrorCode.FILE_CLOSED, "a non-durable handle closes with its connection"),
         );
     }
     const answered = new Map<HandleState, v1.IFileResponse>();

@@ -86,13 +86,13 @@ export function resolveOptions(options: ClientOptions): ClientSettings {
       throw invalid(name, value, "a number above zero");
   }
   if (!Number.isInteger(settings.channels) || settings.channels > CHANNELS_MAX)
-    throw invalid("channels", settings.channels, `a whole number up to ${CHANNELS_MAX}`);
+    throw invalid("channels", settings.channels, `an integer up to ${CHANNELS_MAX}`);
   if (settings.silenceLimitMs < settings.pingIntervalMs * 2)
     throw invalid("silenceLimitMs", settings.silenceLimitMs, "at least twice pingIntervalMs");
   if (new TextEncoder().encode(settings.clientName).length > limits.labelBytesMax)
     throw invalid("clientName", settings.clientName, `at most ${limits.labelBytesMax} bytes`);
   if ((options.tls?.cert === undefined) !== (options.tls?.key === undefined))
-    throw invalid("tls", Object.keys(options.tls ?? {}), "cert and key come together");
+    throw invalid("tls", Object.keys(options.tls ?? {}), "cert and key are required together");
   // One slow node must not use up more than the caller's whole patience.
   return { ...settings, attemptTimeoutMs: Math.min(settings.attemptTimeoutMs, settings.deadlineMs) };
 }

@@ -56,7 +56,7 @@ export class Outcomes {
       return Promise.reject(
         new HoldfastError(
           ErrorCode.INVALID_ARGUMENT,
-          `request ${requestId} is not one whose outcome is open`,
+          `request ${requestId} does not have an unknown outcome`,
           {
             next: "pass extras.requestId of an OUTCOME_UNKNOWN error of this session",
           },
@@ -66,7 +66,7 @@ export class Outcomes {
     return new Promise((resolve, reject) => {
       const timer = Number.isFinite(untilMs)
         ? this.#scheduler.after(deadlineMs, () =>
-            reject(unknownOutcome(requestId, `still open after ${deadlineMs} ms`)),
+            reject(unknownOutcome(requestId, `still unknown after ${deadlineMs} ms`)),
           )
         : null;
       waiters.push((outcome) => {
@@ -81,7 +81,7 @@ export class Outcomes {
 export function unknownOutcome(requestId: string, why: string): HoldfastError {
   const next =
     requestId === ""
-      ? "repeat it: a write at an offset may be done twice"
+      ? "retry it: a write at an offset is idempotent"
       : `ask again with session.resolve("${requestId}")`;
   return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, `it may or may not have happened: ${why}`, {
     next,
@@ -92,5 +92,5 @@ export function unknownOutcome(requestId: string, why: string): HoldfastError {
 /** The same where asking again is of no use. */
 export function neverKnown(requestId: string): HoldfastError {
   const message = "it may or may not have happened: the cluster was restored or recovered meanwhile";
-  return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, message, { next: "look at the file", requestId });
+  return new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, message, { next: "check the file", requestId });
 }

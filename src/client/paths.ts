@@ -11,7 +11,7 @@ export function parsePath(text: string): FilePath {
   const match = /^([^:/\\]+):\/?(.*)$/s.exec(text);
   if (match === null)
     throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, `${JSON.stringify(text)} is not a path`, {
-      next: 'a path is "share:/folder/file", as in "demo:/hello.txt"',
+      next: 'a path is "share:/directory/file", as in "demo:/hello.txt"',
     });
   return { share: match[1] as string, path: (match[2] as string).replace(/\/+$/, "") };
 }

@@ -58,7 +58,7 @@ export function firstGood<T extends { close(): void }>(
   };
   const nobody = (): void => {
     for (const address of running)
-      errors.set(address, new HoldfastError(ErrorCode.NOT_READY, "no answer yet"));
+      errors.set(address, new HoldfastError(ErrorCode.NOT_READY, "no response yet"));
     end();
     answer.reject(new Nowhere(errors));
   };
@@ -142,7 +142,7 @@ export class Nowhere extends HoldfastError {
       const code = error.code === final?.code ? "" : `${error.codeName} `;
       return `${address}: ${code}${withoutPrefix(error.message, `${address}: `)}`;
     });
-    super(final?.code ?? ErrorCode.NOT_READY, `no node takes the session: ${parts.join("; ")}`, {
+    super(final?.code ?? ErrorCode.NOT_READY, `no node accepts the session: ${parts.join("; ")}`, {
       next: "check the addresses, and `holdfast status` for the health of the cluster",
     });
   }

@@ -41,7 +41,7 @@ export async function openReading(
       if (!(error instanceof HoldfastError) || !TAKEN.has(error.code)) throw error;
       throw new HoldfastError(
         ErrorCode.FILE_NOT_AVAILABLE,
-        `${file} was moved, removed or taken while it was read`,
+        `${file} was moved, removed or replaced while it was read`,
         { next: "read it again", cause: error },
       );
     });

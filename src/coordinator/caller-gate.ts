@@ -70,7 +70,7 @@ function spokenFor(fields: Fields): string | undefined {
 function refusal(proven: string, said: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.ACCESS_DENIED,
-    `the certificate is ${JSON.stringify(proven)}'s, the call speaks for ${JSON.stringify(said)}`,
+    `the certificate is ${JSON.stringify(proven)}'s, but the call is made as ${JSON.stringify(said)}`,
     { next: "give each file server a certificate whose common name is its node name" },
   );
 }

@@ -36,7 +36,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   nodeDown: (c) => {
     if (!fitsNumber(c.incarnation) || !c.incarnation) return "incarnation is missing";
     if (c.beginFence) return "beginFence is for the leader";
-    if (c.cause !== LEAVING) return `cause must be "${LEAVING}": a node can only take its own leave`;
+    if (c.cause !== LEAVING) return `cause must be "${LEAVING}": a node can only declare itself down`;
     return ofNode(c);
   },
   openSession: (c) => ofClient(c) ?? labelProblem("clientName", c.clientName, true),

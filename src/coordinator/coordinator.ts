@@ -134,8 +134,7 @@ export class Coordinator {
   /** Says to the leader which promises have ended. */
   private tell(revoked: readonly Revocation[]): void {
     for (const { node, incarnation, heartbeatSilentMs, fresh } of revoked)
-      if (fresh)
-        this.runtime.log.warn({ about: node, incarnation, heartbeatSilentMs }, "promise to a node revoked");
+      if (fresh) this.runtime.log.warn({ about: node, incarnation, heartbeatSilentMs }, "node lease revoked");
     const now = this.runtime.clock.monotonicMs();
     if (revoked.length === 0 || now - this.toldMs < REVOKED_REPEAT_MS) return;
     this.toldMs = now;
@@ -186,7 +185,7 @@ export class Coordinator {
   /** For a member that was removed and still runs: it would be declared down at once, each time. */
   private departed(node: v1.INodeRecord | null | undefined): v1.IErrorDetail | null {
     if (!node || node.foreign || this.promises.isMember(node.name ?? "")) return null;
-    return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${node.name} is no member of the cluster any more`, {
+    return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${node.name} is no longer a member of the cluster`, {
       next: `stop ${node.name}`,
     });
   }

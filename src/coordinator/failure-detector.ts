@@ -174,7 +174,7 @@ export class FailureDetector {
     this.host.propose({ noteFailover: { record: { id, reassignUs: us(tookMs) } } }).then(
       (result) => {
         if (result.error)
-          this.host.log.info({ error: result.error.message }, "a failover's record lacks a phase");
+          this.host.log.info({ error: result.error.message }, "a failover record is missing a phase");
       },
       () => undefined,
     );

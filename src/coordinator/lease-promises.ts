@@ -77,7 +77,7 @@ export class LeasePromises {
     if (leaseMs > this.config.leaseMs)
       return errorDetail(
         ErrorCode.INVALID_ARGUMENT,
-        `a lease of ${leaseMs} ms was asked for, promises here last ${this.config.leaseMs} ms`,
+        `a lease of ${leaseMs} ms was requested, but leases here last ${this.config.leaseMs} ms`,
         { next: "set the same leaseMs on all nodes" },
       );
     const record = this.state().node(name);
@@ -90,16 +90,16 @@ export class LeasePromises {
         },
       );
     if (Number(record.incarnation) > incarnation)
-      return lost(name, incarnation, "a later one has registered");
+      return lost(name, incarnation, "a later incarnation has registered");
     if (record.status !== v1.NodeStatus.NODE_UP) return lost(name, incarnation, "it was declared down");
     // A node whose member was removed can commit nothing by itself. It gets no more promises, so its sessions move when the last
     // one has run out. With promises they would wait for a process that was forgotten.
     if (record.foreign !== true && !this.isMember(name))
-      return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${name} is no member of the cluster any more`, {
+      return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${name} is no longer a member of the cluster`, {
         next: `stop ${name}`,
       });
     const known = this.know(name, incarnation);
-    if (known.revokedMs !== null) return lost(name, incarnation, "its lease lapsed at this coordinator");
+    if (known.revokedMs !== null) return lost(name, incarnation, "its lease expired at this coordinator");
     const now = this.clock.monotonicMs();
     if (request.stalledShares?.length) known.healthyMs = null;
     else if (known.healthyMs === null || now - known.aliveMs > this.config.leaseMs) known.healthyMs = now;
@@ -116,7 +116,7 @@ export class LeasePromises {
   ended(name: string, secret: Uint8Array): v1.IErrorDetail | null {
     const known = this.promised.get(name);
     if (known === undefined || known.endDigest === "")
-      return errorDetail(ErrorCode.UNKNOWN_NODE, `no process of node ${name} with a companion is known here`);
+      return errorDetail(ErrorCode.UNKNOWN_NODE, `no process of node ${name} with a watchdog is known here`);
     const shown = hex(createHash("sha256").update(secret).digest());
     if (shown !== known.endDigest)
       return errorDetail(
@@ -227,7 +227,7 @@ export class LeasePromises {
 function lost(node: string, incarnation: number, why: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.LEASE_LOST,
-    `node ${node} incarnation ${incarnation} gets no more lease: ${why}`,
+    `node ${node} incarnation ${incarnation} cannot renew its lease: ${why}`,
     {
       node,
       next: "stop serving and register under a higher incarnation",

@@ -47,7 +47,7 @@ function notesAndWait(
 ): { notes: string[]; expectedWaitMs?: number } {
   const notes = isDrained(state, request)
     ? []
-    : [`${request.node} gets no new sessions from then on, until holdfast uncordon ${request.node}`];
+    : [`${request.node} then gets no new sessions until holdfast uncordon ${request.node}`];
   if (!request.force) return { notes };
   const wait = expectedWait(state, items, leaseLeftMs);
   return { ...wait, notes: [...notes, ...wait.notes] };
@@ -84,7 +84,7 @@ function expectedWait(
     if (leftMs === undefined || state.node(owner)?.status !== v1.NodeStatus.NODE_UP) continue;
     expectedWaitMs = Math.max(expectedWaitMs, Math.ceil(leftMs));
     notes.push(
-      `${owner} is up: it is asked to release; if it does not answer, the rest of its lease is waited for (${Math.ceil(leftMs)} ms from now)`,
+      `${owner} is up: it is asked to release; if it does not respond, the transfer waits for its lease to expire (${Math.ceil(leftMs)} ms from now)`,
     );
   }
   return { notes, expectedWaitMs };
@@ -134,9 +134,13 @@ function selected(state: StateView, request: v1.ITransferRequest): SessionRecord
   if (request.node) {
     theNode(state, request.node);
     if (request.drain && request.to === request.node)
-      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${request.node} cannot be emptied into itself`, {
-        next: "leave --to away, or name another node",
-      });
+      throw new HoldfastError(
+        ErrorCode.INVALID_ARGUMENT,
+        `${request.node} cannot be both source and target`,
+        {
+          next: "omit --to, or name another node",
+        },
+      );
     return byId(state.sessionsOf(request.node)).filter(({ replacedBy }) => replacedBy === 0);
   }
   return inShare(state, request.share ?? "");
@@ -195,7 +199,7 @@ function judge(
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map((node) => {
       const owns = sessions.length > 0 && sessions.every((session) => session.owner === node.name);
-      const reason = owns ? "owns it already" : refusal(node, shares, request);
+      const reason = owns ? "already owns it" : refusal(node, shares, request);
       return { node: node.name, accepted: reason === "", reason };
     });
 }
@@ -211,15 +215,15 @@ function servedBySome(state: StateView): string[] {
 }
 
 function refusal(node: NodeRecord, shares: readonly string[], request: v1.ITransferRequest): string {
-  if (node.foreign) return "a file server that is not ours";
+  if (node.foreign) return "an external file server";
   if (node.status !== v1.NodeStatus.NODE_UP) return `not up${node.reason ? `: ${node.reason}` : ""}`;
-  if (node.name === request.node) return "it is the node to be emptied";
+  if (node.name === request.node) return "it is the source node";
   if (node.draining) return "draining";
   // An operator who names a cordoned node means it.
   if (node.cordoned && node.name !== request.to) return "cordoned";
   const missing = shares.filter((share) => node.shares.length && !node.shares.includes(share));
   if (missing.length > 0) return `does not serve ${missing.join(", ")}`;
-  if (request.to && node.name !== request.to) return "not the one asked for";
+  if (request.to && node.name !== request.to) return "not the requested target";
   return "";
 }
 
@@ -260,7 +264,7 @@ function blockersOf(state: StateView, session: SessionRecord, request: v1.ITrans
   if (session.frozenBy)
     blockers.push(`session ${session.id} is being moved by operation ${session.frozenBy}`);
   if (session.takenOver)
-    blockers.push(`session ${session.id}: ${session.owner} is still resolving what it inherited`);
+    blockers.push(`session ${session.id}: ${session.owner} is still recovering what it inherited`);
   const up = state.node(session.owner)?.status === v1.NodeStatus.NODE_UP;
   if (!up && !request.force)
     blockers.push(

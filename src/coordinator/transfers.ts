@@ -140,18 +140,18 @@ export class Transfers {
       refuse(
         ErrorCode.PRECONDITION_FAILED,
         `the plan is now ${plan.hash}, not ${request.planHash}`,
-        "look at --dry-run again",
+        "run --dry-run again",
       );
     if ((plan.blockers ?? []).length > 0)
       refuse(
         ErrorCode.PRECONDITION_FAILED,
         (plan.blockers ?? []).join("; "),
-        "remove what blocks, then try again",
+        "resolve the blockers, then try again",
       );
     if (plan.noChange)
       refuse(
         ErrorCode.NO_CHANGE,
-        request.drain ? `${request.node} is drained already` : "everything is where it should go already",
+        request.drain ? `${request.node} is already drained` : "everything is already at its target",
         "nothing to do",
       );
   }
@@ -249,7 +249,7 @@ export class Transfers {
     if (target?.status !== v1.NodeStatus.NODE_UP)
       return { kind: "failed", why: `${name}: ${item.to} is not up` };
     if (session.frozenBy && session.frozenBy !== operation.id)
-      return { kind: "failed", why: `${name}: operation ${session.frozenBy} moves it` };
+      return { kind: "failed", why: `${name}: operation ${session.frozenBy} is moving it` };
     if (session.epoch !== item.epochBefore && !operation.forced)
       return { kind: "failed", why: `${name} has moved to ${session.owner} meanwhile` };
     const attempt = this.#attempts.get(keyOf(operation.id ?? "", item));

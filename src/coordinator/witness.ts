@@ -136,7 +136,7 @@ export class WitnessRegistration {
     if (session === undefined || !sameBytes(session.clientGuid, this.#request.clientGuid))
       return errorDetail(
         ErrorCode.UNKNOWN_SESSION,
-        `session ${this.#request.sessionId ?? 0} is not yours or not there`,
+        `session ${this.#request.sessionId ?? 0} does not exist or belongs to another client`,
       );
     if (session.owner === this.#deps.node) return this.#isOwner();
     return null;
@@ -145,7 +145,7 @@ export class WitnessRegistration {
   #isOwner(): v1.IErrorDetail {
     return errorDetail(
       ErrorCode.PRECONDITION_FAILED,
-      `${this.#deps.node} owns the session, and could not report its own death`,
+      `${this.#deps.node} owns the session, and could not report its own failure`,
       { next: "register with another node" },
     );
   }

@@ -30,7 +30,7 @@ export function openAuditLog(
     throw new NodeExitError(
       NODE_EXIT.usage,
       `configuration: audit.file is ${audit.file}, which cannot be opened: ${(error as Error).message}`,
-      "make its directory, and let this user write there",
+      "create its directory, and make it writable for this user",
     );
   }
 }
@@ -44,7 +44,7 @@ export class AuditLog implements Audit {
     private readonly parts: AuditParts,
   ) {
     const { meter } = parts;
-    meter.describe(DROPPED, "Lines of the audit log dropped because the disk did not take them");
+    meter.describe(DROPPED, "Audit log lines dropped because the disk could not keep up");
     meter.count(DROPPED, 0);
     this.sink = new LogSink({ file, mode: 0o640 }, AUDIT_BUFFER_BYTES_MAX, (lines) =>
       meter.count(DROPPED, lines),
@@ -65,7 +65,7 @@ export class AuditLog implements Audit {
       const { message } = error as Error;
       this.parts.log.error(
         { error: message },
-        "the audit log cannot be reopened; it goes on in the old file",
+        "the audit log cannot be reopened; writing continues in the old file",
       );
     }
   }

@@ -49,7 +49,7 @@ export class Certificates {
       throw new NodeExitError(
         NODE_EXIT.usage,
         `configuration: tls: ${(error as Error).message}`,
-        "give PEM files: the authority's certificate, this node's, and the key that belongs to it",
+        "give PEM files: the CA certificate, this node's certificate, and its key",
       );
     }
     this.tell();
@@ -98,7 +98,7 @@ export class Certificates {
       }
       this.unfit = "";
     } catch (error) {
-      this.unfit = `what stands in the files of tls now cannot be used: ${(error as Error).message}`;
+      this.unfit = `the changed tls files cannot be used: ${(error as Error).message}`;
     }
     this.tell();
   }
@@ -114,8 +114,8 @@ export class Certificates {
     if (Date.now() < this.warnAtMs) return "";
     const date = new Date(this.endsMs).toISOString();
     return this.daysLeft() < 0
-      ? `the certificate ended at ${date}: new connections fail until it is renewed`
-      : `the certificate ends at ${date}: renew it (tls.cert, tls.key, tls.ca)`;
+      ? `the certificate expired at ${date}: new connections fail until it is renewed`
+      : `the certificate expires at ${date}: renew it (tls.cert, tls.key, tls.ca)`;
   }
 
   /** Throws, and changes nothing, where they do not fit together. */
@@ -142,7 +142,7 @@ export class Certificates {
 /** A file may hold several authorities, of which one is new and one is about to end. */
 function allOf(pem: Buffer): X509Certificate[] {
   const found = pem.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  if (found.length === 0) throw new Error("the authority's file holds no certificate");
+  if (found.length === 0) throw new Error("the CA file holds no certificate");
   return found.map((text) => new X509Certificate(text));
 }
 

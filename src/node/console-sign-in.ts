@@ -33,7 +33,7 @@ export class SignIn implements Entry {
       }
       if (this.isOperator(user)) return this.visitor(user, "password", isOwnPage(request), Infinity);
       this.noteRefusal(request, user.name, "not in console.operators");
-      refuse(response, `let an administrator add ${user.name} to console.operators of every node`);
+      refuse(response, `ask an administrator to add ${user.name} to console.operators of every node`);
     } catch (error) {
       if (!(error instanceof DavError)) throw error;
       response.writeHead(error.status, { ...error.headers, "content-type": "text/plain; charset=utf-8" });
@@ -54,7 +54,11 @@ export class SignIn implements Entry {
     const purpose = isDownload ? (`file ${url.searchParams.get("path") ?? ""}` as const) : "page";
     const holder = holderOf(pass, purpose, this.users, this.clock.wallMs());
     if (holder === null || !this.isOperator(holder.user)) {
-      this.noteRefusal(request, holder?.user.name ?? "", "the pass has expired, or is not for this");
+      this.noteRefusal(
+        request,
+        holder?.user.name ?? "",
+        "the access token has expired, or is not valid for this request",
+      );
       refuse(response, "open this node's own console");
       return null;
     }

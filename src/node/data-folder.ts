@@ -25,8 +25,8 @@ export function prepareDataFolder(folder: string): void {
   } catch (error) {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,
-      `data folder ${folder} cannot be used: ${(error as Error).message}`,
-      "give this user the folder, or choose another with data in the configuration",
+      `data directory ${folder} cannot be used: ${(error as Error).message}`,
+      "make the directory writable for this user, or set data in the configuration to another",
     );
   }
 }
@@ -52,7 +52,7 @@ export function storeProblem(folder: string, wished?: StoreKind): string | null 
 export function dataFolderProblem(folder: string): string | null {
   let nearest = folder;
   while (!existsSync(nearest)) nearest = dirname(nearest);
-  if (!statSync(nearest).isDirectory()) return `${nearest} is no directory`;
+  if (!statSync(nearest).isDirectory()) return `${nearest} is not a directory`;
   try {
     accessSync(nearest, constants.W_OK | constants.X_OK);
     return null;
@@ -72,7 +72,7 @@ export function writePidFile(folder: string): () => void {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,
       `${file} cannot be written: ${(error as Error).message}`,
-      `remove it, or give this user the folder: chown -R USER ${folder}`,
+      `remove it, or make this user the directory's owner: chown -R USER ${folder}`,
     );
   }
   return () => {

@@ -3,13 +3,14 @@ import type { v1 } from "../wire/index.js";
 
 /** Help texts of the gauges below. */
 export const FAILOVER_METRICS_HELP: Readonly<Record<string, string>> = {
-  last_failover_id: "Record number of the latest of this kind: holdfast failovers show NUMBER",
+  last_failover_id: "Record number of the latest failover of this kind: holdfast failovers show NUMBER",
   last_failover_phase_ms:
-    "Phases of the latest of this kind, of the session that waited longest; together its pause",
+    "Phase durations of the latest failover of this kind, for the session that waited longest; they sum to its pause",
   last_failover_client_gap_ms:
-    "Longest pause that a client has reported of the latest of this kind; zero: none has",
-  last_failover_sessions: "Sessions that the latest of this kind moved",
-  last_failover_sessions_measured: "Those of them whose client's return was measured",
+    "Longest pause reported by a client in the latest failover of this kind; 0 if none reported",
+  last_failover_sessions: "Sessions moved by the latest failover of this kind",
+  last_failover_sessions_measured:
+    "Sessions of the latest failover of this kind whose client pause was measured",
 };
 
 /**

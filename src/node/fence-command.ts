@@ -26,9 +26,9 @@ export function fenceCommand({ command, timeoutMs, log, run = runProgram }: Fenc
     const output = said(outcome);
     if (outcome.failure === "") return `${program}: ${output || "exit code 0"}`;
     const why = output === "" ? outcome.failure : `${outcome.failure}: ${output}`;
-    log.error({ program, args, why }, "the fence command did not confirm the death of a node");
+    log.error({ program, args, why }, "the fence command did not confirm that the node is fenced");
     throw new HoldfastError(ErrorCode.UNSUCCESSFUL, `fence command ${program}: ${why}`, {
-      next: "make the command work, or make sure by hand that the node is dead and remove it",
+      next: "fix the command, or verify by hand that the node is down and remove it",
     });
   };
 }

@@ -74,7 +74,7 @@ export function onceAnswered(view: Pick<NodeView, "needsAddress">, result: Check
 export function cordonCheck(name: string, nodes: readonly v1.INodeRecord[]): CheckResult {
   const isCordoned = ({ cordoned, draining }: v1.INodeRecord) => !!cordoned || !!draining;
   const own = nodes.find((node) => node.name === name);
-  if (own === undefined || !isCordoned(own)) return { ok: true, text: "takes new sessions" };
+  if (own === undefined || !isCordoned(own)) return { ok: true, text: "accepts new sessions" };
   const state = own.draining ? "draining" : "cordoned";
   const other = nodes.some(
     (node) => node.status === v1.NodeStatus.NODE_UP && !node.foreign && !isCordoned(node),

@@ -17,7 +17,7 @@ export async function runNode(sources: ConfigSources): Promise<number> {
     if (crashed) return;
     crashed = true;
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
-    node?.log.error({ error: error.message, stack: error.stack }, "uncaught exception, stopping at once");
+    node?.log.error({ error: error.message, stack: error.stack }, "uncaught exception, stopping immediately");
     node?.flushLog();
     const exit = crashExit(error, config);
     say(exit.line);
@@ -33,7 +33,7 @@ export async function runNode(sources: ConfigSources): Promise<number> {
     const stop = stopRequest();
     const fatal = (error: NodeExitError): void => {
       say(error.line);
-      node?.log.error({ error: error.message }, "stopping at once");
+      node?.log.error({ error: error.message }, "stopping immediately");
       node?.flushLog();
       process.exit(error.exitCode);
     };
@@ -73,7 +73,7 @@ export function checkNode(sources: ConfigSources): number {
 function ignoreSignals(node: () => RunningNode | undefined): void {
   process.on("SIGHUP", () => node()?.reload());
   for (const signal of ["SIGUSR1", "SIGUSR2"] as const)
-    process.on(signal, () => node()?.log.info({ signal }, "a signal that means nothing here"));
+    process.on(signal, () => node()?.log.info({ signal }, "signal ignored"));
 }
 
 /** Resolves with the reason when the node is asked to stop. */
@@ -87,7 +87,7 @@ function stopRequest(): Promise<string> {
     };
     process.on("SIGTERM", () => ask("SIGTERM"));
     process.on("SIGINT", () => ask("SIGINT"));
-    process.on("disconnect", () => ask("its parent is gone"));
+    process.on("disconnect", () => ask("its parent process has exited"));
   });
 }
 
@@ -95,14 +95,14 @@ function stopRequest(): Promise<string> {
 function asExit(thrown: unknown): NodeExitError {
   if (thrown instanceof NodeExitError) return thrown;
   if (thrown instanceof HoldfastError) {
-    const next = thrown.extras.next ?? "see the log in the data folder";
+    const next = thrown.extras.next ?? "see the log in the data directory";
     return new NodeExitError(NODE_EXIT.failed, thrown.message, next, thrown);
   }
   const error = thrown instanceof Error ? thrown : new Error(String(thrown));
   return new NodeExitError(
     NODE_EXIT.internal,
     error.message,
-    "report it with the log in the data folder",
+    "report it with the log in the data directory",
     error,
   );
 }

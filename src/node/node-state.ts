@@ -92,7 +92,7 @@ function ownProblems(view: NodeView): string[] {
   const { config, loopDelay } = view;
   const problems: string[] = [];
   const why = view.withheld();
-  if (why !== "") problems.push(`no lease is asked for: ${why}`);
+  if (why !== "") problems.push(`not serving: ${why}`);
   const certificate = view.certificates?.problem() ?? "";
   if (certificate !== "") problems.push(certificate);
   const companion = view.companion.problem();

@@ -91,7 +91,7 @@ export async function startShares(
   if (!(await hasExactTimes()))
     runtime.log.warn(
       { next: "npm install --include=optional" },
-      "times of files are set to the millisecond, so Windows may copy files again: the package koffi does not work here",
+      "file times are set with millisecond precision, so Windows may copy files again: the package koffi does not work here",
     );
   await Promise.all(keepers.map((keeper) => keeper.start()));
   for (const { unserved } of keepers)
@@ -129,7 +129,7 @@ function shareFailure(name: string, path: string, error: Error): NodeExitError {
   return new NodeExitError(
     NODE_EXIT.diskFailed,
     `share ${name} (${path}) failed: ${error.message}`,
-    "look at the share's storage, then start the node again",
+    "check the share's storage, then start the node again",
     error,
   );
 }

@@ -29,7 +29,7 @@ export async function claimStorage(
   const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
   if (founders === null) await storage.initialise(who, nobody);
   else await storage.initialise(who, { ...nobody, voters: founders }, FOUNDED_AT);
-  runtime.log.info({ ...expected, founders }, "empty data folder made this node's");
+  runtime.log.info({ ...expected, founders }, "empty data directory initialized");
   return storage;
 }
 
@@ -50,15 +50,15 @@ export async function openNodeStorage(
   if (config.cluster.join && config.cluster.members.length === 1 && !existsSync(folder))
     throw new NodeExitError(
       NODE_EXIT.usage,
-      `configuration: cluster.join is true, and cluster.members names ${config.name} alone: there is nobody to join`,
-      "add the present members to cluster.members, with name, raftId, grpc and http as `holdfast members` shows them",
+      `configuration: cluster.join is true, and cluster.members names only ${config.name}: there is no member to join`,
+      "add the current members to cluster.members, with name, raftId, grpc and http as `holdfast members` shows them",
     );
   try {
     const store = storeOf(folder, config.store);
     if (store !== (config.store ?? store))
       runtime.log.warn(
         { store, configured: config.store },
-        "the data folder keeps the store that it was made with",
+        "the data directory keeps the store that it was created with",
       );
     const kv = await openStore(folder, { store, makeRoom });
     const voters = config.cluster.members.map((member) => member.raftId);

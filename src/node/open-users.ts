@@ -14,7 +14,7 @@ export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<U
     return await Users.open(config.users, runtime);
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
-    throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "mend it", error);
+    throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "fix it", error);
   }
 }
 
@@ -48,5 +48,5 @@ export function ignoredUsers(config: NodeConfig, state: Pick<Replica["state"], "
   const address = unguardedAddress(config);
   const [some] = state.users();
   if (address === undefined || some === undefined) return "";
-  return `the cluster's users cannot log in: without tls anybody who reaches ${address} can read their hashes. Set tls and give them new passwords, or remove them`;
+  return `the cluster's users cannot log in: without tls any client that reaches ${address} can read their hashes. Set tls and give them new passwords, or remove them`;
 }

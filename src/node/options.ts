@@ -13,27 +13,27 @@ const GIB = 1024 * MIB;
  * What belongs to the wire contract and may not differ between nodes is in src/wire/limits.ts instead.
  */
 export const optionsSchema = z.strictObject({
-  tickMs: int(20, 5, 1_000, "One turn of the clock of the consensus core."),
+  tickMs: int(20, 5, 1_000, "The Raft tick interval."),
   heartbeatTicks: int(3, 1, 1_000, "Ticks between two heartbeats of a leader."),
   electionTicks: int(
     15,
     2,
     10_000,
-    "Ticks without a leader before an election. The real wait is drawn from one to two times this.",
+    "Ticks without a leader before an election. The timeout is randomized between one and two times this.",
   ),
   appendBytesMax: int(
     MIB,
     4096,
     4 * MIB,
-    "Log entries that a leader sends in one message. At most 3 MiB are sent, whatever stands here.",
+    "Bytes of log entries that a leader sends in one message. Capped at 3 MiB.",
   ),
-  inflightMessagesMax: int(256, 1, 65_536, "Messages with log entries under way to one member."),
-  inflightBytesMax: int(8 * MIB, 65_536, GIB, "Log entries under way to one member."),
+  inflightMessagesMax: int(256, 1, 65_536, "Append messages in flight to one member."),
+  inflightBytesMax: int(8 * MIB, 65_536, GIB, "Bytes of log entries in flight to one member."),
   uncommittedBytesMax: int(
     64 * MIB,
     65_536,
     2 * GIB,
-    "Log entries that wait for a majority. Beyond this, calls are refused as overloaded.",
+    "Uncommitted log entries. Beyond this, calls are rejected as overloaded.",
   ),
   logEntriesKept: int(
     20_000,
@@ -45,68 +45,63 @@ export const optionsSchema = z.strictObject({
     limits.leaseMsDefault,
     100,
     60_000,
-    "How long clients wait for their files after a node vanished. The same on all nodes.",
+    "The node lease: how long after a host fails its sessions fail over. The same on all nodes.",
   ),
   leaseHeartbeatMs: int(
     limits.leaseHeartbeatMsDefault,
     10,
     10_000,
-    "How often a file node renews its lease. One without sessions does it three times in a lease.",
+    "How often a file node renews its lease. A node without sessions renews three times per lease.",
   ),
   leaseMarginMs: int(
     limits.leaseMarginMsDefault,
     10,
     10_000,
-    "How much earlier than the others believe a node stops serving when it cannot renew its lease. Unless set, at least a twentieth of `leaseMs`.",
+    "How long before its lease expires a node stops serving if it cannot renew. Unless set, at least a twentieth of `leaseMs`.",
   ),
   proposalTimeoutMs: int(
     10_000,
     100,
     600_000,
-    "How long a change or a read waits for a majority before its caller is told that the outcome is unknown.",
+    "How long a change or a read waits for a quorum before it fails with an unknown outcome.",
   ),
-  readyTimeoutMs: int(1_000, 50, 60_000, "Patience of `/readyz` with its read from a majority."),
+  readyTimeoutMs: int(1_000, 50, 60_000, "Timeout of the quorum read of `/readyz`."),
   stopTimeoutMs: int(
     10_000,
     100,
     600_000,
-    "Patience with an ordered stop. What is not finished then is cut off.",
+    "Timeout of a graceful shutdown. Unfinished work is then aborted.",
   ),
-  streamsPerConnectionMax: int(
-    10_000,
-    1,
-    1_000_000,
-    "Calls that one gRPC connection may have open at a time.",
-  ),
+  streamsPerConnectionMax: int(10_000, 1, 1_000_000, "Concurrent calls on one gRPC connection."),
   connectionSilenceMsMax: int(
     5_000,
     100,
     600_000,
-    "A connection whose other end leaves a probe unanswered for this long is given up, with its calls. On a direct line it is rounded up to whole pulses of 3 s.",
+    "A connection whose peer does not respond to a keepalive for this long is closed, with its calls. On the raw TCP transport it is rounded up to a multiple of 3 s.",
   ),
   logBufferBytesMax: int(
     4 * MIB,
     4096,
     256 * MIB,
-    "Lines for the node's log file that may wait for the disk. Further ones are dropped.",
+    "Log lines that may be buffered for the disk. Further lines are dropped.",
   ),
   diskLowBytes: int(
     64 * MIB,
     0,
     1024 * GIB,
-    "With less free space on the disk of `data`, only what frees space is accepted.",
+    "With less free space on the disk of `data`, only requests that free space are accepted.",
   ),
   diskReserveBytes: int(
     24 * MIB,
     0,
     1024 * GIB,
-    "Set aside in `data` while there is room, and given back in parts when a write finds none.",
+    "Reserved in `data` while space is available, and released in steps when a write finds the disk full.",
   ),
   loopDelayDegradedMs: int(
     250,
     1,
     60_000,
-    "A node whose own delays reach this (99th percentile) reports itself as degraded.",
+    "A node whose own latency reaches this (p99) reports itself as degraded.",
   ),
 });
 
@@ -142,7 +137,7 @@ const crossChecks: readonly CrossCheck[] = [
       ? null
       : {
           path: "options.leaseMarginMs",
-          message: `${o.leaseMarginMs} is less than a twentieth of leaseMs (${o.leaseMs}): no margin for clocks that run apart`,
+          message: `${o.leaseMarginMs} is less than a twentieth of leaseMs (${o.leaseMs}): no margin for clock drift`,
         },
   (o) =>
     o.inflightBytesMax >= o.appendBytesMax

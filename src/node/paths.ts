@@ -28,15 +28,15 @@ export function findPath(text: string, folder: string, home = ownHome()): FoundP
     return { why: "the quotes are part of the value", next: `write ${unquoted} without them` };
   if (text === "~" || text.startsWith("~/"))
     return home === null
-      ? { why: "this user has no home directory", next: "write the whole path, or set HOME" }
+      ? { why: "this user has no home directory", next: "write the full path, or set HOME" }
       : { path: join(home, text.slice(1)) };
   if (text.startsWith("~"))
-    return { why: "a home folder is known for this user alone, as ~/", next: "write the whole path" };
+    return { why: "only this user's home directory can be abbreviated, as ~/", next: "write the full path" };
   const variable = /\$(\w+|\{[^}]*\}?|\()/.exec(text)?.[0];
   if (variable !== undefined)
     return {
-      why: `nothing puts a value in the place of ${variable} here`,
-      next: "write the whole path, or set it from a shell, as in HOLDFAST_NODE_DATA=$HOME/holdfast",
+      why: `the variable ${variable} is not expanded here`,
+      next: "write the full path, or set it from a shell, as in HOLDFAST_NODE_DATA=$HOME/holdfast",
     };
   return { path: literal };
 }

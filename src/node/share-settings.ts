@@ -68,8 +68,8 @@ export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" 
     .filter((share) => !isInForce(replica, settingsOf(share)))
     .map(
       ({ name }) =>
-        `share ${name}: leases, continuouslyAvailable or handleTimeoutMs are set otherwise at another node, which started later: ` +
-        "make the configurations the same and start the nodes again",
+        `share ${name}: leases, continuouslyAvailable or handleTimeoutMs differ on another node, which started later: ` +
+        "make the configurations the same and restart the nodes",
     );
 }
 

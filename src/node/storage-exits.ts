@@ -22,7 +22,7 @@ export function storageExit(folder: string, thrown: unknown): Error {
   if (!(thrown instanceof HoldfastError)) {
     return thrown instanceof Error ? thrown : new Error(String(thrown));
   }
-  const next = thrown.extras.next ?? "look at the folder and the log beside it";
+  const next = thrown.extras.next ?? "check the directory and the log beside it";
   const exitCode = thrown instanceof StorageError ? EXIT_OF[thrown.trouble] : NODE_EXIT.dataDamaged;
   const message = thrown.message.includes(folder) ? thrown.message : `${folder}: ${thrown.message}`;
   return new NodeExitError(exitCode, message, next, thrown);
@@ -46,7 +46,7 @@ function isNewer(thrown: unknown): boolean {
 export function refusedExit(name: string, folder: string, refusal: HoldfastError): NodeExitError {
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
-    `${name} is refused by its peers, data folder ${folder}: ${refusal.message}`,
+    `${name} is rejected by its peers, data directory ${folder}: ${refusal.message}`,
     (refusal.extras.next ?? "holdfast members remove NAME, and add another one").replace("NAME", name),
     refusal,
   );
@@ -61,7 +61,7 @@ function rolledBackExit(name: string, folder: string, broken: InvariantError): N
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
     `${folder}: the log ends at ${broken.right}, and the leader has its acknowledgement up to ${broken.left}: ` +
-      "an older copy was put back, or the disk lost writes",
+      "an older copy was restored, or the disk lost writes",
     REBUILD_FROM_PEERS.replace("NAME", name),
     broken,
   );
@@ -69,7 +69,7 @@ function rolledBackExit(name: string, folder: string, broken: InvariantError): N
 
 /** What an operator does when a majority has forgotten what it had acknowledged. */
 const OLDER_MAJORITY =
-  'stop all nodes, keep their folders, and put the newest copy of each back before they start again; without one see "Older copies" in docs/recovery.md';
+  'stop all nodes, keep their data directories, and restore the newest copy of each before they restart; without one see "Older copies" in docs/recovery.md';
 
 /** Two histories, both of them committed: only a majority of older copies can have made the second one. */
 function olderMajorityExit(name: string, folder: string, broken: InvariantError): NodeExitError {
@@ -80,7 +80,7 @@ function olderMajorityExit(name: string, folder: string, broken: InvariantError)
       : `entry ${left} is committed here and another one at the leader, which has committed more: `;
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
-    `${folder}: ${what}older copies of the data folders of a majority were put back`,
+    `${folder}: ${what}older copies of the data directories of a majority were restored`,
     OLDER_MAJORITY,
     broken,
   );
@@ -89,10 +89,10 @@ function olderMajorityExit(name: string, folder: string, broken: InvariantError)
 /** A running replica that cannot go on, by the code that it ended with. */
 export function replicaExit(reason: string, exitCode: number, next?: string): NodeExitError {
   const usual: Readonly<Record<number, string>> = {
-    [NODE_EXIT.diskFailed]: "look at the disk, then start the node again",
-    [NODE_EXIT.dataDamaged]: "move the data folder away, remove the member and add another one",
+    [NODE_EXIT.diskFailed]: "check the disk, then start the node again",
+    [NODE_EXIT.dataDamaged]: "move the data directory away, remove the member and add another one",
   };
-  return new NodeExitError(exitCode, reason, next ?? usual[exitCode] ?? "see the log in the data folder");
+  return new NodeExitError(exitCode, reason, next ?? usual[exitCode] ?? "see the log in the data directory");
 }
 
 /** The end of a node by an exception that was not caught: a bug, but for what only a disk can have done. */
@@ -106,7 +106,7 @@ export function crashExit(
     if (error.invariant === COMMITTED_UNKNOWN_TO_LEADER || error.invariant === COMMITTED_HERE_ALONE)
       return olderMajorityExit(name, data, error);
   }
-  const next = "see the log in the data folder and report it";
+  const next = "see the log in the data directory and report it";
   return new NodeExitError(NODE_EXIT.internal, `broken invariant: ${firstLine(error.message)}`, next, error);
 }
 

@@ -167,7 +167,7 @@ function newerThanThis(
   const level = command.raiseLevel?.level ?? 0;
   if (level > config.newestLevel)
     return newer(
-      `log entry ${index} raises the cluster to level ${level}, this version knows ${config.newestLevel}`,
+      `log entry ${index} raises the cluster version to ${level}, this release supports up to ${config.newestLevel}`,
     );
   const inner: readonly Command[] = command.batch?.commands ?? [command];
   if (inner.every(hasBody)) return null;

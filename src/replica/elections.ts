@@ -68,7 +68,9 @@ function noteCause(member: Member, { role, leader, term }: RoleChange): void {
     const told = role === "candidate" && !alone;
     elections.cause =
       elections.plannedFor ||
-      (told ? "the leader before handed over" : "no sign of a leader within the election timeout");
+      (told
+        ? "the previous leader transferred leadership"
+        : "no heartbeat from a leader within the election timeout");
   } else if (role === "follower" && leader !== 0) {
     elections.cause = `member ${leader} was elected in term ${term}`;
   }

@@ -46,8 +46,8 @@ export function lookForLoss(member: Member, message: Message): void {
   forgotten.known = 0;
   const members = lacking.map((id) => nameOf(member, id));
   forgotten.said =
-    `${members.join(" and ")} lacked what a majority had: older copies of their data folders were put back; ` +
-    `they go on from ${member.config.name}'s, and what they alone had is lost`;
+    `${members.join(" and ")} lacked committed entries: older copies of their data directories were restored; ` +
+    `they continue from ${member.config.name}'s state, and what only they had is lost`;
   member.log.error({ members }, forgotten.said);
   forgotten.shownUntilMs = member.clock.monotonicMs() + SHOWN_MS;
 }

@@ -25,7 +25,8 @@ export function problemsOf({ dead, role, deps, storage }: Member): string[] {
   if (dead !== null) problems.push(dead);
   if (role.leaderId === 0) problems.push(NO_LEADER);
   if (deps.diskLow()) problems.push(DISK_LOW);
-  if (pendingMs >= DISK_STALL_MS) problems.push(`a disk write hangs for ${Math.round(pendingMs)} ms`);
+  if (pendingMs >= DISK_STALL_MS)
+    problems.push(`a disk write has been pending for ${Math.round(pendingMs)} ms`);
   return problems;
 }
 
@@ -39,7 +40,7 @@ export function diskFull(node: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.DISK_FULL,
     `the disk of leader ${node} is nearly full; only what frees space is accepted`,
-    { node, next: "free space on its disk; it goes on by itself", retryAfterMs: 1_000 },
+    { node, next: "free space on its disk; it resumes automatically", retryAfterMs: 1_000 },
   );
 }
 
@@ -73,14 +74,14 @@ export function demotionReason(member: Member, nowMs: number): string | null {
   if (reason !== null) {
     fitness.lastDemotionMs = nowMs;
     fitness.stallsMs = [];
-    member.log.warn({ reason }, "not fit to lead, handing leadership over");
+    member.log.warn({ reason }, "too slow to lead, transferring leadership");
   }
   return reason;
 }
 
 function diskReason({ storage }: Member): string | null {
   const oldestMs = storage.oldestPendingSyncMs();
-  return oldestMs >= DISK_STALL_MS ? `a disk write hangs for ${Math.round(oldestMs)} ms` : null;
+  return oldestMs >= DISK_STALL_MS ? `a disk write has been pending for ${Math.round(oldestMs)} ms` : null;
 }
 
 function loopReason({ fitness }: Member, nowMs: number): string | null {
@@ -115,7 +116,7 @@ function demiseOf(name: string, error: Error) {
     };
   const damaged = isDamage(error);
   return {
-    dead: `the disk of ${name} ${damaged ? "is damaged" : "failed"}: ${error.message}`,
+    dead: `the disk of ${name} ${damaged ? "is corrupt" : "failed"}: ${error.message}`,
     said: "the disk failed; this node stops",
     code: ErrorCode.STORAGE_FAILED,
     exitCode: damaged ? EXIT_DATA_DAMAGED : EXIT_STORAGE_FAILED,

@@ -79,7 +79,7 @@ export function doDuties(member: Member): void {
   duties.underWay = true;
   void propose(member, command).then((result) => {
     duties.underWay = false;
-    if (result.error) member.log.debug({ error: result.error }, "a duty of the leader was not done");
+    if (result.error) member.log.debug({ error: result.error }, "a periodic leader task failed");
     // Clients wait for the rest of a takeover: it goes on at once, not at the next tick.
     else if (continuesTakeover(command)) doDuties(member);
   });

@@ -104,9 +104,9 @@ function endHandovers(
 function transferError(target: RaftId, reason: DropReason): v1.IErrorDetail {
   switch (reason) {
     case "target-is-leader":
-      return errorDetail(ErrorCode.NO_CHANGE, `member ${target} leads already`);
+      return errorDetail(ErrorCode.NO_CHANGE, `member ${target} is already the leader`);
     case "target-not-voter":
-      return errorDetail(ErrorCode.PRECONDITION_FAILED, `member ${target} has no vote`, {
+      return errorDetail(ErrorCode.PRECONDITION_FAILED, `member ${target} is a learner`, {
         next: "holdfast members list",
       });
     case "no-leader":
@@ -133,7 +133,7 @@ export function changeMembers(member: Member, change: MemberChange): Promise<v1.
   member.schedule();
   if (!result.ok)
     return Promise.resolve(
-      errorDetail(ErrorCode.PRECONDITION_FAILED, `the change was refused: ${result.reason}`, {
+      errorDetail(ErrorCode.PRECONDITION_FAILED, `the change was rejected: ${result.reason}`, {
         next: "holdfast members list",
         retryAfterMs: 100,
       }),
@@ -154,7 +154,7 @@ async function makeWay(member: Member): Promise<v1.IErrorDetail> {
   if (target === 0)
     return errorDetail(
       ErrorCode.PRECONDITION_FAILED,
-      `member ${member.raftId} leads, and nobody can take over`,
+      `member ${member.raftId} leads, and no other voter can take over`,
       { next: "holdfast status" },
     );
   const failed = await transferLeadership(member, target);
@@ -177,7 +177,7 @@ function leaderOnly({ role, machine }: Member): v1.IErrorDetail | null {
  */
 function foundedFirst({ machine }: Member): v1.IErrorDetail | null {
   if (machine.cluster().clusterId !== "") return null;
-  return errorDetail(ErrorCode.NOT_READY, "the cluster has not been founded yet", {
+  return errorDetail(ErrorCode.NOT_READY, "the cluster has not been bootstrapped yet", {
     next: "holdfast members list",
     retryAfterMs: 100,
   });
@@ -192,7 +192,7 @@ export function changeApplied({ waits }: Member, index: Index, isChange: boolean
   const due = waits.changes.filter((change) => change.index <= index);
   waits.changes = waits.changes.filter((change) => change.index > index);
   for (const change of due)
-    change.done(change.index === index && isChange ? null : outcomeUnknown("another leader wrote over it"));
+    change.done(change.index === index && isChange ? null : outcomeUnknown("another leader overwrote it"));
 }
 
 /** Resolves when all present voters that can be reached know it, at the latest after a few election timeouts. */

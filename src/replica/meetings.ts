@@ -49,16 +49,16 @@ function stranger({ machine, config }: Member, peer: RaftId, word: PeerWord): Ho
   if (formerUids.includes(word.clusterUid))
     return new HoldfastError(
       DISK_REFUSED,
-      `cluster ${clusterId} was begun anew from a copy of its state, without what member ${peer} has`,
+      `cluster ${clusterId} was recovered from a copy of its state, without the data of member ${peer}`,
       {
-        next: "keep its data folder elsewhere, and start it with an empty one if it is among `holdfast members`; else add it as a new member",
+        next: "move its data directory aside, and start it with an empty one if it is among `holdfast members`; else add it as a new member",
         leader: { node: config.name },
       },
     );
   const [other, own] = [word.clusterUid.slice(0, 8), uid.slice(0, 8)];
   return new HoldfastError(
     ErrorCode.WRONG_CLUSTER,
-    `member ${peer} there is one of another cluster that is called "${clusterId}", too (${other}, not ${own})`,
+    `member ${peer} at that address belongs to another cluster that is also called "${clusterId}" (${other}, not ${own})`,
     {
       next: "correct the address that leads to the other cluster, and give each cluster a cluster.id of its own",
     },
@@ -74,7 +74,7 @@ function tooOld({ met, machine, config }: Member, peer: RaftId, word: PeerWord):
   const build = word.build ? ` (${word.build.slice(0, 64)})` : "";
   return new HoldfastError(
     ErrorCode.UNSUPPORTED_VERSION,
-    `the program of member ${peer}${build} can apply cluster level ${level}, the cluster is at level ${present}`,
+    `member ${peer}${build} supports cluster version ${level}, but the cluster is at version ${present}`,
     { next: `start member ${peer} with a version of holdfast as new as that of ${config.name}` },
   );
 }
@@ -164,7 +164,7 @@ function foundingText(member: Member): string {
   if (founders === null)
     return others(member).length > 0
       ? `${name} waits to be added to the cluster (holdfast members add)`
-      : `${name} has nobody to join: cluster.members in its configuration has to name the present members, too`;
+      : `${name} has no member to join: cluster.members in its configuration must also list the current members`;
   const missing = founders.filter(({ raftId }) => !readyToFound(member, raftId));
   if (missing.length === 0) return "";
   const older = missing.filter(
@@ -172,8 +172,8 @@ function foundingText(member: Member): string {
   );
   const mounted = `is the data disk of ${name} mounted?`;
   if (older.length > 0)
-    return `the data folder of ${name} is empty, and ${named(older)} ${older.length === 1 ? "has" : "have"} data of the cluster: ${mounted}`;
-  return `waits for ${named(missing)}: a cluster is founded by all its members; if it has been founded before, ${mounted}`;
+    return `the data directory of ${name} is empty, and ${named(older)} ${older.length === 1 ? "has" : "have"} data of the cluster: ${mounted}`;
+  return `waits for ${named(missing)}: bootstrap requires all initial members; if the cluster was bootstrapped before, ${mounted}`;
 }
 
 function named(peers: readonly PeerTarget[]): string {

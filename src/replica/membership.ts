@@ -101,7 +101,7 @@ export function changeProblem(change: MemberChange, status: RaftStatus): v1.IErr
       "holdfast members list",
     );
   if (config.votersOutgoing.length > 0)
-    return precondition("another membership change is under way", "wait until it is done");
+    return precondition("another membership change is in progress", "wait until it is done");
   const voter = config.voters.includes(id);
   const learner = config.learners.includes(id);
   switch (change.action) {
@@ -130,8 +130,8 @@ function lagProblem(id: number, name: string, status: RaftStatus): v1.IErrorDeta
   const follows = progress?.answers === true && progress.state === "replicate";
   if (follows && lag <= LAG_MAX) return null;
   const state = follows
-    ? `lacks ${lag} entries (at most ${LAG_MAX})`
-    : "does not answer or lacks most of the log";
+    ? `lags by ${lag} entries (at most ${LAG_MAX})`
+    : "does not respond or lacks most of the log";
   return precondition(`${name} ${state}; promoted now it could stall the cluster`, "holdfast members list");
 }
 
@@ -142,7 +142,7 @@ function quorumProblem(id: number, name: string, status: RaftStatus): v1.IErrorD
   const alive = status.progress.filter((p) => p.answers && remaining.includes(p.id));
   if (alive.length > remaining.length / 2) return null;
   return precondition(
-    `without ${name} only ${alive.length} of ${remaining.length} voters would answer: the quorum would be lost`,
+    `without ${name} only ${alive.length} of ${remaining.length} voters would respond: the quorum would be lost`,
     "bring another voter back or add one first",
   );
 }
@@ -156,7 +156,7 @@ function already(name: string, what: string): v1.IErrorDetail {
 }
 
 function unknown(name: string): v1.IErrorDetail {
-  return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${name} is no member of the group`, {
+  return errorDetail(ErrorCode.UNKNOWN_MEMBER, `${name} is not a member of the group`, {
     next: "holdfast members list",
   });
 }

@@ -201,7 +201,7 @@ export class ProposalBook {
 export function outcomeUnknown(why: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.OUTCOME_UNKNOWN,
-    `the command was passed on, but ${why} before its result was known; it may or may not have happened`,
-    { next: "repeat it under the same request id, or read the state" },
+    `the command was forwarded, but ${why} before its result was known; it may or may not have happened`,
+    { next: "retry with the same request id, or read the state" },
   );
 }

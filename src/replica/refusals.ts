@@ -43,7 +43,7 @@ export class Refusals {
   get rival(): string | null {
     if (this.rivalRefusals === 0) return null;
     return this.rivalCertain
-      ? `${this.rivalText}; this one takes no part until it is started again`
+      ? `${this.rivalText}; this node stays inactive until it is restarted`
       : this.rivalText;
   }
 
@@ -74,7 +74,7 @@ export class Refusals {
     return peers.flatMap(({ raftId, name, address }) => {
       const heard = this.byPeer.get(raftId);
       if (heard === undefined || (!heard.here && heard.refusal.code === RIVAL_REFUSED)) return [];
-      return `${name} (${address}) ${heard.here ? "is refused" : "refuses this node"}: ${heard.refusal.message}`;
+      return `${name} (${address}) ${heard.here ? "is rejected" : "rejects this node"}: ${heard.refusal.message}`;
     });
   }
 }

@@ -54,7 +54,7 @@ export function receiveSnapshot(
     current.over = true;
   }
   if (!first.message?.snapshot || transferId === "") {
-    log.warn({ from, transferId }, "refused a snapshot whose first chunk does not describe it");
+    log.warn({ from, transferId }, "rejected a snapshot whose first chunk does not describe it");
     return null;
   }
   const message = fromWire(first.message);
@@ -111,7 +111,7 @@ class IncomingSnapshot implements SnapshotSink {
   /** The stream broke; the sender may resume, so what is stored stays. */
   abort(reason: string): void {
     const { transferId, nextSequence: chunks } = this;
-    this.member.log.info({ transferId, reason, chunks }, "snapshot broke off");
+    this.member.log.info({ transferId, reason, chunks }, "snapshot transfer interrupted");
   }
 }
 

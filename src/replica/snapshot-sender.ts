@@ -89,7 +89,7 @@ class StateSource implements SnapshotSource {
   }
 
   async next(): Promise<v1.ISnapshotChunk> {
-    if (this.closed) throw new Error("the transfer was given up");
+    if (this.closed) throw new Error("the transfer was aborted");
     const reading = this.reader.next(this.member.config.snapshotChunkBytes);
     const { records, crc32, last, totalRecords } = await readOr(this.member, reading);
     const chunk: v1.ISnapshotChunk = {

@@ -66,7 +66,7 @@ export function ignores({ comparison }: Member, message: Message): boolean {
 
 /** The state is that of a snapshot now. */
 export function stateReplaced({ comparison, log }: Member): void {
-  if (comparison.wrong !== "") log.warn({}, "the state was taken anew from the other members");
+  if (comparison.wrong !== "") log.warn({}, "the state was restored from the other members");
   comparison.wrong = "";
   compareAt(comparison, 0);
 }
@@ -115,10 +115,10 @@ function judge(member: Member): void {
   const differ = told.some((digest) => digest !== told[0]);
   comparison.disagreement =
     differ && most === undefined && told.length === voters.length
-      ? `members have different states at log entry ${at}, and no majority tells which is right`
+      ? `members have different states at log entry ${at}, and no majority agrees on one`
       : "";
   if (most === undefined || most === own) return;
-  comparison.wrong = `the state of this member differs from that of the others at log entry ${at}: it takes theirs`;
+  comparison.wrong = `the state of this member differs from that of the others at log entry ${at}: it adopts theirs`;
   log.error({ index: at, own, others: most }, "this member's state is wrong");
   if (member.role.isLeader) stepAside(member, "its state differs from that of the others");
   askForState(member);

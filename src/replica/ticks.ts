@@ -64,7 +64,7 @@ export function tick(member: Member): void {
   compareStates(member, nowMs);
   for (let left = ticksPassed(member, nowMs); left > 0; left--) raft.tick();
   reads.paused = false;
-  book.expire(nowMs, () => waitedFor(member, "the command was not passed on to a leader in time"));
+  book.expire(nowMs, () => waitedFor(member, "the command was not forwarded to a leader in time"));
   reads.expire(nowMs, () =>
     HoldfastError.fromDetail(waitedFor(member, "the read was not confirmed in time")),
   );

@@ -109,7 +109,7 @@ export class DiskGuard {
       releasedBytes = await this.#space.release(Math.ceil(this.#options.reserveBytes / RESERVE_PARTS));
       this.#freeBytes = await this.#space.freeBytes();
     } catch (error) {
-      this.#log.warn({ error: String(error) }, "the reserve could not be given back");
+      this.#log.warn({ error: String(error) }, "the disk reserve could not be released");
     }
     if (!this.#full) this.#change(true);
     this.#arm();
@@ -138,7 +138,7 @@ export class DiskGuard {
       if (this.#full) await this.#whileFull();
       else await this.#whileRoom();
     } catch (error) {
-      this.#log.warn({ error: String(error) }, "the free space of the data folder cannot be told");
+      this.#log.warn({ error: String(error) }, "the free space of the data directory cannot be determined");
     }
   }
 
@@ -159,8 +159,11 @@ export class DiskGuard {
     this.#meter.gauge("disk_full", full ? 1 : 0);
     const fields = { freeBytes: this.#freeBytes };
     if (full)
-      this.#log.error(fields, "the data folder's disk is full: nothing new is taken in until space returns");
-    else this.#log.info(fields, "the data folder's disk has room again");
+      this.#log.error(
+        fields,
+        "the data directory's disk is full: new writes are rejected until space is freed",
+      );
+    else this.#log.info(fields, "the data directory's disk has free space again");
     for (const listener of this.#listeners) listener(full);
   }
 }

@@ -232,8 +232,8 @@ export class EngineStore implements KvStore {
 
 function neverClosed(cause: Error): Error {
   return storageFailed(
-    `the database of the data folder could not be closed within ${CLOSE_MAX_MS} ms`,
-    "start the node again; it goes on where it was",
+    `the database of the data directory could not be closed within ${CLOSE_MAX_MS} ms`,
+    "start the node again; it resumes from its log",
     cause,
   );
 }
@@ -242,12 +242,12 @@ function neverClosed(cause: Error): Error {
 export function writeError(error: Error): Error {
   if (isFull(error))
     return storageFailed(
-      "the data folder's disk is full",
-      "make room; the node goes on where it was at its next start",
+      "the data directory's disk is full",
+      "free some space; the node resumes at its next start",
       error,
     );
   return storageFailed(
-    `writing to the data folder failed: ${error.message}`,
+    `writing to the data directory failed: ${error.message}`,
     "check the disk (dmesg, smartctl), then start the node again",
     error,
   );

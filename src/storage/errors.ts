@@ -27,7 +27,7 @@ export function storageFailed(message: string, next: string, cause?: unknown): S
 
 /** What an operator does about a disk whose contents cannot be trusted any more. */
 export const REBUILD_FROM_PEERS =
-  "move the folder away, holdfast members remove NAME, then holdfast members add NAME --id NEW --grpc ADDRESS and start it with cluster.join: true; it is rebuilt from its peers";
+  "move the directory away, holdfast members remove NAME, then holdfast members add NAME --id NEW --grpc ADDRESS and start it with cluster.join: true; it is rebuilt from its peers";
 
 /**
  * Whether an error says that what is stored is not what was written: then the folder is of no use any more, and the node
@@ -44,7 +44,7 @@ export function isDamage(error: unknown): boolean {
 export function lostWrites(folder: string, acknowledged: number, synced: number): HoldfastError | null {
   if (synced >= acknowledged) return null;
   return storageFailed(
-    `data folder ${folder} has lost acknowledged writes: it acknowledged ${acknowledged} synced batches and holds ${synced}`,
+    `data directory ${folder} has lost acknowledged writes: it acknowledged ${acknowledged} synced batches and holds ${synced}`,
     REBUILD_FROM_PEERS,
   );
 }

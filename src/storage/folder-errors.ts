@@ -16,70 +16,70 @@ const REASONS: readonly Reason[] = [
     codes: ["EACCES", "EPERM"],
     words: /^(permission denied|operation not permitted)$/i,
     trouble: "unusable",
-    message: (folder) => `data folder ${folder} may not be read or written by this user`,
-    next: (folder) => `check the owner of all that is in it: ls -la ${folder}`,
+    message: (folder) => `data directory ${folder} may not be read or written by this user`,
+    next: (folder) => `check the owner of everything in it: ls -la ${folder}`,
   },
   {
     codes: ["ENOSPC"],
     words: /^no space left on device$/i,
     trouble: "unusable",
-    message: (folder) => `no space left on the disk of data folder ${folder}`,
-    next: (folder) => `make room: df -h ${folder} shows the bytes, df -i ${folder} the number of files`,
+    message: (folder) => `no space left on the disk of data directory ${folder}`,
+    next: (folder) => `free some space: df -h ${folder} shows the bytes, df -i ${folder} the inodes`,
   },
   {
     codes: ["EDQUOT"],
     words: /^(dis[ck] )?quota exceeded$/i,
     trouble: "unusable",
-    message: (folder) => `the disk quota is used up for data folder ${folder}`,
-    next: () => "make room, or raise the quota of the user that runs the node",
+    message: (folder) => `the disk quota is exceeded for data directory ${folder}`,
+    next: () => "free some space, or raise the quota of the user that runs the node",
   },
   {
     codes: ["EROFS"],
     words: /^read-only file system$/i,
     trouble: "unusable",
-    message: (folder) => `data folder ${folder} is on a file system that can only be read`,
-    next: () => "see why (dmesg), and mount it for writing",
+    message: (folder) => `data directory ${folder} is on a read-only file system`,
+    next: () => "find the cause (dmesg), and remount it read-write",
   },
   {
     codes: ["EMFILE"],
     words: /^(too many open files|no file descriptors available)$/i,
     trouble: "unusable",
-    message: (folder) => `this process may not open enough files for data folder ${folder}`,
+    message: (folder) => `this process may not open enough files for data directory ${folder}`,
     next: () => "raise the limit: ulimit -n, or LimitNOFILE in the unit",
   },
   {
     codes: ["ENOLCK"],
     words: /^no locks available$/i,
     trouble: "unusable",
-    message: (folder) => `the file system of data folder ${folder} grants no locks`,
-    next: () => "put the data folder on a disk of this host",
+    message: (folder) => `the file system of data directory ${folder} does not support locks`,
+    next: () => "put the data directory on a local disk",
   },
   {
     codes: ["ENOTDIR", "EEXIST"],
     words: /^(not a directory|file exists)$/i,
     trouble: "unusable",
-    message: (folder) => `data folder ${folder} cannot be made: a file is in the way`,
-    next: () => "choose another folder, or move the file",
+    message: (folder) => `data directory ${folder} cannot be created: a file is in the way`,
+    next: () => "choose another directory, or move the file",
   },
   {
     codes: ["ENFILE"],
     words: /^(too many open files in system|file table overflow)$/i,
     trouble: "short",
-    message: (folder) => `too many files are open on this host to open data folder ${folder}`,
+    message: (folder) => `too many files are open on this host to open data directory ${folder}`,
     next: () => "see who has them (lsof), then start the node again",
   },
   {
     codes: ["ENOMEM"],
     words: /^(cannot allocate memory|out of memory)$/i,
     trouble: "short",
-    message: (folder) => `there is not enough memory to use data folder ${folder}`,
+    message: (folder) => `there is not enough memory to use data directory ${folder}`,
     next: () => "see who uses it (free -h), then start the node again",
   },
   {
     codes: ["EIO"],
     words: /^(input\/output error|i\/o error)$/i,
     trouble: "failed",
-    message: (folder) => `the disk of data folder ${folder} reports errors`,
+    message: (folder) => `the disk of data directory ${folder} reports errors`,
     next: () => "check the disk (dmesg, smartctl), then start the node again",
   },
 ];
@@ -96,9 +96,9 @@ export function openError(folder: string, error: Error): StorageError {
   if (reason !== undefined)
     return new StorageError(reason.trouble, reason.message(folder), reason.next(folder), error);
   if (/^(Corruption|Not implemented|Invalid argument)/.test(message) || isMissing(error))
-    return storageFailed(`data folder ${folder} is damaged: ${message}`, REBUILD_FROM_PEERS, error);
+    return storageFailed(`data directory ${folder} is corrupt: ${message}`, REBUILD_FROM_PEERS, error);
   return storageFailed(
-    `data folder ${folder} cannot be used: ${message}`,
+    `data directory ${folder} cannot be used: ${message}`,
     "check the disk (dmesg, smartctl), then start the node again",
     error,
   );
@@ -124,8 +124,8 @@ export function isOutOfSpace(error: Error): boolean {
 export function inUse(folder: string, cause?: Error): StorageError {
   return new StorageError(
     "inUse",
-    `data folder ${folder} is in use by another process`,
-    "stop the other node that runs on this folder, or give this one a folder of its own (--data)",
+    `data directory ${folder} is in use by another process`,
+    "stop the other node that uses this directory, or give this node its own (--data)",
     cause,
   );
 }

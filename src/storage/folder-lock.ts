@@ -78,7 +78,7 @@ function byCommand(file: number): Promise<boolean | null> {
 function cannotLock(folder: string): StorageError {
   return new StorageError(
     "unusable",
-    `data folder ${folder} cannot be locked: neither the package koffi nor the command flock works here`,
+    `data directory ${folder} cannot be locked: neither the package koffi nor the command flock works here`,
     "npm install --include=optional, or install util-linux",
   );
 }

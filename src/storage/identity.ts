@@ -24,15 +24,15 @@ export function checkIdentity(found: NodeIdentity, expected: ExpectedIdentity): 
   if (found.clusterId !== expected.clusterId)
     throw new HoldfastError(
       ErrorCode.WRONG_CLUSTER,
-      `the data folder belongs to cluster ${found.clusterId}, the configuration says ${expected.clusterId}`,
-      { next: "correct cluster.id in the configuration, or set data there to this cluster's folder" },
+      `the data directory belongs to cluster ${found.clusterId}, the configuration says ${expected.clusterId}`,
+      { next: "correct cluster.id in the configuration, or set data there to this cluster's directory" },
     );
   if (found.name !== expected.name || found.raftId !== expected.raftId)
     throw new HoldfastError(
       ErrorCode.PRECONDITION_FAILED,
-      `the data folder belongs to node ${found.name} (member ${found.raftId}), the configuration says ${expected.name} (member ${expected.raftId})`,
+      `the data directory belongs to node ${found.name} (member ${found.raftId}), the configuration says ${expected.name} (member ${expected.raftId})`,
       {
-        next: "correct the node's name and id in the configuration, or set data there to this node's own folder",
+        next: "correct the node's name and id in the configuration, or set data there to this node's own directory",
       },
     );
 }
@@ -51,7 +51,7 @@ export interface PeerDisk {
 export function refusePeerDisk(known: PeerDisk | undefined, said: PeerDisk): string | null {
   if (known === undefined || said.incarnation > known.incarnation) return null;
   if (said.incarnation < known.incarnation)
-    return `member ${said.raftId} comes with incarnation ${said.incarnation}, but incarnation ${known.incarnation} has taken its place`;
+    return `member ${said.raftId} presents incarnation ${said.incarnation}, but incarnation ${known.incarnation} has replaced it`;
   if (said.diskId === known.diskId) return null;
-  return `member ${said.raftId} comes with another disk under incarnation ${said.incarnation}: its data folder was wiped or replaced`;
+  return `member ${said.raftId} presents another disk under incarnation ${said.incarnation}: its data directory was wiped or replaced`;
 }

@@ -25,7 +25,7 @@ export function seal(key: Uint8Array, body: Uint8Array): Buffer {
 /** The body behind its CRC; shares memory. Throws STORAGE_FAILED naming the key if the value is not what was written. */
 export function unseal(key: Uint8Array, value: Uint8Array): Buffer {
   const bytes = asBuffer(value);
-  if (bytes.length < CRC_BYTES) throw damaged(key, "it is cut short");
+  if (bytes.length < CRC_BYTES) throw damaged(key, "it is truncated");
   const body = bytes.subarray(CRC_BYTES);
   if (bytes.readUInt32BE(0) !== crc32(body, crc32(key))) throw damaged(key, "its checksum does not match");
   return body;
@@ -34,7 +34,7 @@ export function unseal(key: Uint8Array, value: Uint8Array): Buffer {
 /** The error for a record that cannot be what was written. */
 export function damaged(key: Uint8Array, why: string) {
   return storageFailed(
-    `the data folder is damaged at key ${asBuffer(key).toString("hex")}: ${why}`,
+    `the data directory is corrupt at key ${asBuffer(key).toString("hex")}: ${why}`,
     REBUILD_FROM_PEERS,
   );
 }

@@ -57,7 +57,7 @@ export async function recover(kv: KvStore): Promise<Recovered> {
   if (identity.formatVersion > FORMAT_VERSION)
     throw new HoldfastError(
       ErrorCode.UNSUPPORTED_VERSION,
-      `the data folder has format ${identity.formatVersion}, this program knows formats up to ${FORMAT_VERSION}`,
+      `the data directory has format ${identity.formatVersion}, this program knows formats up to ${FORMAT_VERSION}`,
       { next: "start it with the version that wrote it, or a newer one" },
     );
   const layout = await need(kv, "layout", decodeJson<Layout>);
@@ -67,7 +67,7 @@ export async function recover(kv: KvStore): Promise<Recovered> {
   if (position === null) throw damaged(key, "the applied position is missing");
   const applied = decodeApplied(key, position);
   if (applied.index < layout.index)
-    throw damaged(key, `the state stands at ${applied.index}, but the log begins after ${layout.index}`);
+    throw damaged(key, `the state is at ${applied.index}, but the log begins after ${layout.index}`);
   return {
     identity,
     fileNodeIncarnation: fileNode?.incarnation ?? 0,
@@ -160,7 +160,7 @@ async function firstKey(kv: KvStore, range: KeyRange): Promise<Uint8Array | null
 async function refuseHeadlessData(kv: KvStore): Promise<void> {
   const key = await firstKey(kv, ALL);
   if (key !== null && Buffer.compare(key, metaKey("fileNode")) !== 0)
-    throw storageFailed("the data folder holds data but no identity", REBUILD_FROM_PEERS);
+    throw storageFailed("the data directory holds data but no identity", REBUILD_FROM_PEERS);
 }
 
 type Decode<T> = (key: Uint8Array, value: Uint8Array) => T;
@@ -174,7 +174,7 @@ async function read<T>(kv: KvStore, name: MetaName, decode: Decode<T>): Promise<
 async function need<T>(kv: KvStore, name: MetaName, decode: Decode<T>): Promise<T> {
   const found = await read(kv, name, decode);
   if (found === null)
-    throw storageFailed(`the data folder is damaged: its ${name} is missing`, REBUILD_FROM_PEERS);
+    throw storageFailed(`the data directory is corrupt: its ${name} is missing`, REBUILD_FROM_PEERS);
   return found;
 }
 

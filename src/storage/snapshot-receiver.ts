@@ -94,5 +94,5 @@ export class SnapshotReceiver {
 }
 
 function refused(message: string): HoldfastError {
-  return new HoldfastError(ErrorCode.INVALID_ARGUMENT, `snapshot refused: ${message}`);
+  return new HoldfastError(ErrorCode.INVALID_ARGUMENT, `snapshot rejected: ${message}`);
 }

@@ -113,7 +113,7 @@ export class GrpcTransport implements Transport {
       source.close();
       return Promise.resolve(false);
     }
-    this.#outgoingSnapshots.get(to)?.abort("another snapshot takes its place");
+    this.#outgoingSnapshots.get(to)?.abort("replaced by another snapshot");
     return new Promise((resolve) => {
       const sender = new SnapshotSender(
         link.target,
@@ -158,7 +158,7 @@ export class GrpcTransport implements Transport {
         onHello: (accepted, from) => {
           this.#incoming
             .get(from)
-            ?.end(new HoldfastError(ErrorCode.CANCELLED, "a newer link of this peer takes its place"));
+            ?.end(new HoldfastError(ErrorCode.CANCELLED, "replaced by a newer link of this peer"));
           this.#incoming.set(from, accepted);
           this.#links.get(from)?.hint();
         },
@@ -230,7 +230,7 @@ export class GrpcTransport implements Transport {
         reason: shorten(refusal.message, 300),
         next: refusal.extras.next,
       },
-      "refused a peer link",
+      "rejected a peer link",
     );
   }
 
@@ -241,7 +241,7 @@ export class GrpcTransport implements Transport {
       onBegin: async (from, begun) => {
         const earlier = this.#incomingSnapshots.get(from);
         this.#incomingSnapshots.set(from, begun);
-        earlier?.end(new HoldfastError(ErrorCode.CANCELLED, "a newer stream takes its place"));
+        earlier?.end(new HoldfastError(ErrorCode.CANCELLED, "replaced by a newer stream"));
         await earlier?.settled();
       },
       onEnded: (from, ended) => {

@@ -31,7 +31,7 @@ export const DISK_REFUSED = ErrorCode.PERMISSION_DENIED;
 export const RIVAL_REFUSED = ErrorCode.NOT_OWNER;
 
 const RIVAL_NEXT =
-  "stop one of the two; a copy of a data folder must never run beside the original, nor after it";
+  "stop one of the two; a copy of a data directory must never run beside the original, nor after it";
 
 /** A peer comes while another process of the same name is linked, which is reached at `address`. */
 export function refuseRival(name: string, address: string): HoldfastError {
@@ -118,7 +118,7 @@ export function refuseWelcome(
   if (welcome.node !== expected)
     return refuse(
       ErrorCode.UNKNOWN_MEMBER,
-      `member ${welcome.node} answers at the address of member ${expected}`,
+      `member ${welcome.node} responds at the address of member ${expected}`,
       CONFIG_NEXT,
     );
   const unwelcome = self.introductions?.hear(expected, welcome) ?? null;

@@ -175,7 +175,7 @@ export class PeerLink {
     this.#congested = false;
     stream.write({ hello: makeHello(self, this.target.raftId, this.#toIncarnation) });
     this.#timer = scheduler.after(options.handshakeTimeoutMs, () =>
-      this.#broken(stream, `no answer within ${options.handshakeTimeoutMs} ms`),
+      this.#broken(stream, `no response within ${options.handshakeTimeoutMs} ms`),
     );
   }
 

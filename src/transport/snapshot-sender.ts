@@ -161,7 +161,7 @@ export class SnapshotSender {
     const { scheduler, options, log } = this.#context;
     log.debug(
       { peer: this.#target.name, transfer: this.#source.transferId, reason },
-      "snapshot stream broke, goes on",
+      "snapshot stream interrupted, resuming",
     );
     this.#retry = scheduler.after(options.backoffMaxMs, () => this.#open());
   }

@@ -93,7 +93,7 @@ export function whenConnected(client: Client, deadlineMs: number): Promise<void>
         return fail(ErrorCode.NOT_READY, "connection refused or unreachable");
       if (state === connectivityState.SHUTDOWN) return fail(ErrorCode.CANCELLED, "the network was closed");
       channel.watchConnectivityState(state, deadlineMs, (error) => {
-        if (error) fail(ErrorCode.DEADLINE_EXCEEDED, "no connection in time");
+        if (error) fail(ErrorCode.DEADLINE_EXCEEDED, "connection timed out");
         else look();
       });
     };

@@ -49,7 +49,8 @@ describe("a node without TLS", function () {
         return until(
           "the mark is written",
           WITHIN_MS,
-          () => at.audited().findIndex(({ error }, i) => i >= before && error?.includes("pass has")) + 1,
+          () =>
+            at.audited().findIndex(({ error }, i) => i >= before && error?.includes("access token has")) + 1,
         );
       };
       const from = await mark();

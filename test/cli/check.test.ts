@@ -14,11 +14,11 @@ describe("the process that a check may kill", () => {
 
   it("is not one that runs something else under the number of a stale pid file", () => {
     writeFileSync(join(data, "n1", "pid"), `${process.pid}\n`);
-    assert.throws(() => nodePid(data, "n1"), /is no node with its folder at .*n1/);
+    assert.throws(() => nodePid(data, "n1"), /is not a node with its data directory at .*n1/);
   });
 
   it("is not one whose pid file is missing or says nothing", () => {
-    assert.throws(() => nodePid(data, "n1"), /does not lead to the process of n1/);
+    assert.throws(() => nodePid(data, "n1"), /does not name the process of n1/);
     writeFileSync(join(data, "n1", "pid"), "\n");
     assert.throws(() => nodePid(data, "n1"), /n1/);
   });

@@ -10,8 +10,8 @@ describe("holdfast explain CODE", function () {
     assert.equal(ended.code, 0);
     assert.equal(
       ended.stdout,
-      "STALE_EPOCH (23): Ownership has moved on since the caller learned its epoch: it is fenced off.\n" +
-        "Caller: Stop serving the session; a client connects to the present owner.\n" +
+      "STALE_EPOCH (23): Ownership has changed since the caller learned its epoch: the caller is fenced.\n" +
+        "Caller: Stop serving the session; a client connects to the current owner.\n" +
         "Next: holdfast explain session ID\n",
     );
   });
@@ -25,6 +25,6 @@ describe("holdfast explain CODE", function () {
     );
     const session = await run(["explain", "session"]);
     assert.equal(session.code, 2);
-    assert.match(session.stderr, /explain session wants to know which\. Next: holdfast sessions/);
+    assert.match(session.stderr, /explain session requires an id\. Next: holdfast sessions/);
   });
 });

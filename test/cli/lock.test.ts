@@ -48,7 +48,7 @@ describe("the tenure of a lock", () => {
   it("ends when the cluster says so", async () => {
     const { told, lost } = held(60_000);
     lost.abort();
-    assert.deepEqual(told, ["the cluster has taken the lock back"]);
+    assert.deepEqual(told, ["the cluster has revoked the lock"]);
     await until("what does not end is killed", 10_000, () => told.at(-1) === "kill");
   });
 
@@ -59,7 +59,7 @@ describe("the tenure of a lock", () => {
     back.emit("disconnected");
     back.emit("reconnected");
     await until("it is ended, then killed", 10_000, () => away.told.length === 2);
-    assert.match(away.told[0] ?? "", /no node has answered/);
+    assert.match(away.told[0] ?? "", /no node has responded/);
     assert.deepEqual(back.told, []);
     back.emit("lost", { error: new HoldfastError(ErrorCode.UNKNOWN_SESSION, "the session is gone") });
     assert.deepEqual(back.told, ["the session is gone"]);

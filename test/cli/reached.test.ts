@@ -36,7 +36,7 @@ describe("the cluster that a command reaches", () => {
   it("is the one of most endpoints; the others are left out, which is said", () => {
     const { context, said } = look({ "a:1": THEIRS, "b:1": OURS, "c:1": OURS });
     assert.deepEqual(context.endpoints, ["b:1", "c:1"]);
-    assert.deepEqual(said, ["a:1 left out: another cluster than lab (11111111)"]);
+    assert.deepEqual(said, ["a:1 ignored: not in cluster lab (11111111)"]);
   });
 
   it("is asked for where as many lead to one as to another", () => {

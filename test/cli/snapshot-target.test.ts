@@ -29,7 +29,7 @@ describe("where a snapshot goes", () => {
   it("keeps several in no file", () => {
     const file = join(folder, "notes");
     writeFileSync(file, "not a snapshot");
-    assert.throws(() => targetOf(file, now, true), /--keep is for a folder/);
-    assert.throws(() => targetOf(file, now, false), /is no snapshot/);
+    assert.throws(() => targetOf(file, now, true), /--keep requires a directory/);
+    assert.throws(() => targetOf(file, now, false), /is not a snapshot/);
   });
 });

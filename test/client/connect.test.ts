@@ -115,7 +115,7 @@ describe(`client: parallel connect (SEED=${SEED})`, () => {
     assert.equal(error.code, ErrorCode.NOT_READY);
     assert.equal(
       error.message,
-      "no node takes the session: 127.0.0.1:1: connection refused or unreachable; 127.0.0.1:2: NO_QUORUM no leader is known",
+      "no node accepts the session: 127.0.0.1:1: connection refused or unreachable; 127.0.0.1:2: NO_QUORUM no leader is known",
     );
   });
 

@@ -33,8 +33,8 @@ describe("coordinator: transfer plan", () => {
     const reasons = new Map(candidates?.map((c) => [c.node, c.accepted ? "accepted" : c.reason]));
     assert.equal(reasons.get("n2"), "accepted");
     assert.equal(reasons.get("n3"), "cordoned");
-    assert.equal(reasons.get("n1"), "owns it already");
-    assert.match(reasons.get("kv") ?? "", /not ours/);
+    assert.equal(reasons.get("n1"), "already owns it");
+    assert.match(reasons.get("kv") ?? "", /external file server/);
   });
 
   it("takes a cordoned node when it is named", () => {
@@ -115,7 +115,7 @@ describe("coordinator: transfer plan", () => {
     const { member, plan } = made();
     const drain = { node: "n1", drain: true };
     assert.equal(plan(drain).noChange, false);
-    assert.deepEqual(plan(drain).notes, ["n1 gets no new sessions from then on, until holdfast uncordon n1"]);
+    assert.deepEqual(plan(drain).notes, ["n1 then gets no new sessions until holdfast uncordon n1"]);
     member.apply({ scheduleNode: { node: "n1", cordoned: true, draining: true } });
     assert.deepEqual([plan(drain).noChange, plan(drain).notes], [true, []]);
     assert.equal(plan({ node: "n1" }).noChange, true, "a transfer changes no schedule");

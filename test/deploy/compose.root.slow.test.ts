@@ -87,7 +87,7 @@ describe("the services of deploy/compose.yaml", function () {
     for (const name of NODES) start(`${name}-companion`);
     const [first] = NODES.map((name) => start(name));
     await until("the cluster is healthy", WITHIN_MS, async () => (await holdfast(["status"])).code === 0);
-    assert.doesNotMatch((await holdfast(["status"])).stderr, /anybody/);
+    assert.doesNotMatch((await holdfast(["status"])).stderr, /unauthenticated/);
     const plain = [...ofImage("ENTRYPOINT").slice(1), "status", "--endpoints=10.77.0.1:7401"];
     const { node, checkout } = network as Network;
     assert.notEqual((await (hosts.get("holdfast") as Host).run([node, ...plain], { cwd: checkout })).code, 0);

@@ -80,7 +80,7 @@ describe("a share on mounts of several kinds", function () {
       });
       assert.match(
         told,
-        /left to n1, n3, since changes of n[13].* are seen late here.*mount-n2 .*attr_timeout=0/,
+        /left to n1, n3, since changes by n[13].* become visible late here.*mount-n2 .*attr_timeout=0/,
       );
       await until("the lease of n2 has run out", 60_000, async () => {
         const ready = await fetch(`http://${cluster.node("n2").http}/readyz?verbose`);

@@ -54,7 +54,7 @@ describe("holdfast check failover", function () {
       if (tries++ > 0) assert.equal((await cluster.cli("leader", "move")).code, 0);
       const leader = await cluster.cli("explain", "leader");
       assert.equal(leader.code, 0, leader.stderr);
-      assert.match(leader.stdout, /Its election: the leader before handed over\.\nNext: /);
+      assert.match(leader.stdout, /Its election: the previous leader transferred leadership\.\nNext: /);
     });
     const session = await cluster.cli("explain", "session", "1");
     assert.equal(session.code, 0, session.stderr);
@@ -119,12 +119,15 @@ describe("holdfast check failover", function () {
       const operations = await cluster.items("ops", "list");
       const noConsent = await cluster.cli("check", "failover", ...args);
       assert.equal(noConsent.code, 2);
-      assert.match(noConsent.stderr, /wants consent, and there is nobody to ask\. Next: add --yes/);
+      assert.match(
+        noConsent.stderr,
+        /confirmation is required, and standard input is not a terminal\. Next: add --yes/,
+      );
       assert.deepEqual(await cluster.items("ops", "list"), operations);
     }
     const noFolder = await run(["check", "failover", "--kill-leader", "--yes"]);
     assert.equal(noFolder.code, 2);
-    assert.match(noFolder.stderr, /want --data/);
+    assert.match(noFolder.stderr, /require --data/);
     assert.equal(running(), before);
   });
 });

@@ -316,7 +316,7 @@ describe("the command line against a cluster", function () {
       const status = await run(["--endpoints", endpoints, "status", "-o", "json"]);
       return status.code === 0 ? status : null;
     });
-    assert.match(result.stderr, new RegExp(`^nobody answers at 127.0.0.1:${port}, .* no node there`, "m"));
+    assert.match(result.stderr, new RegExp(`^no response from 127.0.0.1:${port}, .* no node there`, "m"));
     assert.equal((JSON.parse(result.stdout) as Document).items.length, 3);
   });
 
@@ -325,7 +325,7 @@ describe("the command line against a cluster", function () {
     for (const command of ["status", "sessions"]) {
       const result = await run(["--endpoints", `127.0.0.1:${port}`, command]);
       assert.equal(result.code, 4, result.stderr);
-      assert.match(result.stderr, command === "status" ? /^no node answers\. Next: / : /Next: /);
+      assert.match(result.stderr, command === "status" ? /^no node responds\. Next: / : /Next: /);
     }
   });
 

@@ -50,7 +50,7 @@ describe("the worst days of a cluster", function () {
     const file = join(cluster.folder, "snapshot");
     const saved = await cluster.cli("snapshot", "save", file);
     assert.equal(saved.code, 0, saved.stderr);
-    assert.match((await cluster.cli("snapshot", "status", file)).stdout, /is whole/);
+    assert.match((await cluster.cli("snapshot", "status", file)).stdout, /is valid/);
     await appended("1");
     for (const { name } of cluster.nodes) {
       await cluster.kill(name);
@@ -59,7 +59,7 @@ describe("the worst days of a cluster", function () {
     const { config } = cluster.node("n1");
     assert.match(
       (await cluster.cli("snapshot", "restore", file, "--config", config)).stderr,
-      /nobody to ask.*--yes/,
+      /confirmation is required.*--yes/,
     );
     const restored = await cluster.cli("snapshot", "restore", file, "--config", config, "--yes");
     assert.match(restored.stdout, /1 session, 1 handle, 1 lock, 0 keys/, restored.stderr);
@@ -89,7 +89,7 @@ describe("the worst days of a cluster", function () {
     await load.check();
     const returned = await cluster.startNode("n1").ended;
     assert.equal(returned.code, 66);
-    assert.match(returned.stderr, /cluster local was begun anew .* without what member 1 has/);
+    assert.match(returned.stderr, /cluster local was recovered .* without the data of member 1/);
     const members = await cluster.items<{ member: string }>("members");
     assert.deepEqual(
       members.map(({ member }) => member),

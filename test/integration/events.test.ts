@@ -153,7 +153,7 @@ describe("holdfast events: what happened at all nodes", function () {
     } finally {
       const { code, stderr } = await reader.stop();
       assert.equal(code, 0, stderr);
-      assert.match(stderr, /go on from here with --since \d+/);
+      assert.match(stderr, /continue with --since \d+/);
     }
     await cluster.untilReady();
   });

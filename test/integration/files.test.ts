@@ -153,13 +153,13 @@ describe("the command line's files", function () {
     symlinkSync("one", join(tree, "link"));
     const put = await files("put", "-r", tree, "demo:/tree");
     assert.equal(put.code, 0, put.stderr);
-    assert.match(put.stderr, /tree\/link is no file and no folder: left out/);
+    assert.match(put.stderr, /tree\/link is not a regular file or directory: skipped/);
     // As if it had been broken off before this one.
     rmSync(join(cluster.share, "tree/sub/two"));
-    assert.match(await fine("put", "-r", tree, "demo:/tree"), /1 files.*2 were there already/);
+    assert.match(await fine("put", "-r", tree, "demo:/tree"), /1 files.*2 already existed/);
     const back = join(folder, "tree-back");
     await fine("get", "-r", "demo:/tree", back);
-    assert.match(await fine("get", "-r", "demo:/tree", back), /0 files.*3 were there already/);
+    assert.match(await fine("get", "-r", "demo:/tree", back), /0 files.*3 already existed/);
     rmSync(join(tree, "link"));
     execFileSync("diff", ["-r", tree, back]);
     await refused(/tree: the folder holds "one", "sub"/, "rm", "-d", "demo:/tree");
@@ -233,7 +233,7 @@ describe("the command line's files", function () {
       rmSync(join(from, "endless"));
       let said = "";
       await copy({ ...context(), out: (text) => void (said += text) }, source, target);
-      assert.match(said, /1 files.*3 were there already/);
+      assert.match(said, /1 files.*3 already existed/);
       assert.deepEqual(identities(), before);
       execFileSync("diff", ["-r", from, to]);
     });
@@ -251,7 +251,10 @@ describe("the command line's files", function () {
     await get(context(), "demo:/for-devices", "/dev/null");
     const { code, stderr } = await files("get", "demo:/for-devices", "/dev/full");
     assert.equal(code, 1);
-    assert.match(stderr, /^holdfast: DISK_FULL: \/dev\/full cannot be written: there is no room left\n$/);
+    assert.match(
+      stderr,
+      /^holdfast: DISK_FULL: \/dev\/full cannot be written: no space left on the device\n$/,
+    );
     for (const device of ["/dev/null", "/dev/full"]) assert.ok(statSync(device).isCharacterDevice());
   });
 

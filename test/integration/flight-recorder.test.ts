@@ -249,8 +249,8 @@ describe("flight recorder: the phases add up to what a client saw", function () 
     const whole = before.find((row) => row.sessions === 1 && row.back === 1 && row.detectMs > 0);
     const told = await cluster.cli("failovers", "show", whole?.id ?? "");
     assert.equal(told.code, 0, told.stderr);
-    assert.match(told.stdout, /1 came back, 0 moved on, 0 did not come, 0 are waited for/);
+    assert.match(told.stdout, /1 reconnected, 0 moved again, 0 did not reconnect, 0 are awaited/);
     assert.match(told.stdout, /detect +\d+\.\d ms/);
-    assert.match(told.stdout, /client saw +\d+\.\d ms/);
+    assert.match(told.stdout, /client pause +\d+\.\d ms/);
   });
 });

@@ -74,7 +74,7 @@ describe("a cluster is founded once", function () {
     );
     cluster.startNode("n1");
     await until("they are told that there is data", WITHIN_MS, async () =>
-      /data folder of n2 is empty, and n1 .* has data of the cluster: is the data disk of n2 mounted\?/.test(
+      /data directory of n2 is empty, and n1 .* has data of the cluster: is the data disk of n2 mounted\?/.test(
         await errorsOf("n2"),
       ),
     );
@@ -97,10 +97,10 @@ describe("a cluster is founded once", function () {
     await cluster.kill("n3", "SIGTERM");
     other.startNode("n3", "--set", `listen.grpc=${cluster.node("n3").grpc}`);
     await until("the stranger is told from the own member", WITHIN_MS, async () =>
-      /n3 \(127.*another cluster that is called "local", too/.test(await errorsOf("n1")),
+      /n3 \(127.*another cluster that is also called "local"/.test(await errorsOf("n1")),
     );
     const changed = await cluster.cli("members", "remove", "n9");
-    assert.match(changed.stderr, /left out: another cluster than local \([0-9a-f]{8}\)/);
+    assert.match(changed.stderr, /ignored: not in cluster local \([0-9a-f]{8}\)/);
     await cluster.untilReady(["n1", "n2"]);
     await other.untilReady(["n1", "n2"]);
     await other.kill("n3", "SIGTERM");
@@ -133,7 +133,7 @@ describe("a cluster is founded once", function () {
     });
     await until("for good", WITHIN_MS, async () => {
       const { stdout } = await cluster.cli("--endpoints", copyGrpc, "status", "-o", "json");
-      return stdout.includes("takes no part until it is started again");
+      return stdout.includes("stays inactive until it is restarted");
     });
     await cluster.untilReady();
     assert.ok(links() - before < 5, `${links() - before} changes of links`);

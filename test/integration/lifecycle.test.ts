@@ -179,7 +179,7 @@ describe("a node process", function () {
       oneLine(
         await run(["node", "--config", config]),
         NODE_EXIT.dataDamaged,
-        /is damaged at key .+ checksum/,
+        /is corrupt at key .+ checksum/,
       );
       await rewrite(db, whole);
     }
@@ -187,13 +187,13 @@ describe("a node process", function () {
     oneLine(
       await run(["node", "--config", config]),
       NODE_EXIT.dataDamaged,
-      /is damaged: the checksum of MANIFEST-format-2 does not match/,
+      /is corrupt: the checksum of MANIFEST-format-2 does not match/,
     );
     rmSync(join(db, "MANIFEST-format-2"));
     oneLine(
       await run(["node", "--config", config]),
       NODE_EXIT.dataDamaged,
-      /is damaged: its MANIFEST-format-2 is missing/,
+      /is corrupt: its MANIFEST-format-2 is missing/,
     );
   });
 
@@ -210,7 +210,7 @@ describe("a node process", function () {
       ],
       [
         older.identity,
-        /the data folder has format 3, this program knows formats up to 2\. Next: start it with the version that/,
+        /the data directory has format 3, this program knows formats up to 2\. Next: start it with the version that/,
       ],
     ] as const) {
       await rewrite(db, written.newer);
@@ -269,8 +269,8 @@ describe("holdfast up", function () {
       const stops = result.stderr.split("\n").filter((line) => /^n\d stopped$/.test(line));
       assert.deepEqual(stops, ["n1 stopped", "n2 stopped", "n3 stopped"]);
       assert.deepEqual(
-        result.stderr.match(/^n\d has no companion/gm),
-        round === 2 ? ["n2 has no companion"] : null,
+        result.stderr.match(/^n\d has no watchdog/gm),
+        round === 2 ? ["n2 has no watchdog"] : null,
       );
       for (const pid of pids) assert.throws(() => process.kill(pid, 0), /ESRCH/);
     }

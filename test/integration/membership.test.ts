@@ -45,7 +45,7 @@ describe("membership of real processes", function () {
     assert.equal(code, 66);
     assert.match(
       stderr,
-      /^holdfast: n3 is refused by its peers.*wiped or replaced.*Next: .*members remove.*$/m,
+      /^holdfast: n3 is rejected by its peers.*wiped or replaced.*Next: .*members remove.*$/m,
     );
   });
 
@@ -59,7 +59,7 @@ describe("membership of real processes", function () {
       [["demote", "n1"], /PRECONDITION_FAILED: without n1 only 1 of 2 voters/],
       [["add", "n 4", "--id", "4", "--grpc", n4.grpc], /INVALID_ARGUMENT: member name "n 4" must be letters/],
       [["add", "n4", "--id", "4", "--grpc", "n4"], /INVALID_ARGUMENT: address "n4" is not host:port/],
-      [["add", "n4", "--id", "4294967297", "--grpc", n4.grpc], /--id 4294967297 is no number of a member/],
+      [["add", "n4", "--id", "4294967297", "--grpc", n4.grpc], /--id 4294967297 is not a member id/],
     ] as const) {
       await cluster.undisturbed(async () => {
         const { code, stderr } = await cluster.cli("members", ...args);
@@ -74,7 +74,7 @@ describe("membership of real processes", function () {
     assert.equal((await cluster.cli("members", "remove", "n3")).code, 0);
     const n4 = cluster.node("n4");
     const again = await cluster.cli("members", "add", "n3", "--id", "3", "--grpc", cluster.node("n3").grpc);
-    assert.match(again.stderr, /member number 3 was used before. Next: take the next free number: --id 4/);
+    assert.match(again.stderr, /member id 3 was used before. Next: take the next free number: --id 4/);
     const added = await cluster.cli(
       "members",
       "add",
@@ -106,7 +106,7 @@ describe("membership of real processes", function () {
     await session.close();
     const moved = await cluster.cli("leader", "move", "--to", "n4");
     assert.equal(moved.code, 5, moved.stderr);
-    assert.match(moved.stderr, /n4 has no vote and cannot lead. Next: holdfast members promote n4/);
+    assert.match(moved.stderr, /n4 is a learner and cannot lead. Next: holdfast members promote n4/);
     await until("n4 has caught up and is promoted", 90_000, async () => {
       return (await cluster.cli("members", "promote", "n4")).code === 0;
     });

@@ -95,7 +95,10 @@ describe("a cluster of two programs", function () {
     }
     assert.deepEqual(await levels(), [1, 1, 1]);
     const { stderr } = await cluster.cli("status");
-    assert.match(stderr, /an upgrade is under way: the cluster stays at level 1 until n2 can do more/);
+    assert.match(
+      stderr,
+      /a rolling upgrade is in progress: the cluster version stays at 1 until n2 can run a newer one/,
+    );
   });
 
   it("has one state: each program writes what the other makes of the same log", async () => {

@@ -45,7 +45,7 @@ describe("data folders of a majority that were put back", function () {
       assert.equal(result?.code, NODE_EXIT.dataDamaged, result?.stderr);
       assert.match(
         result?.stderr ?? "",
-        /older copies of the data folders of a majority were put back\. Next: stop all/,
+        /older copies of the data directories of a majority were restored\. Next: stop all/,
       );
     }
     assert.equal(cluster.isRunning("n1"), true, "the one that has forgotten nothing goes on");

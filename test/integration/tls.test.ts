@@ -209,7 +209,7 @@ describe("a cluster with TLS", function () {
     for (const args of changes) {
       const refused = await as(alice, ...args);
       assert.equal(refused.code, 1, `${args.join(" ")}: ${refused.stdout}${refused.stderr}`);
-      assert.match(refused.stderr, /"alice" is none of an operator's/);
+      assert.match(refused.stderr, /"alice" is not an operator's/);
       assert.match(refused.stderr, /--tls-cert/);
     }
     assert.deepEqual(await scheduled(), []);
@@ -279,7 +279,7 @@ describe("a cluster with TLS", function () {
     cluster.startNode("n3", "--set", `tls.cert=${cert}`, "--set", `tls.key=${key}`);
     await until("the refusal is logged by a peer", 60_000, () =>
       ["n1", "n2"].some((name) =>
-        /alice.*refused a peer link/.test(readFileSync(join(cluster.node(name).data, "log"), "utf8")),
+        /alice.*rejected a peer link/.test(readFileSync(join(cluster.node(name).data, "log"), "utf8")),
       ),
     );
     await until("it has heard of the refusal", 60_000, () =>

@@ -106,8 +106,8 @@ describe("an operator's commands on three nodes", function () {
       const rows = await items("check", "host", "--config", cluster.node(name).config);
       return rows.map((row) => `${row["check"]}: ${row["result"]}: ${row["text"]}`).join("\n");
     };
-    assert.match(await check("n1"), /share demo: warn: nothing of n2 and n3 is seen here/);
-    assert.match(await check("n2"), /a sync takes [\d.]+ ms.*\nport for grpc: ok/);
+    assert.match(await check("n1"), /share demo: warn: no probe file of n2 and n3 is visible here/);
+    assert.match(await check("n2"), /fsync takes [\d.]+ ms.*\nport for grpc: ok/);
     assert.match(await check("n3"), /share demo: ok: all members have the same share/);
     cluster.startAll();
     await cluster.untilReady();
@@ -124,8 +124,8 @@ describe("an operator's commands on three nodes", function () {
     await until("nothing is wrong", WITHIN_MS, async () => (await readyz()) === "ok\n");
     // No file has changed, so it is not the regular look that reads them.
     cluster.signal("n1", "SIGHUP");
-    for (const what of ["the users file", "the certificate of WebDAV"])
-      await until(`${what} is read`, WITHIN_MS, () => cluster.log("n1").includes(`${what} was read again`));
+    for (const what of ["the users file was read again", "the WebDAV certificate was reloaded"])
+      await until(what, WITHIN_MS, () => cluster.log("n1").includes(what));
 
     const authority = pem("ca.crt");
     const shorten = ["x509", "-signkey", at("certs", "ca.key"), "-days", "3"];
@@ -135,7 +135,7 @@ describe("an operator's commands on three nodes", function () {
     );
     cluster.signal("n1", "SIGHUP");
     await until("it warns", WITHIN_MS, async () =>
-      /^ok\nwarning: the certificate ends at/.test(await readyz()),
+      /^ok\nwarning: the certificate expires at/.test(await readyz()),
     );
 
     writeFileSync(at("certs", "ca.crt"), authority);
@@ -182,15 +182,15 @@ describe("an operator's commands on three nodes", function () {
 
   it("pause keeps its session at a node that is away, until resume; status --watch shows it", async () => {
     const watch = begin("status", "--watch", "1");
-    assert.match(await done("pause", "--for", "1h", "--reason", "rack 2"), /^no takeovers until 20/);
-    await watch.says(/no takeovers for .*rack 2/);
+    assert.match(await done("pause", "--for", "1h", "--reason", "rack 2"), /^failovers are paused until 20/);
+    await watch.says(/failovers are paused for .*rack 2/);
     const away = await owner();
     await cluster.kill(away);
     // Three tables span two leases.
     await watch.says(new RegExp(`(^${away} .*unreachable[^]*?){3}`, "m"));
     watch.child.kill("SIGINT");
     assert.equal(await owner(), away);
-    assert.equal(await done("resume"), "takeovers go on\n");
+    assert.equal(await done("resume"), "failovers are resumed\n");
     await until("the session has moved", WITHIN_MS, async () => (await owner()) !== away);
     assert.match(String((await watch.end).code), /^[34]$/);
   });
@@ -200,7 +200,7 @@ describe("an operator's commands on three nodes", function () {
     assert.ok(node);
     await move(node.name, [node.name]);
     const said = await done("members", "update", node.name, "--grpc", node.grpc, "--http", node.http);
-    assert.ok(said.startsWith(`${node.name} is looked for at ${node.grpc}`), said);
+    assert.ok(said.startsWith(`${node.name} now has the address ${node.grpc}`), said);
     assert.ok(JSON.stringify(await items("members")).includes(node.grpc));
     cluster.startNode(node.name);
     await cluster.untilReady();
@@ -228,7 +228,7 @@ describe("an operator's commands on three nodes", function () {
 
   it("lock runs no second one, passes the exit code on, and ends a command whose lock is lost", async () => {
     const refused = await begin("lock", "--wait", "0", "nightly", "--", "echo", "ran").end;
-    assert.match(refused.stderr, /nightly is held by somebody else; nothing was run/);
+    assert.match(refused.stderr, /nightly is held by another client; nothing was run/);
     assert.deepEqual([refused.code, refused.stdout], [124, ""]);
     const next = begin("lock", "nightly", "--", "sh", "-c", "echo $HOLDFAST_TOKEN; read line");
     holder.child.stdin.end("\n");

@@ -100,7 +100,7 @@ describe("a node's certificates", () => {
     assert.deepEqual(log.lines, []);
     put(authority.issue("over", "DNS:x", 0));
     const over = new Certificates(files, log);
-    assert.match(over.problem(), /^the certificate end/);
+    assert.match(over.problem(), /^the certificate expire/);
     assert.equal(log.lines.length, 1);
   });
 

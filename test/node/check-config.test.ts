@@ -76,7 +76,7 @@ describe("holdfast node --check", () => {
   it("warns of a users file in Latin-1, and of a data directory that cannot be made", () => {
     writeUsers("Jürgen:*:*\n");
     const [data, users] = warnings({ users: "users", data: "users/data" });
-    assert.match(data ?? "", /^data directory .*users is no directory/);
+    assert.match(data ?? "", /^data directory .*users is not a directory/);
     assert.match(users ?? "", /is read as Latin-1/);
   });
 });

@@ -170,7 +170,7 @@ describe("the companion of a node", function () {
     symlinkSync("/dev/full", endedFile(folder));
     child.kill("SIGKILL");
     await until("it is reported", WITHIN_MS, () => heard.length > 0);
-    assert.match(said.join("\n"), /not noted for keepalived.*ENOSPC/);
+    assert.match(said.join("\n"), /keepalived could not be notified.*ENOSPC/);
   });
 
   it("reports the end when its log cannot be written", async () => {
@@ -213,7 +213,7 @@ describe("the companion of a node", function () {
     mkdirSync(endedFile(folder));
     const link = new CompanionLink(folder, () => word);
     await until("they have met", WITHIN_MS, () => said.includes("n1 is here"));
-    assert.match(link.problem(), /keepalived may take it for ended/);
+    assert.match(link.problem(), /keepalived may consider this node down/);
     rmSync(endedFile(folder), { recursive: true });
     link.look();
     assert.equal(link.problem(), "");
@@ -274,7 +274,7 @@ describe("the companion of a node", function () {
     assert.equal(link.problem(), "");
     passing.close();
     met?.destroy();
-    await until("the node says so", WITHIN_MS, () => /its companion has ended/.test(link.problem()));
+    await until("the node says so", WITHIN_MS, () => /its watchdog has exited/.test(link.problem()));
     link.leave();
   });
 });

@@ -22,9 +22,9 @@ describe("the end of a node by an exception that nobody caught", () => {
     assert.equal(exit.exitCode, 66);
     assert.match(
       exit.line,
-      /^holdfast: \/var\/lib\/holdfast: the log ends at 226, .* up to 229: an older copy was put back/,
+      /^holdfast: \/var\/lib\/holdfast: the log ends at 226, .* up to 229: an older copy was restored/,
     );
-    assert.match(exit.line, /Next: move the folder away, holdfast members remove n2, then/);
+    assert.match(exit.line, /Next: move the directory away, holdfast members remove n2, then/);
   });
 
   it("is damage, too, where a majority has forgotten what was committed, and says what to do", () => {
@@ -36,7 +36,7 @@ describe("the end of a node by an exception that nobody caught", () => {
     );
     assert.match(
       leads.line,
-      /Next: stop all nodes, keep their folders, and put the newest copy of each back/,
+      /Next: stop all nodes, keep their data directories, and restore the newest copy of each/,
     );
     const follows = crashExit(new InvariantError(COMMITTED_HERE_ALONE, 19, 64), NODE);
     assert.equal(follows.exitCode, 66);

@@ -25,6 +25,6 @@ describe("a fence command", () => {
     await refuses(/exit code 3: no power/, fence(["sh", "-c", "echo no power >&2; exit 3"])("n2", 1));
     await refuses(/SIGTERM/, fence(["sh", "-c", "kill -TERM $$"])("n2", 1));
     await refuses(/ENOENT/, fence(["/nothing/there"])("n2", 1));
-    await refuses(/no end within 50 ms/, fence(["sleep", "60"], 50)("n2", 1));
+    await refuses(/timed out after 50 ms/, fence(["sleep", "60"], 50)("n2", 1));
   });
 });

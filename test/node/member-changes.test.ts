@@ -33,7 +33,7 @@ class Leader {
 }
 
 const conf = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [] };
-const early = errorDetail(ErrorCode.PRECONDITION_FAILED, "only 1 of 2 voters would answer");
+const early = errorDetail(ErrorCode.PRECONDITION_FAILED, "only 1 of 2 voters would respond");
 
 describe("a change of members that the leader refuses", () => {
   it("is looked at again: right after an election nobody has answered yet", async () => {

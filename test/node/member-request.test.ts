@@ -35,10 +35,10 @@ describe("a member to be added", () => {
     ["no address", { grpcAddress: "" }, /address "" is not host:port/],
     ["port 0", { grpcAddress: "10.0.0.4:0" }, /"10.0.0.4:0" is not host:port/],
     ["an HTTP address without a port", { httpAddress: "foo" }, /address "foo" is not host:port/],
-    ["no id", { raftId: 0 }, /member id 0 is not from 1 to 4294967295/],
-    ["an id that no wire has room for", { raftId: limits.raftIdMax + 1 }, /id 4294967296 is not from 1/],
-    ["another member's id", { raftId: 3 }, /n3 is member 3; a new member needs a name that/],
-    ["another member's name", { name: "n1" }, /n1 is member 1; a new member needs a name that/],
+    ["no id", { raftId: 0 }, /member id 0 is not between 1 and 4294967295/],
+    ["an id that no wire has room for", { raftId: limits.raftIdMax + 1 }, /id 4294967296 is not between 1/],
+    ["another member's id", { raftId: 3 }, /n3 is member 3; a new member needs an unused name/],
+    ["another member's name", { name: "n1" }, /n1 is member 1; a new member needs an unused name/],
     ["another member's address", { grpcAddress: "10.0.0.1:7401" }, /n1 \(member 1\) has the address 10/],
   ] as const)
     it(`is refused with ${what}`, () => {
@@ -56,7 +56,7 @@ describe("a member to be added", () => {
       assert.throws(
         () => memberOf("add-learner", { ...NEW, raftId: 2 }, PRESENT, used),
         (error: HoldfastError) =>
-          error.message === "member number 2 was used before" && /--id 6$/.test(error.extras.next ?? ""),
+          error.message === "member id 2 was used before" && /--id 6$/.test(error.extras.next ?? ""),
       );
       assert.deepEqual(memberOf("add-learner", { ...NEW, raftId: 6 }, PRESENT, used).raftId, 6);
     }

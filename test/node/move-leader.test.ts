@@ -45,7 +45,7 @@ describe("moving the leadership, asked of a follower", () => {
     const { move, asked } = follower(null);
     const error = await refusalOf(move("n4"));
     assert.equal(error.code, ErrorCode.PRECONDITION_FAILED);
-    assert.match(error.message, /^n4 has no vote and cannot lead$/);
+    assert.match(error.message, /^n4 is a learner and cannot lead$/);
     assert.equal(error.extras.next, "holdfast members promote n4");
     assert.deepEqual(asked, []);
   });

@@ -66,7 +66,7 @@ describe("what a node notes by itself", () => {
     scene.leads(1, 4);
     assert.deepEqual(scene.told(), [
       "leader-changed: n2 leads in term 2",
-      "leader-lost: no leader is known here in term 3",
+      "leader-lost: no leader is known to this node in term 3",
       "leader-changed: n1 leads in term 4",
       "leader-elected: elected in term 4: n2 was silent",
     ]);
@@ -90,22 +90,25 @@ describe("what a node notes by itself", () => {
     assert.deepEqual(scene.look(), []);
     [scene.leaseMs, scene.withheld] = [0, "a share does not answer"];
     assert.deepEqual(scene.look(), [
-      "lease-lost: the node lease has run out: no files are served; a share does not answer",
+      "lease-lost: the node lease has expired: no files are served; a share does not answer",
     ]);
   });
 
   it("tells a full disk and its end, and other problems once each, whatever their figures do", () => {
     const scene = new Scene();
     scene.full = true;
-    scene.problems = ["a disk write hangs for 1200 ms"];
-    assert.match(scene.look().join("; "), /^disk-full: .*; problem: a disk write hangs for 1200 ms$/);
-    scene.problems = ["a disk write hangs for 2400 ms"];
+    scene.problems = ["a disk write has been pending for 1200 ms"];
+    assert.match(
+      scene.look().join("; "),
+      /^disk-full: .*; problem: a disk write has been pending for 1200 ms$/,
+    );
+    scene.problems = ["a disk write has been pending for 2400 ms"];
     assert.deepEqual(scene.look(), []);
     scene.full = false;
     scene.problems = [];
     assert.match(
       scene.look().join("; "),
-      /^disk-has-room: .*; problem-over: over: a disk write hangs for 2400 ms$/,
+      /^disk-has-room: .*; problem-over: resolved: a disk write has been pending for 2400 ms$/,
     );
   });
 

@@ -29,18 +29,18 @@ describe("paths of the configuration", () => {
     assert.equal(said, "/srv/data\n");
     assert.deepEqual(findPath("~/data", folder, null), {
       why: "this user has no home directory",
-      next: "write the whole path, or set HOME",
+      next: "write the full path, or set HOME",
     });
   });
 
   for (const [text, why] of [
     ['"/srv/data"', /quotes/],
     ["'data'", /quotes/],
-    ["$HOME/data", /place of \$HOME/],
+    ["$HOME/data", /variable \$HOME/],
     // biome-ignore lint/suspicious/noTemplateCurlyInString: that is what people write
-    ["${DATA}/n1", /place of \$\{DATA\}/],
-    ["/srv/$(hostname)", /place of \$\(/],
-    ["~other/data", /home folder/],
+    ["${DATA}/n1", /variable \$\{DATA\}/],
+    ["/srv/$(hostname)", /variable \$\(/],
+    ["~other/data", /home directory can be abbreviated/],
   ] as const)
     it(`that cannot be meant are refused, with what to write: ${text}`, () => {
       const refused = found(text);

@@ -57,7 +57,7 @@ describe("settings of shares", () => {
     await defineShares(second, () => false);
     assert.equal(known("demo")?.scaleOut, true);
     assert.deepEqual(settingDoubts(second), []);
-    assert.match(settingDoubts(first).join(), /^share demo: .*at another node/);
+    assert.match(settingDoubts(first).join(), /^share demo: .*on another node/);
   });
 
   it("end with their node", async () => {

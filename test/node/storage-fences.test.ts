@@ -115,7 +115,7 @@ describe("the fence for GlusterFS", () => {
   });
 
   it("reads garbled output as a list or rejects it in words", () => {
-    assert.throws(() => clientsIn(""), /not understood/);
+    assert.throws(() => clientsIn(""), /unexpected output/);
     const prng = Prng.fromSeed(1);
     for (let i = 0; i < 2_000; i++) {
       const bytes = Buffer.from(`${table(["10.0.0.1", "::1"])}auth.reject  a,b\n`);
@@ -124,7 +124,7 @@ describe("the fence for GlusterFS", () => {
         try {
           for (const entry of parse(bytes.toString())) assert.notEqual(entry, "");
         } catch (error) {
-          assert.match((error as Error).message, /not understood/);
+          assert.match((error as Error).message, /unexpected output/);
         }
     }
   });
@@ -148,7 +148,7 @@ describe("a built-in fence", () => {
   it("evicts what the node has registered, unless that is nothing or another node's too", async () => {
     assert.equal(await evict({ n1: "f/1 f/4", n2: "f/2" }), "evicted f/1+f/4");
     await assert.rejects(evict({ n1: undefined, n2: "f/2" }), /n1 has not registered its mount of share a/);
-    await assert.rejects(evict({ n1: "f/1", n2: "f/1" }), /cannot tell n1 from n2/);
+    await assert.rejects(evict({ n1: "f/1", n2: "f/1" }), /cannot distinguish n1 from n2/);
   });
 
   it("excludes the other fences that run a program", () => {
@@ -161,7 +161,7 @@ describe("a built-in fence", () => {
     const parent = async () => Number((await launcher.run(["sh", "-c", "echo $PPID"], 60_000)).stdout);
     const first = await parent();
     assert.ok(first > 0 && first !== process.pid);
-    assert.match((await launcher.run(["sh", "-c", "kill -9 $PPID"], 60_000)).failure, /has ended/);
+    assert.match((await launcher.run(["sh", "-c", "kill -9 $PPID"], 60_000)).failure, /has exited/);
     assert.ok(![0, first].includes(await parent()));
     launcher.close();
   });

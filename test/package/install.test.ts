@@ -156,7 +156,7 @@ describe("an installation in an empty project", function () {
     const port = await freeBasePort();
     const status = await holdfast("--endpoints", `127.0.0.1:${port}`, "status");
     assert.deepEqual(
-      [status.code, status.stderr.startsWith("no node answers. Next: ")],
+      [status.code, status.stderr.startsWith("no node responds. Next: ")],
       [4, true],
       status.stderr,
     );

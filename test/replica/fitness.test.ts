@@ -21,7 +21,7 @@ describe("replica, fitness to lead and time", () => {
     const next = cluster.running.find((r) => r.raftId !== leader.raftId && r.leader().ready);
     assert.ok(next);
     assert.equal((await cluster.world.settled(next.propose(storeKey("e")))).error, undefined);
-    assert.match(leader.status().lastElectionCause, /disk write hangs|was elected/);
+    assert.match(leader.status().lastElectionCause, /disk write has been pending|was elected/);
     cluster.member(leader.raftId).kv.resume();
     await cluster.world.settled(stuck);
     await cluster.converged();

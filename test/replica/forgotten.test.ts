@@ -38,7 +38,7 @@ describe("older copies of disks, where nobody has gone on from them", () => {
       const [text] = told(leader);
       assert.match(
         text ?? "",
-        /^n[23] and n[32] lacked what a majority had: older copies .* go on from n1's/,
+        /^n[23] and n[32] lacked committed entries: older copies .* continue from n1's/,
       );
       await cluster.world.pass(70_000);
       assert.deepEqual(told(leader), []);

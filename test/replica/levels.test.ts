@@ -91,9 +91,7 @@ describe("the cluster level", () => {
     await cluster.world.pass(LONG_MS);
     assert.match(
       cluster.network.refusals[0] ?? "",
-      new RegExp(
-        `the program of member 2 can apply cluster level 1, the cluster is at level ${NEWEST_LEVEL}`,
-      ),
+      new RegExp(`member 2 supports cluster version 1, but the cluster is at version ${NEWEST_LEVEL}`),
     );
     assert.deepEqual(
       [1, 2, 3].map((id) => cluster.member(id).fatal),
@@ -125,7 +123,10 @@ describe("the cluster level", () => {
     assert.equal((await cluster.world.settled(raising)).error, undefined);
     await cluster.world.until("the older one ends", () => cluster.member(2).fatal !== null);
     assert.equal(cluster.member(2).exitCode, NODE_EXIT.dataDamaged);
-    assert.match(cluster.member(2).fatal ?? "", /raises the cluster to level 2, this version knows 1/);
+    assert.match(
+      cluster.member(2).fatal ?? "",
+      /raises the cluster version to 2, this release supports up to 1/,
+    );
     assert.deepEqual([cluster.member(1).fatal, cluster.member(3).fatal], [null, null]);
   });
 });

@@ -93,7 +93,7 @@ describe("replica, a voter goes", () => {
     const member = memberRecord(leader.raftId);
     const refused = await cluster.world.settled(leader.changeMembers({ action: "remove", member }));
     assert.equal(refused?.code, ErrorCode.PRECONDITION_FAILED);
-    assert.match(refused?.message ?? "", /leads, and nobody can take over/);
+    assert.match(refused?.message ?? "", /leads, and no other voter can take over/);
   });
 
   // Found by the simulator, cluster seed 2060053: the record names those of the configuration file, so it brought back
@@ -111,7 +111,7 @@ describe("replica, a voter goes", () => {
     const asked = early.changeMembers({ action: "remove", member: memberRecord(gone) });
     const refused = await cluster.world.settled(asked);
     assert.equal(refused?.code, ErrorCode.NOT_READY);
-    assert.match(refused?.message ?? "", /not been founded/);
+    assert.match(refused?.message ?? "", /not been bootstrapped/);
     assert.deepEqual(await change(cluster, "remove", gone), []);
     cluster.crash(gone);
     await cluster.converged();

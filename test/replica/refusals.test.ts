@@ -26,8 +26,8 @@ describe("refused handshakes", () => {
     assert.equal(refusals.verdict(VOTERS, true), null);
     const peer = (raftId: number) => ({ raftId, name: `n${raftId}`, address: `10.0.0.${raftId}:1` });
     assert.deepEqual(refusals.texts([2, 3].map(peer)), [
-      "n2 (10.0.0.2:1) refuses this node: another cluster",
-      "n3 (10.0.0.3:1) is refused: another disk, says n3",
+      "n2 (10.0.0.2:1) rejects this node: another cluster",
+      "n3 (10.0.0.3:1) is rejected: another disk, says n3",
     ]);
     assert.deepEqual(refusals.texts([peer(9)]), [], "who was removed is no problem any more");
     refusals.heard(2, wiped("n2", true), false);
@@ -46,6 +46,6 @@ describe("refused handshakes", () => {
     assert.equal(refusals.rival, null);
     for (let i = 0; i < 1_000; i++) refusals.heard(2, rival, false);
     refusals.accepted(2);
-    assert.match(refusals.rival ?? "", /takes no part until it is started again$/);
+    assert.match(refusals.rival ?? "", /stays inactive until it is restarted$/);
   });
 });

@@ -63,7 +63,7 @@ describe("replica, snapshots and compaction", () => {
     cluster.member(leader).kv.rotState();
     cluster.network.heal();
     await cluster.world.until("it stops", () => cluster.member(leader).fatal !== null);
-    assert.match(cluster.member(leader).fatal ?? "", /is damaged at key .+: its checksum does not match/);
+    assert.match(cluster.member(leader).fatal ?? "", /is corrupt at key .+: its checksum does not match/);
     assert.equal(cluster.member(leader).exitCode, NODE_EXIT.dataDamaged, "a start again would be of no use");
     const next = await cluster.ready();
     assert.notEqual(next.raftId, leader);
@@ -147,9 +147,9 @@ describe("replica, snapshots and compaction", () => {
     const leader = await cluster.ready();
     const change = (action: "add-learner" | "promote" | "remove", id: number) =>
       cluster.world.settled(leader.changeMembers({ action, member: memberRecord(id) }));
-    assert.match((await change("promote", 4))?.message ?? "", /n4 is no member/);
+    assert.match((await change("promote", 4))?.message ?? "", /n4 is not a member/);
     assert.equal(await change("add-learner", 4), null);
-    assert.match((await change("promote", 4))?.message ?? "", /lacks|does not answer/);
+    assert.match((await change("promote", 4))?.message ?? "", /lags|does not respond/);
     const follows = () => leader.status().raft.progress.some((p) => p.id === 4 && p.state === "replicate");
     await cluster.world.until(
       "the learner has caught up",

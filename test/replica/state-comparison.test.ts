@@ -66,7 +66,7 @@ describe("replica: members compare their states", () => {
     const cluster = await TestCluster.of(2, 1, {}, createStateMachine);
     spoil(cluster, cluster.follower().raftId);
     await cluster.world.until("both say so", () =>
-      [1, 2].every((id) => /no majority tells which is right/.test(errors(cluster, id))),
+      [1, 2].every((id) => /no majority agrees on one/.test(errors(cluster, id))),
     );
   });
 });

@@ -244,7 +244,8 @@ describe("GlusterFS with its default options", function () {
   // Accepted at first, for the lab waits until all its nodes are ready.
   const shares = [{ name: "demo", acceptIncoherent: true }];
   const lab = useLab({ storage: "gluster", mountOptions: [], volumeOptions: {}, shares });
-  const advice = /seen late here.*attribute-timeout=0,entry-timeout=0,negative-timeout=0.*write-behind off/;
+  const advice =
+    /visible late here.*attribute-timeout=0,entry-timeout=0,negative-timeout=0.*write-behind off/;
 
   it("is served by all nodes where the operator accepts that, and status gives Gluster's own options", async () => {
     await until("all nodes warn", WITHIN_MS, async () =>

@@ -19,11 +19,15 @@ const CASES: readonly [error: Error, trouble: StorageTrouble, says: RegExp][] = 
     "inUse",
     /in use by another process/,
   ],
-  [inDatabase("While lock file", "No locks available"), "unusable", /grants no locks/],
+  [inDatabase("While lock file", "No locks available"), "unusable", /does not support locks/],
   [inDatabase("While lock file", "Permission denied"), "unusable", /may not be read or written/],
   [inDatabase("While open a file for random read", "Permission denied"), "unusable", /may not be read/],
   [inSystem("EACCES"), "unusable", /may not be read or written/],
-  [inDatabase("While open a file for appending", "Read-only file system"), "unusable", /only be read/],
+  [
+    inDatabase("While open a file for appending", "Read-only file system"),
+    "unusable",
+    /read-only file system/,
+  ],
   [inDatabase("While open a file for random read", "Too many open files"), "unusable", /enough files/],
   [inSystem("EMFILE"), "unusable", /enough files/],
   [inDatabase("While open", "Too many open files in system"), "short", /on this host/],
@@ -34,11 +38,11 @@ const CASES: readonly [error: Error, trouble: StorageTrouble, says: RegExp][] = 
   [inDatabase("While pread offset 0 len 53", "Input/output error"), "failed", /reports errors/],
   [inSystem("EIO"), "failed", /reports errors/],
   [inDatabase("While pread offset 0 len 53", "Connection timed out"), "failed", /cannot be used/],
-  [inDatabase("While open a file for random read", "No such file or directory"), "damaged", /is damaged/],
+  [inDatabase("While open a file for random read", "No such file or directory"), "damaged", /is corrupt/],
   [
     new Error(`Corruption: block checksum mismatch in ${FOLDER}/000012.sst offset 0`),
     "damaged",
-    /is damaged/,
+    /is corrupt/,
   ],
 ];
 

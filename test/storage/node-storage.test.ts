@@ -231,7 +231,7 @@ describe("NodeStorage", () => {
       assert.match(again.admitPeer({ raftId: 2, incarnation: 1, diskId: "zz" }) ?? "", /wiped or replaced/);
       assert.match(
         again.admitPeer({ raftId: 3, incarnation: 1, diskId: "bb" }) ?? "",
-        /incarnation 2 has taken/,
+        /incarnation 2 has replaced/,
       );
       assert.equal(again.admitPeer({ raftId: 2, incarnation: 2, diskId: "zz" }), null);
     });

@@ -107,8 +107,8 @@ describe("a disk that becomes full at once, on a small file system", function ()
   it("latches without a way to make room, and says that the disk is full", async () => {
     store = await openRocks(join(disk.mountPoint, "db2"), { writeBufferBytes: MIB });
     await disk.fill(0);
-    await assert.rejects(write(200), /the data folder's disk is full/);
-    await assert.rejects(write(1), /the data folder's disk is full/);
+    await assert.rejects(write(200), /the data directory's disk is full/);
+    await assert.rejects(write(1), /the data directory's disk is full/);
     await disk.unfill();
     await store.close();
   });

@@ -114,7 +114,7 @@ describe("openRocks", () => {
     const manifest = readdirSync(path).find((name) => name.startsWith("MANIFEST"));
     assert(manifest);
     writeFileSync(join(path, manifest), "garbage");
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /damaged/));
+    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /corrupt/));
   });
 
   it("refuses a folder whose write-ahead log was cut below what was acknowledged", async () => {
@@ -131,7 +131,7 @@ describe("openRocks", () => {
     const middle = Math.floor(writtenBytes(log) / 2);
     bytes[middle] = (bytes[middle] as number) ^ 4;
     writeFileSync(log, bytes);
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|damaged/));
+    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
   });
 
   it("refuses a folder with any byte flipped in a write-ahead log of several blocks", async () => {
@@ -145,7 +145,7 @@ describe("openRocks", () => {
       const flipped = Buffer.from(bytes);
       flipped[at] = (flipped[at] as number) ^ 0xff;
       writeFileSync(log, flipped);
-      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is damaged: \d+\.log, byte \d+/));
+      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is corrupt: \d+\.log, byte \d+/));
     }
     // None of these attempts may have changed anything else.
     writeFileSync(log, bytes);
@@ -157,7 +157,7 @@ describe("openRocks", () => {
   it("refuses a folder whose write-ahead log was deleted", async () => {
     const path = await filled();
     rmSync(largestLog(path));
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|damaged/));
+    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
   });
 
   for (const [what, harm] of [
@@ -175,7 +175,7 @@ describe("openRocks", () => {
       const tables = readdirSync(path).filter((name) => name.endsWith(".sst"));
       assert(tables.length >= 1, "the data lies in tables");
       harm(join(path, tables[0] as string));
-      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is damaged: \d+\.sst/));
+      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is corrupt: \d+\.sst/));
     });
 
   it("a large last write that was torn by a crash is dropped whole, the ones before it stay", async () => {

@@ -30,7 +30,7 @@ describe("a node with a folder of RocksDB on a platform without it", () => {
         });
         assert.match(
           stderr,
-          /^holdfast: data folder .* the database does not run here: No native build .*\. Next: run it on .*\n$/,
+          /^holdfast: data directory .* the database does not run here: No native build .*\. Next: run it on .*\n$/,
         );
         assert.equal(status, 73);
       } finally {

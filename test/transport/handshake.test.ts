@@ -84,7 +84,7 @@ describe("peer handshake", () => {
     assert.match(refuseWelcome(makeWelcome(ME), 2, PEER, admit)?.message ?? "", /wiped/);
     assert.match(
       refuseWelcome(makeWelcome(ME), 3, PEER, welcome)?.message ?? "",
-      /member 2 answers at the address of member 3/,
+      /member 2 responds at the address of member 3/,
     );
   });
 });

@@ -274,7 +274,7 @@ describe("peer links", () => {
       old.transport.setPeers([present.target]);
       const warned = ({ log }: Node) => log.lines.filter(({ level }) => level === "warn");
       await until("refusals", () => present.meter.counter("peer_links_refused") >= 3);
-      const words = /member 1 can apply cluster level 1, the cluster is at level 2/;
+      const words = /member 1 supports cluster version 1, but the cluster is at version 2/;
       for (const node of [old, present]) {
         assert.equal(warned(node).length, 1);
         assert.match(JSON.stringify(warned(node)), words);
@@ -293,7 +293,7 @@ describe("peer links", () => {
       await until("the refusal", () => a.refused.length > 0);
       assert.deepEqual(a.refused[0], { peer: 2, code: "PERMISSION_DENIED" });
       await until("more refusals", () => b.meter.counter("peer_links_refused") >= 3);
-      const lines = b.log.lines.filter(({ message }) => message === "refused a peer link");
+      const lines = b.log.lines.filter(({ message }) => message === "rejected a peer link");
       assert.equal(lines.length, 1, "said once");
       assert.match(JSON.stringify(lines), /n1.*PERMISSION_DENIED.*wiped/);
     });

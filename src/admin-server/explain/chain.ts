@@ -67,10 +67,10 @@ function fromRecord(world: ExplainWorld, id: number, more: boolean): Step[] {
   const session = world.state.session(id);
   if (session === undefined) return [];
   const steps = [
-    step(0, session.createdMs, `session ${id} was opened; the events from then on are not all kept here`),
+    step(0, session.createdMs, `session ${id} was opened; this node no longer has all events since then`),
   ];
   if (more) return steps;
-  const from = session.previousOwner ? `, before at ${session.previousOwner}` : "";
+  const from = session.previousOwner ? `, previously on ${session.previousOwner}` : "";
   const failover = [...world.state.failovers()].find(
     (record) => record.id !== 0 && record.id === session.failoverId,
   );
@@ -86,7 +86,7 @@ function fromRecord(world: ExplainWorld, id: number, more: boolean): Step[] {
     step(
       session.changedRevision,
       0,
-      `its latest change: owned by ${session.owner} at epoch ${session.epoch}${from}`,
+      `last change: owned by ${session.owner} at epoch ${session.epoch}${from}`,
     ),
   );
   return steps;

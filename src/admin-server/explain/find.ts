@@ -13,7 +13,7 @@ const FOUND_MAX = 6;
 /** The session that an id or a unique prefix of one means. Ids of sessions that are gone have to be complete. */
 export function findSession(state: StateView, text: string): number {
   if (!/^\d{1,15}$/.test(text)) {
-    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is no session id`, {
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is not a session id`, {
       next: "holdfast sessions",
     });
   }
@@ -46,7 +46,7 @@ export async function findHandle(
 ): Promise<string> {
   const prefix = text.toLowerCase().replaceAll("-", "");
   if (!/^[0-9a-f]{1,32}$/.test(prefix)) {
-    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is no handle id`, {
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is not a handle id`, {
       next: "holdfast handles",
     });
   }

@@ -29,8 +29,8 @@ export function explainHandle(world: ExplainWorld, idHex: string): v1.IExplainRe
   chain.push(...steps);
   chain.sort((a, b) => a.revision - b.revision);
   const owner = session?.owner ?? "";
-  const apart = session?.derivedFrom ? `, moved there alone from session ${session.derivedFrom}` : "";
-  const what = `Handle ${shortId(handle.id)} on ${fileName(handle.share, handle.path)}, session ${handle.sessionId} of client ${session?.clientName || "without a name"}, at ${owner}${apart}`;
+  const apart = session?.derivedFrom ? `, moved on its own from session ${session.derivedFrom}` : "";
+  const what = `Handle ${shortId(handle.id)} on ${fileName(handle.share, handle.path)}, session ${handle.sessionId} of client ${session?.clientName || "(unnamed)"}, at ${owner}${apart}`;
   return reply(chain, `${what}: ${text}`, next);
 }
 
@@ -40,7 +40,7 @@ function goneHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {
   if (last === undefined) {
     throw new HoldfastError(
       ErrorCode.UNKNOWN_HANDLE,
-      `there is no handle ${idHex}, and no event of it is kept here`,
+      `there is no handle ${idHex}, and this node has no events for it`,
       { next: "holdfast handles --all" },
     );
   }
@@ -72,7 +72,7 @@ function handleChain(world: ExplainWorld, idHex: string, handle: HandleRecord): 
     (event) => event.kind === EventKind.handleOpened && hex(event.handleId) === idHex,
   );
   if (opened === undefined && handle.state !== v1.HandleState.HANDLE_PENDING)
-    own.unshift(step(0, handle.openedMs, "opened; the events from then on are not all kept here"));
+    own.unshift(step(0, handle.openedMs, "opened; this node no longer has all events since then"));
   const since = num(opened?.revision);
   const ofSession = sessionChain(world, handle.sessionId).filter(
     (each) => each.revision > since && each.revision !== 0,
@@ -93,14 +93,14 @@ function stateOf(world: ExplainWorld, handle: HandleRecord, session: SessionReco
       return pending(world, handle, list);
     case v1.HandleState.HANDLE_CLOSING:
       return {
-        text: "it is closed for everybody, and its file is about to be deleted.",
+        text: "it is closed, and its file is about to be deleted.",
         next: `holdfast explain session ${handle.sessionId}`,
         steps: effectSteps(world, handle),
       };
     case v1.HandleState.HANDLE_CLOSED:
       return {
-        text: `it is closed (${handle.closeReason || "its client closed it"}); what is left is a tombstone that answers a repeated close or create. It holds no lock, no lease and no share mode.`,
-        next: `nothing needs doing; who has the file now: ${list}`,
+        text: `it is closed (${handle.closeReason || "its client closed it"}); only a tombstone remains, for a retried close or create. It holds no lock, lease or share mode.`,
+        next: `no action needed; to see who has the file open: ${list}`,
         steps: [],
       };
     default:
@@ -112,27 +112,28 @@ function pending(world: ExplainWorld, handle: HandleRecord, list: string): Handl
   const call = [...world.state.pending()].find((each) => each.id === handle.pendingId);
   if (handle.pendingId === 0 || call === undefined)
     return {
-      text: "its create waits for its effect on the file system.",
+      text: "its create is waiting for the file system operation.",
       next: `holdfast explain session ${handle.sessionId}`,
       steps: effectSteps(world, handle),
     };
   const since = call.sinceRevision;
-  const steps = [step(since, 0, `call ${call.id} is parked: it waits for ${call.waitsFor}`)];
+  const steps = [step(since, 0, `call ${call.id} is blocked: it waits for ${call.waitsFor}`)];
   const lease = breakingLease(world, handle);
   if (lease === undefined) return { text: `its open waits for ${call.waitsFor}.`, next: list, steps };
   for (const event of world.events)
     if (event.kind === EventKind.leaseBreak && hex(event.leaseBreak?.key) === hex(lease.key))
-      if (num(event.revision) >= since) steps.push(stepOf(event, `its holder is told: ${event.text ?? ""}`));
+      if (num(event.revision) >= since)
+        steps.push(stepOf(event, `its holder was notified: ${event.text ?? ""}`));
   const holder = lease.handles[0];
   const held = holder === undefined ? undefined : world.state.handle(holder);
-  const client = world.state.session(num(held?.sessionId))?.clientName || "without a name";
+  const client = world.state.session(num(held?.sessionId))?.clientName || "(unnamed)";
   const left = lease.breakDeadlineMs - world.nowMs;
   const within =
     lease.breakDeadlineMs === 0
-      ? "as soon as it is back"
-      : `within ${span(left)}, or the lease is taken from it`;
+      ? "as soon as it reconnects"
+      : `within ${span(left)}, or the lease is revoked`;
   return {
-    text: `its open waits for ${call.waitsFor}. Its holder, client ${client}, has to acknowledge ${within}; then the open goes on by itself.`,
+    text: `its open waits for ${call.waitsFor}. Its holder, client ${client}, must acknowledge ${within}; then the open continues.`,
     next: holder === undefined ? list : `holdfast explain handle ${shortId(holder)}`,
     steps,
   };
@@ -155,17 +156,17 @@ function open(world: ExplainWorld, handle: HandleRecord, session: SessionRecord 
   const id = handle.sessionId;
   if (session?.frozenBy || session?.takenOver === true) {
     const { state, next } = sessionState(world, session);
-    return { text: `it is open (${kind}, ${held}). About its session: ${state}`, next, steps: [] };
+    return { text: `it is open (${kind}, ${held}). Its session: ${state}`, next, steps: [] };
   }
   if (handle.connected === true)
     return {
       text: `it is open and in use (${kind}, ${held}).`,
-      next: `nothing needs doing; to move it: holdfast transfer --handle ${shortId(handle.id)} --dry-run`,
+      next: `no action needed; to move it: holdfast transfer --handle ${shortId(handle.id)} --dry-run`,
       steps: [],
     };
   const left = num(handle.deadlineMs) - world.nowMs;
   return {
-    text: `it is open, but its client has not resumed it (${kind}, ${held}); it has ${span(left)} left for that. Until then conflicting opens of the file are refused or wait.`,
+    text: `it is open, but its client has not resumed it (${kind}, ${held}); it has ${span(left)} left to do so. Until then conflicting opens of the file are rejected or wait.`,
     next: `holdfast explain session ${id}`,
     steps: [],
   };

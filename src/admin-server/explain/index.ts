@@ -28,7 +28,7 @@ export async function explain(
     default:
       throw new HoldfastError(
         ErrorCode.INVALID_ARGUMENT,
-        `there is nothing called ${JSON.stringify(request.kind ?? "")} to explain`,
+        `cannot explain ${JSON.stringify(request.kind ?? "")}: unknown kind`,
         { next: "holdfast explain session|handle|node ID, or holdfast explain leader" },
       );
   }

@@ -18,7 +18,7 @@ export class LeaderLog {
   asked(to: string, reason: string): void {
     const target = to === "" ? "" : ` to ${to}`;
     const why = reason === "" ? "" : ` (${reason})`;
-    this.note(() => `asked to move the leadership${target}${why}`);
+    this.note(() => `leadership transfer requested${target}${why}`);
   }
 
   view(): LeadershipView {
@@ -47,7 +47,7 @@ export class LeaderLog {
     // The name is looked up when it is shown: before the first entries are applied no member has one.
     this.note(() =>
       leaderId === 0
-        ? `no leader is known here in term ${term}`
+        ? `no leader is known to this node in term ${term}`
         : `${memberName(this.replica, leaderId)} leads in term ${term}${why}`,
     );
   }

@@ -42,7 +42,7 @@ function nodeChain(world: ExplainWorld, node: NodeRecord): Step[] {
   if (steps.length > 0) return steps;
   const records = [...world.state.failovers()].filter((each) => each.from === name);
   return [
-    step(0, 0, `node ${name} registered; the events from then on are not kept here`),
+    step(0, 0, `node ${name} registered; this node no longer has the events since then`),
     ...records.map((each) => step(each.revision, each.begunMs, failoverText(each))),
   ];
 }
@@ -61,7 +61,7 @@ function withReason(event: v1.IEvent): string {
 }
 
 function failoverText(record: v1.IFailoverRecord): string {
-  const to = record.to?.length ? record.to.join(", ") : "nobody";
+  const to = record.to?.length ? record.to.join(", ") : "no node";
   return `${record.kind} ${num(record.id)}: ${count(num(record.sessions), "session")} with ${count(num(record.handles), "handle")} to ${to}`;
 }
 
@@ -76,16 +76,16 @@ function stateOf(world: ExplainWorld, node: NodeRecord): { text: string; next: s
       failover === undefined
         ? ""
         : failover.to.length
-          ? ` What it owned went to ${failover.to.join(", ")}, after ${span((failover.detectUs + failover.electUs + failover.fenceUs) / 1_000)} to be sure of its death.`
+          ? ` Its sessions moved to ${failover.to.join(", ")}, after ${span((failover.detectUs + failover.electUs + failover.fenceUs) / 1_000)} of fencing.`
           : own.length > 0
-            ? " No other node was up to take what it owned."
+            ? " No other node was up to take over its sessions."
             : "";
     return {
       text: `down${why}; this incarnation will never serve again.${gone}`,
       next:
         own.length > 0
           ? `start any node (holdfast node --config FILE): ${has} waiting for one`
-          : `holdfast node --config FILE on its host; it comes back as another incarnation`,
+          : `holdfast node --config FILE on its host; it rejoins as a new incarnation`,
     };
   }
   if (node.draining === true)
@@ -94,7 +94,7 @@ function stateOf(world: ExplainWorld, node: NodeRecord): { text: string; next: s
       next:
         own.length === 0
           ? `it may be stopped; to use it again: holdfast uncordon ${name}`
-          : `holdfast ops list; to go on with it: holdfast drain ${name}`,
+          : `holdfast ops list; to continue: holdfast drain ${name}`,
     };
   if (node.cordoned === true)
     return {
@@ -105,12 +105,12 @@ function stateOf(world: ExplainWorld, node: NodeRecord): { text: string; next: s
   if (busy.length > 0) {
     const effects = busy.reduce((sum, each) => sum + openEffects(world, each.id).length, 0);
     return {
-      text: `up, with ${has}; ${count(busy.length, "inherited session")} not ready yet, ${count(effects, "effect")} to resolve.`,
+      text: `up, with ${has}; ${count(busy.length, "inherited session")} not ready yet, ${count(effects, "effect")} to recover.`,
       next: `holdfast explain session ${num(busy[0]?.id)}`,
     };
   }
   return {
-    text: `up, with ${has}; it gets its share of new ones.`,
-    next: "nothing needs doing; holdfast nodes compares it with the others",
+    text: `up, with ${has}; it accepts new sessions.`,
+    next: "no action needed; holdfast nodes compares it with the others",
   };
 }

@@ -14,7 +14,7 @@ export function explainSession(world: ExplainWorld, id: number): v1.IExplainRepl
   chain.push(...openEffects(world, id).map(effectStep));
   chain.sort((a, b) => a.revision - b.revision);
   const { state, next } = sessionState(world, session);
-  const where = `Session ${id} of client ${session.clientName || "without a name"} is owned by ${session.owner} at epoch ${session.epoch}`;
+  const where = `Session ${id} of client ${session.clientName || "(unnamed)"} is owned by ${session.owner} at epoch ${session.epoch}`;
   return reply(chain, `${where}${came(session)}, with ${handleCount(world, id)}. ${state}`, next);
 }
 
@@ -23,20 +23,20 @@ function goneSession(world: ExplainWorld, id: number): v1.IExplainReply {
   if (last === undefined) {
     throw new HoldfastError(
       ErrorCode.UNKNOWN_SESSION,
-      `there is no session ${id}, and no event of it is kept here`,
+      `there is no session ${id}, and this node has no events for it`,
       { next: "holdfast sessions" },
     );
   }
   return reply(
     sessionChain(world, id),
-    `Session ${id} is gone since revision ${num(last.revision)}: ${last.text ?? ""}. Its handles went with it; its client has to connect anew.`,
+    `Session ${id} is gone since revision ${num(last.revision)}: ${last.text ?? ""}. Its handles are closed; its client must open a new session.`,
     "holdfast sessions",
   );
 }
 
 const came = (session: SessionRecord): string =>
   session.previousOwner && session.previousOwner !== session.owner
-    ? `, where it came from ${session.previousOwner}`
+    ? `, moved from ${session.previousOwner}`
     : "";
 
 function handleCount(world: ExplainWorld, id: number): string {
@@ -69,14 +69,17 @@ export function sessionState(
   const node = world.state.node(owner);
   if (node?.status !== v1.NodeStatus.NODE_UP)
     return {
-      state: `Its owner is down and no other node could take it: whichever node starts next does.`,
+      state: `Its owner is down and no other node could take it over: the next node that starts will.`,
       next: `start a node (holdfast node --config FILE), then holdfast nodes`,
     };
   if (session.takenOver === true) {
     const effects = openEffects(world, id).length;
-    const why = effects > 0 ? `resolves ${count(effects, "inherited effect")}` : "fences what it inherited";
+    const why =
+      effects > 0
+        ? `recovers ${count(effects, "inherited file system operation")}`
+        : "fences the files it inherited";
     return {
-      state: `${owner} first ${why}; until then calls that change something are answered NOT_READY.`,
+      state: `${owner} first ${why}; until then calls that change something fail with NOT_READY.`,
       next: `holdfast explain node ${owner}`,
     };
   }
@@ -84,12 +87,12 @@ export function sessionState(
     return {
       state:
         left > 0
-          ? `Its client is away and has ${span(left)} left to come back; until then its persistent handles are kept for it.`
-          : "Its client did not come back in time; the leader is about to expire it.",
+          ? `Its client is disconnected and has ${span(left)} left to reconnect; its persistent handles are kept until then.`
+          : "Its client did not reconnect in time; the leader is about to expire it.",
       next: `holdfast handles --session ${id}`,
     };
   return {
     state: "Its client is connected.",
-    next: `nothing needs doing; to move it: holdfast transfer --session ${id} --dry-run`,
+    next: `no action needed; to move it: holdfast transfer --session ${id} --dry-run`,
   };
 }

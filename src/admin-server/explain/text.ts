@@ -41,7 +41,7 @@ function effectText(effect: EffectRecord): string {
 
 /** The step that an effect without an outcome is. */
 export function effectStep(effect: EffectRecord): Step {
-  const text = `effect ${effect.id} was announced and its outcome is not recorded: ${effectText(effect)}, at ${effect.owner}`;
+  const text = `file system operation ${effect.id} has an intent but no outcome yet: ${effectText(effect)}, at ${effect.owner}`;
   return step(effect.begunRevision, 0, text);
 }
 
@@ -53,7 +53,7 @@ export function openEffects(world: ExplainWorld, sessionId: number): EffectRecor
 /** The step in which an operation began, with who asked for it and why, or in which it ended. */
 export function operationStep(event: v1.IEvent): Step {
   const { kind, id, state, requestedBy, reason, error } = event.operation ?? {};
-  const began = `began${requestedBy ? `, asked for by ${requestedBy}` : ""}${reason ? ` (${reason})` : ""}`;
+  const began = `began${requestedBy ? `, requested by ${requestedBy}` : ""}${reason ? ` (${reason})` : ""}`;
   const what = event.kind === EventKind.operationBegun ? began : state;
   return stepOf(event, `${kind} ${id} ${what}${error ? `: ${error}` : ""}`);
 }
@@ -72,7 +72,7 @@ export function reply(chain: readonly Step[], summary: string, next: string): v1
   return {
     steps: [
       first,
-      step(gap.revision, gap.clusterTimeMs, `... ${left + 1} steps up to here are left out: holdfast events`),
+      step(gap.revision, gap.clusterTimeMs, `... ${left + 1} earlier steps are omitted: holdfast events`),
       ...kept,
     ],
     summary,

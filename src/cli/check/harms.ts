@@ -19,7 +19,7 @@ const OVER_WITHIN_MS = 30_000;
 export interface Harm {
   readonly name: string;
   /** In words, for who has to agree to it. */
-  readonly how: "planned" | "with kill -9" | "stopped in order";
+  readonly how: "planned" | "with kill -9" | "stopped gracefully";
   /** It ends a process: wants every node well before it. */
   readonly kills: boolean;
   run(session: Session): Promise<void>;
@@ -103,7 +103,7 @@ export const killBoth = (context: CliContext, data: string): Harm => ({
 /** What a service manager does to restart the node that owns the session. */
 export const restartOwner = (data: string): Harm => ({
   name: "restart owner",
-  how: "stopped in order",
+  how: "stopped gracefully",
   kills: true,
   run: (session) => endOwner(data, session, "SIGTERM"),
 });
@@ -119,14 +119,14 @@ async function endOwner(data: string, session: Session, signal: NodeJS.Signals):
 async function leaderName(context: CliContext): Promise<string> {
   const leader = await leaderOf(within(context, 500));
   if (leader !== undefined) return leader;
-  throw new HoldfastError(ErrorCode.NO_QUORUM, "no node leads", { next: "holdfast status" });
+  throw new HoldfastError(ErrorCode.NO_QUORUM, "there is no leader", { next: "holdfast status" });
 }
 
 /** The pid of a node of this host. Refuses one that runs something else: the file may be older than its process. */
 export function nodePid(data: string, node: string): number {
   const file = join(data, node, "pid");
   const next =
-    "name the folder of `holdfast up` with --data; nodes of other hosts cannot be killed from here";
+    "name the directory of `holdfast up` with --data; nodes on other hosts cannot be killed from here";
   let pid: number;
   let line: string;
   try {
@@ -135,7 +135,7 @@ export function nodePid(data: string, node: string): number {
   } catch (error) {
     throw new HoldfastError(
       ErrorCode.PRECONDITION_FAILED,
-      `${file} does not lead to the process of ${node}: ${(error as Error).message}`,
+      `${file} does not name the process of ${node}: ${(error as Error).message}`,
       { next, cause: error },
     );
   }
@@ -143,7 +143,7 @@ export function nodePid(data: string, node: string): number {
   if (!Number.isInteger(pid) || pid <= 1 || !line.includes(" node ") || !line.includes(folder))
     throw new HoldfastError(
       ErrorCode.PRECONDITION_FAILED,
-      `process ${pid} of ${file} is no node with its folder at ${folder}`,
+      `process ${pid} of ${file} is not a node with its data directory at ${folder}`,
       { next },
     );
   return pid;

@@ -127,7 +127,7 @@ export class Probe {
     const bytes = await this.handle.read(0, CONTENT.length, options);
     answered();
     if (!Buffer.from(bytes).equals(CONTENT))
-      throw new HoldfastError(ErrorCode.INTERNAL, "the probe file does not read as it was written", {
+      throw new HoldfastError(ErrorCode.INTERNAL, "the probe file's content differs from what was written", {
         next: "keep the logs of all nodes",
       });
     await this.handle.unlock(RANGE, options);

@@ -16,7 +16,11 @@ export async function pollUntil<T>(
       .catch(() => undefined);
     if (value !== undefined) return value;
     if (performance.now() > deadline)
-      throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `not within ${withinMs} ms: ${what}`, { next });
+      throw new HoldfastError(
+        ErrorCode.DEADLINE_EXCEEDED,
+        `timed out after ${withinMs} ms waiting until ${what}`,
+        { next },
+      );
     await sleep(everyMs);
   }
 }

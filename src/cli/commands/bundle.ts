@@ -30,7 +30,7 @@ export async function debugBundle(
       ErrorCode.STORAGE_FAILED,
       `${file} cannot be written: ${(error as Error).message}`,
       {
-        next: "give another place",
+        next: "give another path",
       },
     );
   } finally {
@@ -44,6 +44,6 @@ export async function debugBundle(
     `${file}: ${files.length} files, ${size(bytes)}. No keys, tokens or file contents; names of clients, hosts and files`,
   );
   if (host.length === 0)
-    context.say("without logs. Next: the same on each host with --config /etc/holdfast/node.yaml");
+    context.say("logs are not included. Next: run this on each host with --config /etc/holdfast/node.yaml");
   return EXIT.ok;
 }

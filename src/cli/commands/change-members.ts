@@ -23,8 +23,8 @@ export async function addMember(context: CliContext, name: string, where: NewMem
   if (where.id < 1 || where.id > limits.raftIdMax)
     throw new HoldfastError(
       ErrorCode.INVALID_ARGUMENT,
-      `--id ${where.id} is no number of a member: they go from 1 to ${limits.raftIdMax}`,
-      { next: "holdfast members, and take a number that was never used" },
+      `--id ${where.id} is not a member id: ids range from 1 to ${limits.raftIdMax}`,
+      { next: "holdfast members, and choose an id that was never used" },
     );
   const member = {
     raftId: where.id,
@@ -54,28 +54,28 @@ export async function updateMember(
   const reached = await reach(context);
   await change(reached.context, "update", { name, grpcAddress: grpc ?? "", httpAddress: http ?? "" });
   const next = `write the new address into the configuration of ${name}, and start it there`;
-  return said(reached, name, `is looked for at ${grpc ?? http}`, next);
+  return said(reached, name, `now has the address ${grpc ?? http}`, next);
 }
 
 /** `holdfast members promote`: gives a member that has caught up a vote. */
 export async function promoteMember(context: CliContext, name: string): Promise<number> {
   const reached = await reach(context);
   await change(reached.context, "promote", await byName(reached.context, name));
-  return said(reached, name, "votes now", "");
+  return said(reached, name, "is now a voter", "");
 }
 
 /** `holdfast members demote`: takes a member's vote away; it goes on following. */
 export async function demoteMember(context: CliContext, name: string): Promise<number> {
   const reached = await reach(context);
   await change(reached.context, "demote", await byName(reached.context, name));
-  return said(reached, name, "has no vote any more", "");
+  return said(reached, name, "is now a learner", "");
 }
 
 /** `holdfast members remove`: refused when those who remain would have no majority alive. */
 export async function removeMember(context: CliContext, name: string): Promise<number> {
   const reached = await reach(context);
   await change(reached.context, "remove", await byName(reached.context, name));
-  return said(reached, name, "removed", "stop it; its data folder is of no use to the cluster any more");
+  return said(reached, name, "removed", "stop it; the cluster no longer needs its data directory");
 }
 
 async function change(context: CliContext, action: string, member: v1.IMemberRecord): Promise<void> {

@@ -19,7 +19,7 @@ export async function checkHost(context: CliContext, options: { readonly config:
   // What root makes in the folders the node could not use afterwards, and what root may do it may not.
   if (owner !== null)
     throw usageError(
-      `${config.data} belongs to ${owner}, and this is root`,
+      `${config.data} belongs to ${owner}, but this command runs as root`,
       `sudo -u ${owner} holdfast check host --config ${options.config}`,
     );
   const rows = await host.checkHost(config);

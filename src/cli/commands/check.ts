@@ -59,11 +59,11 @@ const COLUMNS: readonly Column<Row>[] = [
 export async function checkFailover(context: CliContext, options: CheckOptions): Promise<number> {
   const budgetMs = parseDuration(options.budget, "--budget");
   if (options.runs < 1 || options.runs > RUNS_MAX)
-    throw usageError(`--runs ${options.runs} is out of bounds`, `write --runs 1 to --runs ${RUNS_MAX}`);
+    throw usageError(`--runs ${options.runs} is out of range`, `write --runs 1 to --runs ${RUNS_MAX}`);
   const { inFlight } = options;
   if (inFlight < 1 || inFlight > IN_FLIGHT_MAX)
     throw usageError(
-      `--in-flight ${inFlight} is out of bounds`,
+      `--in-flight ${inFlight} is out of range`,
       `write --in-flight 1 to --in-flight ${IN_FLIGHT_MAX}`,
     );
   const harms = harmsOf(context, options);
@@ -112,8 +112,8 @@ function harmsOf(context: CliContext, options: CheckOptions): Harm[] {
   if (!leader && !owner && !restart) return harms;
   if (options.data === undefined)
     throw usageError(
-      "--kill-leader, --kill-owner and --restart-owner end processes of this host by their pid files and want --data",
-      "add --data FOLDER, the folder of `holdfast up`",
+      "--kill-leader, --kill-owner and --restart-owner stop local processes by their pid files and require --data",
+      "add --data DIRECTORY, the directory of `holdfast up`",
     );
   if (leader) harms.push(killLeader(context, options.data));
   if (owner) harms.push(killOwner(options.data));
@@ -168,9 +168,9 @@ function summed(what: string, pauses: readonly number[], budgetMs: number, withi
 /** A second node must not be killed while the first is away: that would take the quorum, not measure a failover. */
 async function allWell(context: CliContext): Promise<void> {
   await pollUntil(
-    "every node is well, before one is killed",
+    "every node is healthy, before one is killed",
     WELL_WITHIN_MS,
-    "start what is down (holdfast up --restart does so by itself), see holdfast status",
+    "start the nodes that are down (holdfast up --restart does so automatically), see holdfast status",
     async () => {
       const rows = await collectStatus(context);
       return rows.every((row) => row.error === null && row.health === "ok") ? true : undefined;

@@ -43,7 +43,7 @@ export async function consoleOnLoopback(context: CliContext, port: number): Prom
 export async function openConsole(context: CliContext, port: number, browser: boolean): Promise<number> {
   const page = await consoleOnLoopback(context, port);
   context.out(page.address);
-  context.say("Open this address in a browser on this host. Ctrl-C ends it.");
+  context.say("Open this address in a browser on this host. Ctrl-C stops the console.");
   if (browser) open(page.address);
   await new Promise<void>((resolve) => {
     process.once("SIGINT", resolve);

@@ -11,7 +11,7 @@ import { failovers } from "./failovers.js";
 /** `holdfast demo`: a failover story on real files and processes. Non-zero when any claim in it is false. */
 export async function demo(context: CliContext): Promise<number> {
   const claims = new Claims((line) => context.out(line));
-  claims.tell("starting three nodes in a temporary folder");
+  claims.tell("starting three nodes in a temporary directory");
   const cluster = await DemoCluster.start(context);
   const interrupted = () => void cluster.destroy().finally(() => process.exit(130));
   process.once("SIGINT", interrupted);
@@ -21,9 +21,9 @@ export async function demo(context: CliContext): Promise<number> {
       pauses = await playStory(cluster, claims);
     } catch (thrown) {
       const error = HoldfastError.from(thrown);
-      claims.check("the story is played to its end", false, `${error.codeName}: ${error.message}`);
+      claims.check("the demonstration runs to its end", false, `${error.codeName}: ${error.message}`);
     }
-    context.out("\nAs the client lived it:");
+    context.out("\nAs the client saw it:");
     context.out(
       renderTable<Pause>(
         [

@@ -75,9 +75,10 @@ export async function events(context: CliContext, options: EventOptions): Promis
     extra: { resumeRevision: resume, compacted, clusterTimeMs: nowMs },
     empty: nothing(options.kinds),
   });
-  if (compacted) context.say("older events than these are no longer kept");
-  if (kinds === NOTABLE_KINDS) context.say("opens, closes and the like are left out; --all shows every kind");
-  context.say(`go on from here with --since ${resume}`);
+  if (compacted) context.say("older events are no longer kept");
+  if (kinds === NOTABLE_KINDS)
+    context.say("opens, closes and similar events are hidden; --all shows every kind");
+  context.say(`continue with --since ${resume}`);
   return EXIT.ok;
 }
 
@@ -94,14 +95,14 @@ function follow(
   resume: number,
 ): Promise<number> {
   const follower = new Follower(request, (row) => printOne(context, row));
-  context.say("following; Ctrl-C ends it");
+  context.say("following; Ctrl-C stops");
   for (const row of rows) follower.offer(row);
   // A silent node may have noted something meanwhile, under a revision that the others had passed.
   const unheard = request.fromRevision ? request.fromRevision : resume;
   for (const each of told) void follower.follow(each, "value" in each ? each.value.resume : unheard);
   return new Promise((resolve) => {
     process.once("SIGINT", () => {
-      context.say(`go on from here with --since ${follower.stop()}`);
+      context.say(`continue with --since ${follower.stop()}`);
       resolve(EXIT.ok);
     });
   });

@@ -18,9 +18,9 @@ export async function explain(context: CliContext, what: string, id: string | un
     return explainCode(context, what);
   }
   if (what !== "leader" && id === undefined)
-    throw usageError(`explain ${what} wants to know which`, `holdfast ${what}s`);
+    throw usageError(`explain ${what} requires an id`, `holdfast ${what}s`);
   if (what === "leader" && id !== undefined)
-    throw usageError(`there is one leader, and "${id}" names none`, "holdfast explain leader");
+    throw usageError(`explain leader takes no id, but got "${id}"`, "holdfast explain leader");
   // Only the leader knows why it stood for election.
   const cluster = what === "leader" ? { ...context, endpoints: await leaderFirst(context) } : context;
   const reply = await askAny(cluster, "Explain", { kind: what, id: id ?? "", stale: context.stale });

@@ -8,19 +8,23 @@ import { type Column, figure, isForPrograms, printListing } from "../output.js";
 
 /** A phase of a failover, in the order of time, and what it covers. */
 const PHASES = [
-  { key: "detectMs", name: "detect", what: "last sign of life until the node's lease was over" },
-  { key: "electMs", name: "elect", what: "of that time, what there was no leader" },
+  { key: "detectMs", name: "detect", what: "from the last heartbeat until the node's lease expired" },
+  { key: "electMs", name: "elect", what: "the part of that time without a leader" },
   {
     key: "fenceMs",
     name: "fence",
-    what: "margin, request to stop, and the fence; of a planned move: freeze until nothing ran any more",
+    what: "lease margin, stop request and fence; in a planned move, from the freeze until no call was in flight",
   },
-  { key: "reassignMs", name: "reassign", what: "the new owner: proposed until applied" },
-  { key: "reclaimMs", name: "reclaim", what: "applied until the client's first answer from the new owner" },
+  { key: "reassignMs", name: "reassign", what: "from proposing the new owner until it was applied" },
+  {
+    key: "reclaimMs",
+    name: "reclaim",
+    what: "from then until the client's first response from the new owner",
+  },
   {
     key: "betweenMs",
     name: "between",
-    what: "on the way from one process to another: what none of them measured",
+    what: "transit between processes, which none of them measured",
   },
 ] as const;
 
@@ -41,7 +45,7 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
     }),
   ),
   { title: "PAUSE", right: true, show: (row) => fineDuration(row.pauseMs) },
-  { title: "CLIENT SAW", right: true, wide: true, show: (row) => figure(row.clientGapMs, fineDuration) },
+  { title: "CLIENT PAUSE", right: true, wide: true, show: (row) => figure(row.clientGapMs, fineDuration) },
   { title: "SESSIONS", right: true, show: (row) => row.sessions },
   { title: "HANDLES", right: true, wide: true, show: (row) => row.handles },
   { title: "BACK", right: true, wide: true, show: (row) => row.back },
@@ -100,7 +104,7 @@ export function toRow(record: Decoded<v1.IFailoverRecord>) {
 /** `holdfast failovers [list | show ID]`. */
 export async function failovers(context: CliContext, id = ""): Promise<number> {
   if (id !== "" && !/^\d{1,15}$/.test(id))
-    throw usageError(`${id} is no failover's id`, "holdfast failovers");
+    throw usageError(`${id} is not a failover id`, "holdfast failovers");
   const reply = await askAny(context, "ListFailovers", { stale: context.stale, id });
   const rows = reply.failovers.map(toRow);
   const [only] = rows;
@@ -122,17 +126,17 @@ export async function failovers(context: CliContext, id = ""): Promise<number> {
 function story(row: FailoverRow): string {
   const line = (name: string, value: string, what = "") =>
     `  ${name.padEnd(10)}${value.padStart(11)}${what === "" ? "" : `   ${what}`}`;
-  const idle = row.idle === 0 ? "" : `${row.idle} had no durable handle to come back for, `;
-  const counts = `${row.back} came back, ${row.movedOn} moved on, ${idle}${row.lost} did not come, ${row.awaited} are waited for`;
+  const idle = row.idle === 0 ? "" : `${row.idle} had no durable handle to reclaim, `;
+  const counts = `${row.back} reconnected, ${row.movedOn} moved again, ${idle}${row.lost} did not reconnect, ${row.awaited} are awaited`;
   const operation = row.operation === "" ? "" : `, operation ${row.operation}`;
   return [
     `${row.kind} ${row.id} (${row.cause}${operation})${row.when === "" ? "" : `, ${row.when}`}`,
-    `${row.sessions} sessions with ${row.handles} handles, from ${row.from || "nobody"} to ${row.to.join(", ") || "nobody"}; ${counts}`,
+    `${row.sessions} sessions with ${row.handles} handles, from ${row.from || "no node"} to ${row.to.join(", ") || "no node"}; ${counts}`,
     ...(row.reason === "" ? [] : [`Reason: ${row.reason}`]),
     "",
     ...PHASES.map(({ key, name, what }) => line(name, precise(row[key]), what)),
     line("together", precise(row.pauseMs), pauseOf(row)),
-    line("client saw", row.clientGapMs === null ? "-" : precise(row.clientGapMs), reportedBy(row)),
+    line("client pause", row.clientGapMs === null ? "-" : precise(row.clientGapMs), reportedBy(row)),
   ].join("\n");
 }
 
@@ -141,12 +145,12 @@ function precise(ms: number): string {
 }
 
 function pauseOf(row: FailoverRow): string {
-  if (row.slowestSession === "") return "until the takeover: no client was back yet";
+  if (row.slowestSession === "") return "until the takeover: no client had reconnected yet";
   return `of session ${row.slowestSession}, which waited longest of ${row.measured} measured`;
 }
 
 function reportedBy(row: FailoverRow): string {
   return row.clientGapMs === null
-    ? "no client has said how long it waited"
+    ? "no client has reported its pause"
     : "the longest, by the client's own clock";
 }

@@ -35,8 +35,8 @@ export async function lockAndRun(
     throw usageError(`lock ${name}: there is no command to run`, `write holdfast lock ${name} -- COMMAND`);
   const lifeMs = parseDuration(options.life, "--life");
   if (lifeMs < LIFE_MS_MIN || lifeMs > LIFE_MS_MAX)
-    throw usageError(`--life ${options.life} is not from 5s to 5m`, "write --life 30s");
-  const slow = setTimeout(() => context.say("the cluster has not answered yet: waiting"), SLOW_MS);
+    throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");
+  const slow = setTimeout(() => context.say("the cluster has not responded yet: waiting"), SLOW_MS);
   const session = await openSession(context, {
     // Without its arguments, which may be passwords: everybody sees this name, and it goes into bundles.
     clientName: `${hostname()}, pid ${process.pid}: ${command[0]}`.slice(0, 100),
@@ -73,7 +73,7 @@ async function acquire(
   });
   const deadlineMs = patience(options.wait);
   const timer = setTimeout(() => {
-    if (deadlineMs > TELL_MS) context.say(`${name} is held by somebody else: waiting. See holdfast locks`);
+    if (deadlineMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
   }, TELL_MS);
   try {
     const { token } = await handle.lock(
@@ -98,17 +98,21 @@ function patience(wait: string | undefined): number {
 }
 
 function taken(name: string): HoldfastError {
-  return new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `${name} is held by somebody else; nothing was run`, {
-    next: "holdfast locks shows who it is",
-  });
+  return new HoldfastError(
+    ErrorCode.DEADLINE_EXCEEDED,
+    `${name} is held by another client; nothing was run`,
+    {
+      next: "holdfast locks shows the holder",
+    },
+  );
 }
 
 async function fileOf(session: Session, name: string, share = session.shares.toSorted()[0]): Promise<string> {
   if (/^[^:/]+:/.test(name)) return name;
   if (name.includes("/"))
-    throw usageError(`${name} is no name of a lock`, "leave the slashes away, or name a file: share:/path");
+    throw usageError(`${name} is not a valid lock name`, "omit the slashes, or name a file: share:/path");
   if (share === undefined)
-    throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, "the cluster has no share, in which locks are files", {
+    throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, "the cluster has no share to hold the lock file", {
       next: "add one to the configuration of all nodes",
     });
   await session.mkdir(`${share}:/${FOLDER}`).catch((error: HoldfastError) => {
@@ -142,7 +146,7 @@ async function run(
   }
   if (lost === "") return ending.code;
   context.say(
-    `holdfast: lock ${name} was lost, and ${command[0]} ended: ${lost}. Next: look how far it came`,
+    `holdfast: lock ${name} was lost, and ${command[0]} was terminated: ${lost}. Next: check how far it got`,
   );
   return EXIT.unavailable;
 }

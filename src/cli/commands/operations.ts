@@ -123,7 +123,7 @@ export function showOperation(context: CliContext, record: Decoded<v1.IOperation
   const { state, moved } = operation;
   if (state === "running") {
     context.say(
-      `operation ${record.id} is under way, ${moved} of ${count} moved. Next: holdfast ops wait ${record.id}`,
+      `operation ${record.id} is in progress, ${moved} of ${count} moved. Next: holdfast ops wait ${record.id}`,
     );
     return EXIT.ok;
   }
@@ -137,8 +137,8 @@ function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, count: n
   const from = [...new Set(record.items.map((item) => item.from))].join(", ");
   const next =
     record.kind === "drain"
-      ? `holdfast drain ${from} goes on with what is left there, holdfast uncordon ${from} gives it up`
-      : "holdfast sessions shows where they are; the same transfer again moves what is left";
+      ? `holdfast drain ${from} moves the rest, holdfast uncordon ${from} abandons the drain`
+      : "holdfast sessions shows where they are; repeat the transfer to move the rest";
   return `${left} of ${count} were not moved from ${from}. Next: ${next}`;
 }
 
@@ -147,7 +147,7 @@ export async function waitForOperation(context: CliContext, id: string): Promise
   const deadline = Date.now() + context.fileTimeoutMs;
   let endedAt: number | null = null;
   const interrupted = () => {
-    context.say(`operation ${id} goes on. Next: holdfast ops wait ${id}`);
+    context.say(`operation ${id} continues. Next: holdfast ops wait ${id}`);
     process.exit(130);
   };
   process.once("SIGINT", interrupted);
@@ -159,7 +159,7 @@ export async function waitForOperation(context: CliContext, id: string): Promise
         const heard = record.items.every((item) => item.state !== "moved" || isMeasured(item));
         if (heard || Date.now() - endedAt >= MEASURED_WITHIN_MS) return showOperation(context, record);
       } else if (Date.now() >= deadline) {
-        throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `operation ${id} is still under way`, {
+        throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `operation ${id} is still in progress`, {
           next: `holdfast ops wait ${id}, or holdfast ops cancel ${id}`,
         });
       }

@@ -32,13 +32,13 @@ export async function recover(
   try {
     const others = await mustBeLost(config, survivor);
     context.say(whatIsLeft(config, survivor, others));
-    await consent(`Go on with ${config.name} alone?`, options.yes ?? false);
+    await consent(`Continue with ${config.name} as the only member?`, options.yes ?? false);
     await survivor.begin();
     begun = true;
   } finally {
     if (!begun) await survivor.close();
   }
-  const next = `start ${config.name}; then add others, each with an empty data folder and a number that was never used: holdfast members add NAME --id N --grpc HOST:PORT --http HOST:PORT`;
+  const next = `start ${config.name}; then add other members, each with an empty data directory and an id that was never used: holdfast members add NAME --id N --grpc HOST:PORT --http HOST:PORT`;
   printAnswer(
     context,
     {
@@ -48,7 +48,7 @@ export async function recover(
       ...survivor.counts,
       next,
     },
-    `${config.name} is cluster ${config.cluster.id} now. Next: ${next}`,
+    `${config.name} is now the only member of cluster ${config.cluster.id}. Next: ${next}`,
   );
   return EXIT.ok;
 }
@@ -72,12 +72,12 @@ async function mustBeLost(config: NodeConfig, survivor: Survivor): Promise<strin
     if (leader)
       throw new HoldfastError(
         ErrorCode.PRECONDITION_FAILED,
-        `${name} answers and follows ${leader}: the cluster lives`,
+        `${name} responds and follows ${leader}: the cluster has a quorum`,
         {
           next: `start ${config.name} as it is`,
         },
       );
-    return `${name}: answers, has revision ${commit}, and knows no leader; if it has more than this one, recover that one instead`;
+    return `${name}: responds, has revision ${commit}, and knows no leader; if its revision is higher than this node's, recover that node instead`;
   });
 }
 
@@ -87,8 +87,8 @@ function whatIsLeft(config: NodeConfig, survivor: Survivor, others: readonly str
   return [
     `${config.name} has cluster ${config.cluster.id} up to revision ${revision} of term ${term}, written ${time(writtenMs)}:`,
     `  ${counted(sessions, handles, locks, keys)}`,
-    "What the others answered after that is missing here: opens, locks and keys. Files are as they were left on the shares.",
+    "Opens, locks and keys that the other members acknowledged after that are lost. Files on the shares are not changed.",
     ...others,
-    "They are shut out for good, with the data that they have: make sure that they are off.",
+    "The other members are permanently excluded, with their data: make sure that they are stopped.",
   ].join("\n");
 }

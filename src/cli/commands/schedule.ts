@@ -53,7 +53,7 @@ export async function pauseTakeovers(context: CliContext, duration: string, reas
   printAnswer(
     context,
     { kind: "Pause", forMs, until, reason },
-    `no takeovers until ${until}: sessions of a node that is away wait for it. Next: holdfast resume, when the work is done`,
+    `failovers are paused until ${until}: the sessions of a node that is down wait for it. Next: holdfast resume, when the work is done`,
   );
   return EXIT.ok;
 }
@@ -61,7 +61,7 @@ export async function pauseTakeovers(context: CliContext, duration: string, reas
 /** `holdfast resume`: ends it before its time. */
 export async function resumeTakeovers(context: CliContext): Promise<number> {
   await askInTurn(context, "PauseTakeovers", { requestedBy: requestedBy() });
-  printAnswer(context, { kind: "Resume" }, "takeovers go on");
+  printAnswer(context, { kind: "Resume" }, "failovers are resumed");
   return EXIT.ok;
 }
 

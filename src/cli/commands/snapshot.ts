@@ -69,7 +69,7 @@ export async function snapshotStatus(context: CliContext, file: string): Promise
       keys,
     },
     [
-      `${file} is whole: ${size(bytes)}, checksum right, loads`,
+      `${file} is valid: ${size(bytes)}, checksum matches, loads`,
       `cluster ${cluster} at revision ${revision}, taken ${takenAt} from ${node}`,
       counted(sessions, handles, locks, keys),
     ].join("\n"),
@@ -102,12 +102,12 @@ export async function restoreSnapshot(
         config.shares.map(({ name, path }) => `${name} (${path})`),
       ),
     );
-    await consent("Is the former cluster stopped for good?", options.yes ?? false);
+    await consent("Is the original cluster permanently stopped?", options.yes ?? false);
   }
   const restored = await inOurWords(() => restore.restoreSnapshot(snapshot, config, options.beside ?? false));
   const { sessions, handles, locks, keys } = restored.counts;
   const others = config.cluster.members.filter(({ name }) => name !== config.name).map(({ name }) => name);
-  const next = `start ${config.name}${others.length === 0 ? "" : `, and ${others.join(" and ")} with empty data folders: they get the state from it`}`;
+  const next = `start ${config.name}${others.length === 0 ? "" : `, and ${others.join(" and ")} with empty data directories: they get the state from it`}`;
   const cluster = config.cluster.id;
   printAnswer(
     context,
@@ -130,7 +130,7 @@ export async function restoreSnapshot(
 
 function sharesQuestion({ head }: SnapshotFile, shares: readonly string[]): string {
   const theirs = shares.length === 0 ? "" : ` takes over the shares ${shares.join(", ")}, and`;
-  return `The restored cluster${theirs} shuts out members of ${head.clusterId} that still run or come back.`;
+  return `The restored cluster${theirs} excludes members of ${head.clusterId} that still run or restart.`;
 }
 
 /** What a state holds, in words. */

@@ -77,7 +77,7 @@ export async function status(context: CliContext): Promise<number> {
   const pause = rows.find((row) => row.pause !== null)?.pause ?? null;
   if (pause !== null)
     context.say(
-      `no takeovers for ${duration(pause.leftMs)} more (${[pause.requestedBy, pause.reason].filter(Boolean).join(": ")}). Next: holdfast resume`,
+      `failovers are paused for ${duration(pause.leftMs)} more (${[pause.requestedBy, pause.reason].filter(Boolean).join(": ")}). Next: holdfast resume`,
     );
   const mixed = upgradeUnderWay(rows, level ?? 1);
   if (mixed !== null) context.say(mixed);
@@ -86,12 +86,12 @@ export async function status(context: CliContext): Promise<number> {
   if (open !== null) context.say(open);
   if (nowhere.length > 0)
     context.say(
-      `nobody answers at ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
+      `no response from ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
     );
   if (!quorum) {
     if (rows.every((row) => row.error !== null)) {
       context.say(
-        "no node answers. Next: start the cluster (holdfast up), or name its nodes with --endpoints host:port,host:port",
+        "no node responds. Next: start the cluster (holdfast up), or name its nodes with --endpoints host:port,host:port",
       );
       return EXIT.unavailable;
     }
@@ -116,17 +116,17 @@ function upgradeUnderWay(rows: readonly StatusRow[], level: number): string | nu
   const newest = Math.max(...rows.map((row) => row.level ?? 0));
   const older = rows.filter((row) => row.level !== null && row.level < newest).map((row) => row.node);
   if (older.length === 0) return null;
-  return `an upgrade is under way: the cluster stays at level ${level} until ${older.join(", ")} can do more. Next: upgrade ${older.join(", ")}`;
+  return `a rolling upgrade is in progress: the cluster version stays at ${level} until ${older.join(", ")} can run a newer one. Next: upgrade ${older.join(", ")}`;
 }
 
 /** Says so when a person may log in, or use a share, at one node and be refused at the next, as after a failover; null when not. */
 export function usersDiffer(rows: readonly StatusRow[]): string | null {
   const files = groupsBy(rows, "usersDigest");
   if (files !== null)
-    return `the users files of the nodes differ (${files}): people may be refused after a failover. Next: copy one file to every node`;
+    return `the users files of the nodes differ (${files}): users may be rejected after a failover. Next: copy one file to every node`;
   const rights = groupsBy(rows, "rightsDigest");
   if (rights === null) return null;
-  return `users and writers of shares differ between nodes (${rights}): each judges by its own. Next: make the configurations the same`;
+  return `users and writers of shares differ between nodes (${rights}): each node enforces its own. Next: make the configurations the same`;
 }
 
 /** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. Null: it does, or nobody has a password. */
@@ -134,7 +134,7 @@ export function openToAnybody(rows: readonly StatusRow[]): string | null {
   const open = rows.filter((row) => row.error === null && row.certificateDaysLeft === null);
   if (open.length === 0 || !rows.some((row) => row.hasUsers)) return null;
   const nodes = open.map((row) => row.node).join(", ");
-  return `warning: gRPC asks for no password: anybody who reaches ${nodes} can administer the cluster and use the shares without \`users\`. Next: set tls`;
+  return `warning: gRPC is unauthenticated: any client that reaches ${nodes} can administer the cluster and use the shares without \`users\`. Next: set tls`;
 }
 
 /** Nodes by what they say of something that should be the same everywhere; null when it is. */
@@ -155,7 +155,7 @@ function markStrangers(rows: readonly StatusRow[]): void {
   for (const row of rows) {
     if (row.clusterUid === "") continue;
     row.errors = [
-      `in cluster ${row.clusterId} (${row.clusterUid.slice(0, 8)}): not all these nodes are of one`,
+      `in cluster ${row.clusterId} (${row.clusterUid.slice(0, 8)}): these nodes belong to different clusters`,
       ...row.errors,
     ];
     row.health = "degraded";

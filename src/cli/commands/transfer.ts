@@ -35,7 +35,7 @@ export async function transfer(
 ): Promise<number> {
   if (options.force === true && options.reason === "") {
     throw usageError(
-      "--force goes past an owner that does not answer and wants a reason",
+      "--force overrides an owner that does not respond, and requires a reason",
       'add --reason "..."',
     );
   }
@@ -66,7 +66,8 @@ export async function transfer(
 }
 
 function epoch(text = "0"): number {
-  if (!/^\d{1,15}$/.test(text)) throw usageError(`--expect-epoch ${text} is no number`, "holdfast sessions");
+  if (!/^\d{1,15}$/.test(text))
+    throw usageError(`--expect-epoch ${text} is not a number`, "holdfast sessions");
   return Number(text);
 }
 
@@ -110,8 +111,8 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
     for (const note of plan.notes) context.out(`note: ${note}`);
     const freeze = plan.expectedFreezeMs
       ? duration(plan.expectedFreezeMs)
-      : "not known, no move was measured yet";
-    context.out(`\nexpected freeze a session: ${freeze}`);
+      : "unknown, no transfer has been measured yet";
+    context.out(`\nexpected freeze per session: ${freeze}`);
     if (request.force) context.out(`expected wait for owners: at most ${duration(plan.expectedWaitMs)}`);
     context.out(`plan ${plan.hash}`);
   }

@@ -30,7 +30,7 @@ export function editUsersFile(
 ): void {
   const there = existsSync(file);
   if (!there && !mayMake)
-    throw usageError(`users file ${file} is not there`, `holdfast users passwd NAME --users ${file}`);
+    throw usageError(`users file ${file} does not exist`, `holdfast users passwd NAME --users ${file}`);
   // What a link leads to is changed, not the link.
   const target = there ? realpathSync(file) : file;
   const fresh = `${target}.new`;
@@ -61,8 +61,8 @@ export function editUsersFile(
   }
 }
 
-const HEAD = `# People who use shares over SMB and WebDAV: name:NT hash or *:password hash or *[:principal]
-# What stands here is as good as their passwords. Written by holdfast users; the same on every node.
+const HEAD = `# Users of SMB and WebDAV: name:NT hash or *:password hash or *[:principal]
+# These hashes are equivalent to passwords. Written by holdfast users; keep it the same on every node.
 `;
 
 function create(fresh: string, file: string): number {
@@ -76,7 +76,7 @@ function create(fresh: string, file: string): number {
       });
     throw usageError(
       `users file ${file} cannot be written: ${error.message}`,
-      "name one in a folder that is there and yours",
+      "name a file in an existing directory that you can write to",
     );
   }
 }

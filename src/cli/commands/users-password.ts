@@ -22,7 +22,7 @@ export async function newPassword(name: string): Promise<string> {
     try {
       return await terminal.question("", { signal: stop.signal });
     } catch {
-      throw new HoldfastError(ErrorCode.CANCELLED, `${name} keeps the password of before`, {
+      throw new HoldfastError(ErrorCode.CANCELLED, `the password of ${name} is unchanged`, {
         next: "run the command again to change it",
       });
     } finally {
@@ -31,7 +31,7 @@ export async function newPassword(name: string): Promise<string> {
   };
   try {
     const first = checked(await ask(`New password for ${name}: `), "type one");
-    if ((await ask("Once more: ")) === first) return first;
+    if ((await ask("Retype it: ")) === first) return first;
   } finally {
     terminal.close();
   }
@@ -39,7 +39,7 @@ export async function newPassword(name: string): Promise<string> {
 }
 
 function checked(password: string, next: string): string {
-  if (password === "") throw usageError("an empty password is none", next);
+  if (password === "") throw usageError("the password is empty", next);
   if (password.length > LENGTH_MAX)
     throw usageError(`the password has more than ${LENGTH_MAX} characters`, "choose a shorter one");
   return password;

@@ -92,7 +92,7 @@ async function freeBasePort(): Promise<number> {
     const free = await Promise.all(wanted.map(isFree));
     if (free.every(Boolean)) return base;
   }
-  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, "no six free ports on this host", {
+  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, "six free ports were not found on this host", {
     next: "ss -ltn",
   });
 }

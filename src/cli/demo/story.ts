@@ -47,10 +47,10 @@ export async function playStory(cluster: DemoCluster, claims: Claims): Promise<P
     await writeMore(hero);
 
     const first = await survive(cluster, claims, hero, session.owner, "owner of the file");
-    claims.tell(`${first.killed} is started again`);
+    claims.tell(`${first.killed} is restarted`);
     await cluster.startAgain(first.killed);
     const second = await survive(cluster, claims, hero, await leader(cluster), "Raft leader");
-    claims.tell(`${second.killed} is started again`);
+    claims.tell(`${second.killed} is restarted`);
     await cluster.startAgain(second.killed);
 
     await handle.unlock(LOCK);
@@ -81,11 +81,7 @@ async function survive(
   const began = performance.now();
   await writeMore(hero);
   const pauseMs = performance.now() - began;
-  claims.check(
-    "alice's next write on the same handle is done, without an error",
-    true,
-    `after ${duration(pauseMs)}`,
-  );
+  claims.check("alice's next write on the same handle succeeds", true, `after ${duration(pauseMs)}`);
   if (victim === owner) {
     claims.check(
       "the session has another owner and a higher epoch",
@@ -116,7 +112,7 @@ async function rivalIsRefused(cluster: DemoCluster, claims: Claims, handle: Hand
   try {
     const other = await rival.open(FILE);
     claims.check(
-      "a rival's attempt to lock the same bytes is refused",
+      "another client's lock on the same bytes is rejected",
       !(await other.tryLock(LOCK)) && handle.isOpen,
       "LOCK_NOT_GRANTED",
     );
@@ -125,7 +121,7 @@ async function rivalIsRefused(cluster: DemoCluster, claims: Claims, handle: Hand
       (error: unknown) => HoldfastError.from(error).codeName,
     );
     claims.check(
-      "a rival's write into them is refused",
+      "another client's write to them is rejected",
       code === ErrorCode[ErrorCode.FILE_LOCK_CONFLICT],
       code,
     );

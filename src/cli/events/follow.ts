@@ -54,7 +54,7 @@ export class Follower {
     };
     while (!signal.aborted) {
       const why = await readEvents(address, request, Infinity, take, signal).then(
-        () => "it has ended the stream",
+        () => "the node ended the stream",
         (error: Error) => error.message,
       );
       if (!gone && !signal.aborted) this.show(unreachable(name || address, why));

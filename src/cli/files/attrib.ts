@@ -20,7 +20,7 @@ const SHOWN: readonly Column<FileRow>[] = [
 /** `holdfast files attrib share:/path [--read-only|--writable]`. */
 export async function attrib(context: CliContext, file: string, wishes: AttributeWishes): Promise<number> {
   if (wishes.readOnly === true && wishes.writable === true)
-    throw usageError("--read-only and --writable exclude each other", "give one of them");
+    throw usageError("--read-only and --writable are mutually exclusive", "give one of them");
   return withSession(context, async (session) => {
     await set(session, remote(file), wishes);
     const row = toRow(await session.stat(file), file);

@@ -44,7 +44,7 @@ export async function localEntries(context: CliContext, top: string): Promise<En
       if (i % AT_A_TIME === AT_A_TIME - 1) await setImmediate();
       const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
       if (!entry.isFile() && !entry.isDirectory()) {
-        context.say(`${join(top, path)} is no file and no folder: left out`);
+        context.say(`${join(top, path)} is not a regular file or directory: skipped`);
         continue;
       }
       found.push(localEntry(top, path));
@@ -54,7 +54,7 @@ export async function localEntries(context: CliContext, top: string): Promise<En
   await visit("").catch((error: NodeJS.ErrnoException) => {
     throw usageError(
       `${top} cannot be read: ${error.message}`,
-      error.code === "ENOTDIR" ? "leave out -r" : "check the path",
+      error.code === "ENOTDIR" ? "omit -r" : "check the path",
     );
   });
   return [localEntry(top, ""), ...found];

@@ -89,7 +89,7 @@ export async function keepFile(to: string, { info, content }: SmallFile): Promis
 function explained(error: unknown, to: string): unknown {
   const errno = errnoOf(error);
   if (errno !== "ENOSPC" && errno !== "EDQUOT") return error;
-  const why = errno === "ENOSPC" ? "there is no room left" : "the quota is used up";
+  const why = errno === "ENOSPC" ? "no space left on the device" : "the disk quota is exceeded";
   return new HoldfastError(ErrorCode.DISK_FULL, `${to} cannot be written: ${why}`, { cause: error });
 }
 

@@ -49,7 +49,7 @@ export async function openLocalFile(to: string): Promise<LocalFile> {
     throw unwritable(to, error);
   }
   if (there === undefined && link !== undefined)
-    throw usageError(`${to} is a link to nothing`, "remove the link or choose another local path");
+    throw usageError(`${to} is a dangling symbolic link`, "remove the link or choose another local path");
   return there === undefined || there.isFile() ? new PartFile(to, there) : intoDevice(to);
 }
 
@@ -175,6 +175,6 @@ async function intoDevice(to: string): Promise<LocalFile> {
 
 function unwritable(to: string, error: unknown): HoldfastError {
   const { code, message } = error as NodeJS.ErrnoException;
-  const why = code === "ENOENT" ? "its folder does not exist" : message;
+  const why = code === "ENOENT" ? "its directory does not exist" : message;
   return usageError(`${to} cannot be written: ${why}`, "choose another local path");
 }

@@ -17,10 +17,10 @@ export async function put(context: CliContext, local: string, target: string): P
       const meter = new Meter(context, session);
       const progress = progressOf(context, basename(to), stats?.size ?? null);
       let told = session.putsWhole;
-      if (!told) context.say(`not all nodes are updated: ${to} is overwritten piece by piece`);
+      if (!told) context.say(`not all nodes are upgraded: ${to} is overwritten in place, not atomically`);
       const brokenOff = () => {
         progress.end();
-        if (meter.bytes > 0 && !told) context.say(`${to} has only a part of ${local}`);
+        if (meter.bytes > 0 && !told) context.say(`${to} contains only part of ${local}`);
         told = true;
       };
       onInterrupt(brokenOff);
@@ -65,7 +65,7 @@ async function localStats(file: string): Promise<Stats> {
   try {
     const stats = await statLocal(file);
     if (stats.isDirectory())
-      throw usageError(`${file} is a directory`, "holdfast files put -r copies folders");
+      throw usageError(`${file} is a directory`, "holdfast files put -r copies directories");
     return stats;
   } catch (error) {
     if (error instanceof HoldfastError) throw error;

@@ -180,7 +180,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
     });
   } catch (error) {
     progress.end();
-    context.say(`broken off after ${size(through)} of ${size(total)}; the same command goes on from there`);
+    context.say(`interrupted after ${size(through)} of ${size(total)}; run the same command to resume`);
     await finish.lock().catch(() => undefined);
     throw error;
   }
@@ -191,7 +191,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   printAnswer(
     context,
     { kind: "TreeTransfer", verb, from, to, ...done, tookMs },
-    `${from} -> ${to}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} were there already`,
+    `${from} -> ${to}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} already existed`,
   );
   return EXIT.ok;
 }

@@ -31,14 +31,14 @@ export function watchTenure(
     events.end(why);
     timers = [setTimeout(() => events.kill(), NOTICED_MS)];
   };
-  const onLost = () => lost("the cluster has taken the lock back");
+  const onLost = () => lost("the cluster has revoked the lock");
   handle.lost.addEventListener("abort", onLost, { once: true });
   const offs = [
     session.on("disconnected", () => {
       if (timers.length > 0) return;
       const leftMs = lifeMs - NOTICED_MS;
       timers = [
-        setTimeout(() => events.end(`no node has answered for ${Math.round(lifeMs / 2_000)} s`), leftMs / 2),
+        setTimeout(() => events.end(`no node has responded for ${Math.round(lifeMs / 2_000)} s`), leftMs / 2),
         setTimeout(() => events.kill(), (leftMs * 9) / 10),
       ];
     }),

@@ -65,12 +65,12 @@ async function fetchFrom(
       writer ??= await SnapshotFileWriter.create(file);
       await writer.write(piece);
     }
-    if (writer === null || !whole) throw new Error(`${address} broke off in the middle`);
+    if (writer === null || !whole) throw new Error(`${address} closed the stream early`);
     const bytes = await writer.finish();
     writer = null;
     return { head, bytes, records };
   } catch (thrown) {
-    if (silent) throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, "no answer in time");
+    if (silent) throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, "no response in time");
     throw isServiceError(thrown) ? plain(fromServiceError(thrown)) : thrown;
   } finally {
     clearTimeout(silence);

@@ -15,9 +15,9 @@ export function targetOf(
 ): { readonly file: string; readonly folder: string | null } {
   if (several && !existsSync(path)) mkdirSync(path, { recursive: true, mode: 0o700 });
   if (!existsSync(path) || !statSync(path).isDirectory()) {
-    if (several) throw usageError(`${path} is a file, and --keep is for a folder`, "give a folder");
+    if (several) throw usageError(`${path} is a file, and --keep requires a directory`, "give a directory");
     if (existsSync(path) && !isSnapshot(path))
-      throw usageError(`${path} is there, and is no snapshot`, "give another name, or a folder");
+      throw usageError(`${path} exists and is not a snapshot`, "give another name, or a directory");
     return { file: resolve(path), folder: null };
   }
   const moment = now.toISOString().replace(/\.\d+/, "").replaceAll(":", "");

@@ -24,7 +24,7 @@ export async function startCompanion(folder: string, say: (line: string) => void
         writeFileSync(endedFile(folder), "1\n");
       } catch (error) {
         // A full or read-only disk may be why the node has ended. The report needs no disk.
-        say(`the end of the node was not noted for keepalived: ${String(error)}`);
+        say(`keepalived could not be notified of the node's exit: ${String(error)}`);
       }
       // It has given its sessions away in order: there is no end to report.
       if (word === null) return;
@@ -38,7 +38,7 @@ export async function startCompanion(folder: string, say: (line: string) => void
     server.once("error", reject);
     server.listen(path, resolve);
   });
-  server.on("error", (error) => say(`a connection was not taken: ${String(error)}`));
+  server.on("error", (error) => say(`a connection could not be accepted: ${String(error)}`));
   try {
     // Another program that connects as the node could have its end reported while it lives.
     if (process.platform !== "win32") chmodSync(path, 0o600);

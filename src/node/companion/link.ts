@@ -35,10 +35,10 @@ export class CompanionLink {
 
   /** What an operator should know; empty when nothing is wrong. A companion that never was there is not missed. */
   problem(): string {
-    if (this.marked !== "") return `keepalived may take it for ended: ${this.marked}`;
+    if (this.marked !== "") return `keepalived may consider this node down: ${this.marked}`;
     if (this.seenMs === null || this.said !== "" || performance.now() - this.seenMs < MISSED_AFTER_MS)
       return "";
-    return "its companion has ended: should this node die, clients wait for its lease (start holdfast-companion)";
+    return "its watchdog has exited: if this node dies, failover waits for its lease to expire (start holdfast-companion)";
   }
 
   /** Looks for the companion, and tells it what has changed. */

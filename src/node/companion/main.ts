@@ -7,13 +7,13 @@ const say = (line: string): void => void process.stderr.write(`${line}\n`);
 process.stderr.on("error", () => undefined);
 const folder = process.argv[2];
 if (folder === undefined || folder.startsWith("-")) {
-  say("holdfast-companion: name the data folder of a node. Next: holdfast-companion /var/lib/holdfast");
+  say("holdfast-companion: name the data directory of a node. Next: holdfast-companion /var/lib/holdfast");
   process.exitCode = 2;
 } else {
   startCompanion(folder, say).then(
     () => say(`waits for the end of the node in ${folder}`),
     (error: unknown) => {
-      say(`holdfast-companion: ${String(error)}. Next: give this user the folder ${folder}`);
+      say(`holdfast-companion: ${String(error)}. Next: make ${folder} writable for this user`);
       process.exitCode = 73;
     },
   );

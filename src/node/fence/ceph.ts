@@ -58,7 +58,7 @@ export function cephFence(
       const id = /^client\.?(\d+)$/.exec(client ?? "")?.[1];
       if (cluster !== null && id !== undefined) return `${cluster}/${id}`;
       throw new Unfenceable(
-        `${path} does not tell its ceph.client_id: the mount has failed, or its Ceph client is too old`,
+        `${path} does not report its ceph.client_id: the mount has failed, or its Ceph client is too old`,
       );
     },
     async check(identity) {
@@ -92,7 +92,7 @@ function parsed<T>(schema: z.ZodType<T>, text: string): T {
   try {
     return schema.parse(JSON.parse(text));
   } catch {
-    throw new Error(`ceph printed what is not understood: ${JSON.stringify(text.slice(0, 80))}`);
+    throw new Error(`unexpected output from ceph: ${JSON.stringify(text.slice(0, 80))}`);
   }
 }
 

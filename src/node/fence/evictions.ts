@@ -41,7 +41,7 @@ export class Evictions {
     for (const { name } of this.state().nodes())
       if (name !== node && this.identities(name).some((identity) => identities.includes(identity)))
         throw new Error(
-          `the storage cannot tell ${node} from ${name}; each node needs a mount and an address of its own`,
+          `the storage cannot distinguish ${node} from ${name}; each node needs a mount and an address of its own`,
         );
     return EVICTED + (await this.storage.evict(identities));
   };

@@ -109,5 +109,5 @@ export function clientsIn(output: string): Set<string> {
 }
 
 function notUnderstood(output: string): Error {
-  return new Error(`gluster printed what is not understood: ${JSON.stringify(output.slice(0, 80))}`);
+  return new Error(`unexpected output from gluster: ${JSON.stringify(output.slice(0, 80))}`);
 }

@@ -47,7 +47,7 @@ export class Launcher {
       if (this.child !== child) return;
       this.child = null;
       for (const resolve of this.waiting.values())
-        resolve({ failure: "the process that runs fences has ended", stdout: "", stderr: "" });
+        resolve({ failure: "the fence helper process has exited", stdout: "", stderr: "" });
       this.waiting.clear();
     };
     child.on("error", gone).on("disconnect", gone);

@@ -91,7 +91,10 @@ export class OwnMounts {
     const { storage, runtime } = this.env;
     evictIfCrashed(storage, runtime, { path, identity, isCurrent: () => this.isCurrent(identity) }).catch(
       (error: unknown) =>
-        runtime.log.warn({ identity, error: String(error) }, "this mount is not evicted should it crash"),
+        runtime.log.warn(
+          { identity, error: String(error) },
+          "this mount will not be evicted if the node crashes",
+        ),
     );
   }
 

@@ -37,7 +37,7 @@ export const runProgram: Run = ([program = "", ...args], timeoutMs) =>
     };
     const timer = setTimeout(() => {
       if (pid !== undefined) endGroup(pid);
-      end(`no end within ${timeoutMs} ms`);
+      end(`timed out after ${timeoutMs} ms`);
     }, timeoutMs);
     child.on("error", (error) => end(error.message));
     child.on("close", (code, signal) => end(code === 0 ? "" : `ended with ${signal ?? `exit code ${code}`}`));

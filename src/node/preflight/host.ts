@@ -43,7 +43,7 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
 const found = (check: string, result: Finding["result"], text: string): Finding => ({ check, result, text });
 
 async function dataFolder({ data }: NodeConfig): Promise<Finding> {
-  const check = "data folder";
+  const check = "data directory";
   try {
     prepareDataFolder(data);
   } catch (error) {
@@ -52,11 +52,11 @@ async function dataFolder({ data }: NodeConfig): Promise<Finding> {
   const { type, bavail, bsize } = await statfs(data);
   const network = NETWORK[type >>> 0];
   if (network !== undefined)
-    return found(check, "fail", `${data} is on ${network}: it needs a disk of this host's own`);
+    return found(check, "fail", `${data} is on ${network}: it must be on a local disk`);
   const slowest = await syncMs(data);
-  const text = `${data}: a sync takes ${slowest.toFixed(1)} ms (the slowest but one of ${SYNCS})`;
+  const text = `${data}: fsync takes ${slowest.toFixed(1)} ms (p98 of ${SYNCS})`;
   if (slowest > SYNC_FAIL_MS) return found(check, "fail", `${text}: use another disk`);
-  if (slowest > SYNC_WARN_MS) return found(check, "warn", `${text}: every change waits for that`);
+  if (slowest > SYNC_WARN_MS) return found(check, "warn", `${text}: every change waits that long`);
   if (bavail * bsize < FREE_MIN) return found(check, "warn", `${text}; less than 1 GiB is free`);
   return found(check, "ok", text);
 }
@@ -90,11 +90,12 @@ async function port(kind: string, address: string): Promise<Finding> {
   const check = `port for ${kind}`;
   if (error === null) return found(check, "ok", `${address} is free`);
   if (error.code === "EADDRINUSE")
-    return found(check, "fail", `${address} is taken: is the node running already?`);
-  if (error.code === "EADDRNOTAVAIL") return found(check, "fail", `${address} is no address of this host`);
+    return found(check, "fail", `${address} is in use: is the node already running?`);
+  if (error.code === "EADDRNOTAVAIL")
+    return found(check, "fail", `${address} is not an address of this host`);
   // The service may have the right that this command lacks.
   if (error.code === "EACCES")
-    return found(check, "warn", `${address} was not tried: the node needs CAP_NET_BIND_SERVICE for it`);
+    return found(check, "warn", `${address} was not tested: the node needs CAP_NET_BIND_SERVICE for it`);
   return found(check, "fail", `${address}: ${error.message}`);
 }
 
@@ -105,7 +106,7 @@ async function peer({ name, http }: NodeConfig["cluster"]["members"][number]): P
   try {
     await lookup(host);
   } catch {
-    return found(check, "fail", `${host} has no address here: look at DNS or /etc/hosts`);
+    return found(check, "fail", `${host} cannot be resolved: check DNS or /etc/hosts`);
   }
   try {
     const began = Date.now();
@@ -117,11 +118,11 @@ async function peer({ name, http }: NodeConfig["cluster"]["members"][number]): P
       return found(
         check,
         "warn",
-        `its clock is ${Math.round(offMs / 1_000)} s off this one: is time synchronised on both?`,
+        `its clock differs from this host's by ${Math.round(offMs / 1_000)} s: is time synchronized on both?`,
       );
-    return found(check, "ok", `answers at ${http}; the clocks agree`);
+    return found(check, "ok", `responds at ${http}; the clocks agree`);
   } catch {
-    return found(check, "ok", `does not answer at ${http}: well, if it does not run yet`);
+    return found(check, "ok", `does not respond at ${http}: expected if it is not running yet`);
   }
 }
 

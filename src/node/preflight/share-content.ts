@@ -20,8 +20,8 @@ const KINDS = {
   special: "devices, pipes and sockets are not served",
   encoding: "names that are not UTF-8 are not served (convmv converts them)",
   reserved: `names that begin with ${RESERVED_PREFIX} are not served`,
-  unreadable: "what the node's user may not read is refused to clients",
-  foreign: "of what other users own, clients cannot set the times or the read-only attribute",
+  unreadable: "files that the node's user cannot read are denied to clients",
+  foreign: "clients cannot set the times or the read-only attribute of files that other users own",
 } as const;
 
 type Kind = keyof typeof KINDS;

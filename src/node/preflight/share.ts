@@ -36,7 +36,7 @@ export async function checkShare(
   }
   try {
     const fitness = await tryStorage(vfs, config.name);
-    if (fitness === "full") return [found("fail", `${share.path} has no room`)];
+    if (fitness === "full") return [found("fail", `${share.path} has no free space`)];
     if (!fitness.fit) return [found("fail", `${share.path}: ${fitness.why}`)];
     const { mountId } = await vfs.place();
     const mount = mountWith(await readFile("/proc/self/mountinfo", "utf8").catch(() => ""), mountId);
@@ -51,7 +51,7 @@ export async function checkShare(
       findings.push(
         found(
           "warn",
-          `nothing of ${others.missing.join(" and ")} is seen here: run this on their hosts, too; if you have, it is not the same share`,
+          `no probe file of ${others.missing.join(" and ")} is visible here: run this on their hosts too; if you have, it is not the same share`,
         ),
       );
     const acls = share.acceptSambaAcls ? "" : await sambaAclRefusal(share.path);
@@ -79,10 +79,10 @@ async function coherence(
   if (late.length > 0)
     return [
       bad,
-      `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`,
+      `changes by ${late.join(", ")} become visible late here, so writes can be lost: ${mountAdvice(mount)}`,
     ];
-  const fit = `${share.path} can do all that is needed`;
-  if (timely.length > 0) return ["ok", `${fit}, and shows the writes of ${timely.join(", ")} at once`];
+  const fit = `${share.path} supports all required operations`;
+  if (timely.length > 0) return ["ok", `${fit}, and shows the writes of ${timely.join(", ")} immediately`];
   const isUntested = others.length > 0 && mount !== null && mayCache(mount);
   return ["ok", isUntested ? `${fit}; coherence is tested once another node runs` : fit];
 }

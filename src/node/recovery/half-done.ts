@@ -10,7 +10,7 @@ import { v1 } from "../../wire/index.js";
 
 type Shares = readonly { readonly name: string; readonly path: string }[];
 
-const MESSAGE = "it was under way when the majority was lost: look at the file";
+const MESSAGE = "it was in flight when the quorum was lost: check the file";
 
 /**
  * Ends the pending effects whose resolution could destroy something, and leaves their files as they are. A survivor may be

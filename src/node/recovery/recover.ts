@@ -24,7 +24,7 @@ export class Survivor {
     const folder = join(config.data, "db");
     if (!existsSync(folder))
       throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} has no data in ${folder}`, {
-        next: "mount its data disk, or choose another member that is left",
+        next: "mount its data disk, or choose another surviving member",
       });
     const writtenMs = lastWrite(folder);
     const storage = await openFolder(folder, config);

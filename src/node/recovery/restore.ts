@@ -27,8 +27,8 @@ export interface Restored {
 export function mustBeFree(config: NodeConfig): void {
   const folder = join(config.data, "db");
   if (!existsSync(folder)) return;
-  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} has data in ${folder} already`, {
-    next: `stop the node, and keep what it has: mv ${folder} ${folder}.old`,
+  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} already has data in ${folder}`, {
+    next: `stop the node, and move its data aside: mv ${folder} ${folder}.old`,
   });
 }
 

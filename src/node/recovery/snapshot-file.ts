@@ -87,7 +87,7 @@ export interface SnapshotFile {
 export async function openSnapshot(file: string): Promise<SnapshotFile> {
   const { size, first } = await looksLike(file);
   if (!first.equals(FIRST_LINE))
-    throw refused(file, "is no snapshot of Holdfast", "holdfast snapshot save makes one");
+    throw refused(file, "is not a Holdfast snapshot", "holdfast snapshot save creates one");
   const end = size - DIGEST_BYTES;
   const hash = createHash("sha256");
   if (end > 0) for await (const part of createReadStream(file, { end: end - 1 })) hash.update(part as Buffer);
@@ -96,14 +96,14 @@ export async function openSnapshot(file: string): Promise<SnapshotFile> {
   if (!digest.equals(written))
     throw refused(
       file,
-      "is damaged or cut short: its checksum is not right",
-      "take another copy of it, or an older one",
+      "is corrupt or truncated: its checksum does not match",
+      "use another copy of it, or an older snapshot",
     );
   for await (const { head } of piecesOf(file, end)) {
     if (!head) break;
     return { file, bytes: size, digest: digest.toString("hex"), head };
   }
-  throw refused(file, "does not say what it is", "take another one");
+  throw refused(file, "has no valid header", "use another snapshot");
 }
 
 /** The pieces that hold records. */
@@ -142,7 +142,7 @@ async function* piecesOf(file: string, end: number): AsyncGenerator<v1.SnapshotP
     for (;;) {
       const length = rest.length < LENGTH_BYTES ? Infinity : rest.readUInt32BE();
       if (Number.isFinite(length) && length > limits.messageBytesMax)
-        throw refused(file, "holds a piece that is too large", "take another one");
+        throw refused(file, "holds a chunk that is too large", "use another snapshot");
       if (rest.length < LENGTH_BYTES + length) break;
       yield v1.SnapshotPiece.decode(rest.subarray(LENGTH_BYTES, LENGTH_BYTES + length));
       rest = rest.subarray(LENGTH_BYTES + length);

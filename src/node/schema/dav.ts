@@ -8,22 +8,22 @@ function isOrigin(text: string): boolean {
 
 /** The section `dav`. */
 export const davSchema = z.strictObject({
-  listen: address.describe("Where WebDAV clients connect. People's computers try port 443."),
+  listen: address.describe("The WebDAV listen address. Desktop clients default to port 443."),
   certificate: z
     .string()
     .min(1)
     .optional()
     .describe(
-      "The certificate that clients see, a file: of one name for all nodes, which their computers trust. Not the cluster's own. " +
-        "Read again when it changes.",
+      "The certificate file that clients see: one name for all nodes, trusted by the clients. Not the cluster's own certificate. " +
+        "Reloaded when it changes.",
     ),
-  key: z.string().min(1).optional().describe("Its key, a file."),
+  key: z.string().min(1).optional().describe("Its private key file."),
   pathPrefix: z
     .string()
     .regex(/^(\/(?!\.\.?(\/|$))[\w.~-]+)*\/?$/, "a path such as /files, of letters, digits and . _ ~ -")
     .optional()
     .describe(
-      "The shares are below this path, such as `/files`, for a reverse proxy that passes the path on unchanged. The same on all nodes.",
+      "The URL prefix of the shares, such as `/files`, for a reverse proxy that forwards the path unchanged. The same on all nodes.",
     ),
   trustedProxies: z
     .array(
@@ -33,7 +33,7 @@ export const davSchema = z.strictObject({
     )
     .optional()
     .describe(
-      "Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` count.",
+      "Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` are trusted.",
     ),
   corsOrigins: z
     .array(

@@ -21,7 +21,9 @@ const glusterSchema = z.strictObject({
     .union([z.ipv4(), z.ipv6()], "an IP address")
     .optional()
     .describe("This host's IP address as the bricks see it, if not that of its gRPC address."),
-  command: command.default(["gluster"]).describe("The words that run Gluster's CLI."),
+  command: command
+    .default(["gluster"])
+    .describe("The command that runs Gluster's CLI, as a list of arguments."),
 });
 
 const fields = z.strictObject({
@@ -34,7 +36,7 @@ const fields = z.strictObject({
   command: command
     .optional()
     .describe(
-      "Run before a node that has not confirmed its stop is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms its death.",
+      "A command, as a list of arguments, run before a node that has not confirmed its stop is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms that it is fenced.",
     ),
   commandTimeoutMs: z
     .number()
@@ -42,12 +44,12 @@ const fields = z.strictObject({
     .min(100)
     .max(600_000)
     .default(10_000)
-    .describe("How long the command, or one call of `ceph` or `gluster`, may take."),
+    .describe("Timeout of the command, or of one call of `ceph` or `gluster`."),
   copyOnTakeover: z
     .boolean()
     .default(false)
     .describe(
-      "Files that the dead owner had open for writing go on as copies. Not covered: files that several sessions have open, and " +
+      "Files that the failed owner had open for writing are replaced by copies. Not covered: files that several sessions have open, and " +
         "files with several hard links.",
     ),
 });

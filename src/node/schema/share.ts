@@ -16,12 +16,12 @@ const name = z
     (text) => text === text.trim() && !text.startsWith("."),
     "no space at either end, no dot at the start",
   )
-  .refine((text) => text.toUpperCase() !== "IPC$", "another name: SMB keeps IPC$ for itself");
+  .refine((text) => text.toUpperCase() !== "IPC$", "another name: SMB reserves IPC$");
 
 /** One entry of `shares`. */
 export const shareSchema = z.strictObject({
   name: name.describe(
-    "What clients call it, in any case and Unicode form. Up to 80 characters; spaces, `$` and accents are allowed.",
+    "The share's name, case-insensitive and in any Unicode form. Up to 80 characters; spaces, `$` and accents are allowed.",
   ),
   path: z
     .string()
@@ -29,11 +29,11 @@ export const shareSchema = z.strictObject({
     .describe("The directory, on storage that all file nodes reach. Relative to the configuration file."),
   adopt: z
     .string()
-    .regex(/^([0-9a-f]{32}|damaged|always)$/, "the id that the refusal of the share names, or always")
+    .regex(/^([0-9a-f]{32}|damaged|always)$/, "the id named in the error that rejected the share, or always")
     .optional()
     .describe(
-      "Takes what stands at `path` although it belonged to another cluster, or is new storage: the id that the refusal names. " +
-        "`always`: whatever stands there, for a directory that only this host has.",
+      "Adopts the directory at `path` although it belonged to another cluster, or is new storage: give the id that the error names. " +
+        "`always`: adopts it unconditionally, for a directory that only this host has.",
     ),
   acceptIncoherent: z
     .boolean()
@@ -51,12 +51,12 @@ export const shareSchema = z.strictObject({
     .array(z.string().min(1).max(limits.labelBytesMax))
     .optional()
     .describe(
-      "Who may use the share: people as `user:NAME`, programs by the common name of their certificate. Without it everybody.",
+      "Who may use the share: users as `user:NAME`, programs by the common name of their certificate. If unset, all.",
     ),
   writers: z
     .array(z.string().min(1).max(limits.labelBytesMax))
     .optional()
-    .describe("Who of them may change something there. Without it all of them; `[]`: nobody."),
+    .describe("Which of them may write. If unset, all of them; `[]`: none."),
   leases: z
     .enum(["all", "read"])
     .default("all")
@@ -67,8 +67,8 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe(
-      "`false`, for people's documents: only WebDAV's locks are persistent handles, so a client that has vanished blocks nobody, " +
-        "and other open files end with their node. `true` without it. The node that starts last decides for the cluster.",
+      "`false`, for office documents: only WebDAV locks are persistent handles, so a client that has vanished blocks no other, " +
+        "and other handles close when their node fails. Default: `true`. The node that starts last decides for the cluster.",
     ),
   handleTimeoutMs: z
     .number()
@@ -77,6 +77,6 @@ export const shareSchema = z.strictObject({
     .max(limits.handleTimeoutMsMax)
     .optional()
     .describe(
-      `How long a handle waits for its client when that does not say; without it ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for a persistent handle of SMB.`,
+      `How long a handle waits for its client to reconnect, unless the client requests a timeout. Default: ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for an SMB persistent handle.`,
     ),
 });

@@ -8,9 +8,9 @@ const dialectText = (value: unknown) =>
 /** The section `smb`. */
 export const smbSchema = z.strictObject({
   listen: address.describe(
-    "Where SMB clients connect. Most know port 445 only, which wants the right to listen below 1024.",
+    "The SMB listen address. Most clients support only port 445, which requires CAP_NET_BIND_SERVICE.",
   ),
-  encrypt: z.boolean().default(false).describe("Refuses clients that do not encrypt, and with them SMB 2.x."),
+  encrypt: z.boolean().default(false).describe("Rejects clients that do not encrypt, and with them SMB 2.x."),
   minDialect: z
     .preprocess(dialectText, z.enum(["2.0.2", "2.1", "3.0", "3.0.2", "3.1.1"]))
     .default("2.0.2")
@@ -19,6 +19,6 @@ export const smbSchema = z.strictObject({
     .boolean()
     .default(true)
     .describe(
-      "Announces multichannel, and tells clients the node's address. Turn it off behind address translation, where they cannot reach that address.",
+      "Announces multichannel, and advertises the node's address to clients. Turn it off behind NAT, where they cannot reach that address.",
     ),
 });

@@ -62,9 +62,12 @@ export class Certificate {
       this.server?.setSecureContext(pems);
       this.pems = pems;
       this.mark = mark;
-      log.info({ file: this.files.certificate }, "the certificate of WebDAV was read again");
+      log.info({ file: this.files.certificate }, "the WebDAV certificate was reloaded");
     } catch (error) {
-      log.warn({ error: String(error) }, "the new certificate of WebDAV cannot be used; the old one stays");
+      log.warn(
+        { error: String(error) },
+        "the new WebDAV certificate cannot be used; the old one remains in use",
+      );
     }
   }
 
@@ -78,7 +81,7 @@ export class Certificate {
     try {
       const pems = { cert: readFileSync(certificate), key: readFileSync(key) };
       const { validTo } = new X509Certificate(pems.cert);
-      if (Date.parse(validTo) < this.runtime.clock.wallMs()) throw new Error(`it was over on ${validTo}`);
+      if (Date.parse(validTo) < this.runtime.clock.wallMs()) throw new Error(`it expired on ${validTo}`);
       // Throws where the key is that of another certificate.
       createSecureContext(pems);
       return pems;

@@ -49,13 +49,13 @@ const LAST_MS = Date.parse("9999-12-31T23:59:59Z");
 /** Judges the conditions of a request that changes something (RFC 9110, 13.2.2); throws 412. */
 export function checkConditions(headers: IncomingHttpHeaders, current: Current | null): void {
   if (!matchesPresent(headers, current) || matchesNone(headers, current))
-    throw new DavError(412, "what stands there is not what the request expects");
+    throw new DavError(412, "the resource does not match the request's precondition");
 }
 
 /** The same for a request that reads: 304 where the client has it already, null where it is to be sent. */
 export function notModified(headers: IncomingHttpHeaders, current: Current): boolean {
   if (!matchesPresent(headers, current))
-    throw new DavError(412, "what stands there is not what is asked for");
+    throw new DavError(412, "the resource does not match the request's condition");
   if (headers["if-none-match"] !== undefined) return matchesNone(headers, current);
   const since = seconds(headers["if-modified-since"]);
   return since !== null && Math.floor(current.modifiedMs / 1000) <= since;

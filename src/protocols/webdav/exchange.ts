@@ -69,7 +69,7 @@ export class Exchange {
     const text = this.header("depth")?.trim().toLowerCase();
     const depth = text === undefined ? Infinity : (DEPTHS.get(text) ?? -1);
     if (allowed.includes(depth)) return depth;
-    throw new DavError(400, `Depth: ${text} is not for ${this.method} here`);
+    throw new DavError(400, `Depth: ${text} is not supported for ${this.method} here`);
   }
 
   /** True if the request replaces whatever file it finds, also one that was created after it had looked. */
@@ -81,12 +81,12 @@ export class Exchange {
   /** Where COPY and MOVE go to. */
   destination(): Place {
     const text = this.header("destination");
-    if (text === undefined) throw new DavError(400, `${this.method} wants a Destination`);
+    if (text === undefined) throw new DavError(400, `${this.method} requires a Destination`);
     const place = this.urls.placeOf(text);
     if (place !== null) return place;
     throw new DavError(
       502,
-      `the destination ${text} is not below ${this.urls.origin.host ?? ""}${this.urls.root}. Behind a proxy, pass on the ` +
+      `the destination ${text} is not below ${this.urls.origin.host ?? ""}${this.urls.root}. Behind a proxy, forward the ` +
         "client's Host header, or set dav.trustedProxies and send X-Forwarded-Host",
     );
   }

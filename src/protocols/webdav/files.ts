@@ -77,7 +77,7 @@ export class Files {
   /** Throws 409 where the folder that a new name goes into is not there. */
   async checkParent(place: Place): Promise<void> {
     const parent = await this.stat(parentOf(place));
-    if (!parent?.directory) throw new DavError(409, "the folder for it is not there");
+    if (!parent?.directory) throw new DavError(409, "the parent directory does not exist");
   }
 
   /**
@@ -176,7 +176,7 @@ export class Files {
       } catch (thrown) {
         // No wait would help, and its repeat is forwarded.
         if (this.isForwarding() && PASSING.has(HoldfastError.from(thrown).code))
-          throw new NoAnswer("this node takes no new sessions");
+          throw new NoAnswer("this node accepts no new sessions");
         await this.passing(thrown);
       }
     }

@@ -49,7 +49,7 @@ export function parseIf(header: string): ConditionList[] {
 }
 
 function refuse(header: string): never {
-  throw new DavError(400, `If: ${header.slice(0, 200)} is not as RFC 4918 has it`);
+  throw new DavError(400, `If: ${header.slice(0, 200)} does not conform to RFC 4918`);
 }
 
 /** All tokens in the header: each counts as handed in, wherever it stands. */

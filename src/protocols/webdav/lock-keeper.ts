@@ -133,7 +133,7 @@ export class LockKeeper {
     try {
       await this.sessions.takeUp(session, locks);
     } catch (error) {
-      this.runtime.log.info({ session: id, error: String(error) }, "locks of WebDAV cannot be taken up yet");
+      this.runtime.log.info({ session: id, error: String(error) }, "WebDAV locks cannot be resumed yet");
       this.runtime.scheduler.after(TRY_AGAIN_MS, () => void this.takeUp(id));
     }
   }

@@ -58,7 +58,7 @@ async function undoUnlessAlone(exchange: Exchange, taken: Lock): Promise<void> {
 
 function lockWith(exchange: Exchange, place: Place, token: string): Lock {
   const found = locksAt(exchange.server.view, place).find((each) => each.token === token);
-  if (found === undefined) throw new DavError(423, "the lock was ended at once by somebody else");
+  if (found === undefined) throw new DavError(423, "the lock was immediately released by another client");
   return found;
 }
 
@@ -70,7 +70,8 @@ async function refresh(exchange: Exchange, seconds: number): Promise<void> {
   const found = locksCovering(server.view, place).find(
     (each) => exchange.tokens.has(each.token) && each.principal === user.principal,
   );
-  if (found === undefined) throw new DavError(412, "no lock of yours that covers it was handed in");
+  if (found === undefined)
+    throw new DavError(412, "no token of a lock of yours that covers it was submitted");
   await server.locks.sessionOf(found, files);
   server.locks.refresh(found, seconds);
   exchange.answerXml(200, discovery(exchange, found, seconds));
@@ -80,12 +81,12 @@ async function refresh(exchange: Exchange, seconds: number): Promise<void> {
 export async function unlock(exchange: Exchange): Promise<void> {
   const { files, server, user } = exchange;
   const token = lockTokenOf(exchange.header("lock-token"));
-  if (token === undefined) throw new DavError(400, "UNLOCK wants a Lock-Token");
+  if (token === undefined) throw new DavError(400, "UNLOCK requires a Lock-Token");
   const { place } = await files.find(exchange.place);
   const found = locksCovering(server.view, place).find((each) => each.token === token);
   if (found === undefined)
     throw new DavError(409, "no such lock covers it", { element: "lock-token-matches-request-uri" });
-  if (found.principal !== user.principal) throw new DavError(403, "the lock is somebody else's");
+  if (found.principal !== user.principal) throw new DavError(403, "the lock belongs to another user");
   await server.locks.release(found, files);
   exchange.answer(204);
 }
@@ -104,13 +105,13 @@ function newToken(exchange: Exchange): string {
 }
 
 function wishOf(root: Element): { exclusive: boolean; owner: string } {
-  if (root.space !== DAV || root.name !== "lockinfo") throw new DavError(400, "the body is no lockinfo");
+  if (root.space !== DAV || root.name !== "lockinfo") throw new DavError(400, "the body is not a lockinfo");
   const [scope, type] = ["lockscope", "locktype"].map((name) => {
     const found = childNamed(root, name);
     return found === undefined ? undefined : elementsOf(found)[0]?.name;
   });
   if (type !== "write" || (scope !== "exclusive" && scope !== "shared"))
-    throw new DavError(400, "there are exclusive and shared write locks");
+    throw new DavError(400, "only exclusive and shared write locks are supported");
   const owner = childNamed(root, "owner");
   const text = owner === undefined ? "" : writeXml(owner);
   if (Buffer.byteLength(text) > limits.davOwnerBytesMax)

@@ -162,7 +162,7 @@ export function checkLocks(
 
 /** 423 for locks that are in the way; `element` names the condition. */
 export function lockedBy(locks: readonly Lock[], element: string): DavError {
-  const who = locks[0]?.principal.replace(/^user:/, "") ?? "somebody";
+  const who = locks[0]?.principal.replace(/^user:/, "") ?? "another user";
   return new DavError(423, `it is locked by ${who}`, { element, roots: locks.map(rootOf) });
 }
 
@@ -191,7 +191,7 @@ export function checkNewLock(
   const others = near.filter((lock) => lock.token !== except && (lock.exclusive || wanted.exclusive));
   if (others.length > 0) throw lockedBy(others, "no-conflicting-lock");
   if (near.filter((lock) => lock.token !== except && samePlace(lock.place, place)).length >= SHARED_LOCKS_MAX)
-    throw new DavError(507, `it has ${SHARED_LOCKS_MAX} shared locks already, which is the limit`);
+    throw new DavError(507, `it already has ${SHARED_LOCKS_MAX} shared locks, which is the limit`);
 }
 
 /** A lock as `lockdiscovery` tells it. Its token is its user's alone: a client that has it may write. */

@@ -22,7 +22,7 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       if (owner === view.node) return null;
       const address = owner && view.addressOf(owner);
       if (address) return address;
-      if (lock !== undefined) await files.pause(new NoAnswer(`the lock is on its way from ${owner}`));
+      if (lock !== undefined) await files.pause(new NoAnswer(`the lock is being transferred from ${owner}`));
       else if (!known) await view.upToDate();
       else {
         const { place } = await files.find(exchange.place);

@@ -82,6 +82,6 @@ export async function passOn(
     await pipeline(answer, response);
   } catch (error) {
     passed.destroy();
-    throw new NoAnswer(`${address} gave no answer: ${String(error)}`);
+    throw new NoAnswer(`${address} did not respond: ${String(error)}`);
   }
 }

@@ -29,7 +29,7 @@ function decoded(part: string): string {
   if (!utf8 && /[\x80-\x9f]/.test(latin1)) throw new DavError(400, `${part} is neither UTF-8 nor Latin-1`);
   const name = utf8 ? bytes.toString("utf8") : latin1;
   if (name === "." || name === ".." || /[/\0]/.test(name))
-    throw new DavError(400, `${JSON.stringify(name)} is no name`);
+    throw new DavError(400, `${JSON.stringify(name)} is not a valid name`);
   return name;
 }
 

@@ -35,10 +35,12 @@ export async function propfind(exchange: Exchange): Promise<void> {
   const { place, info } = root
     ? { place: exchange.place, info: { directory: true } }
     : await exchange.files.find(exchange.place);
-  if (info === null) throw new DavError(404, "nothing is there");
+  if (info === null) throw new DavError(404, "not found");
   const depth = exchange.depth(info, [0, 1, Infinity]);
   if (depth === Infinity)
-    throw new DavError(403, "folders are listed one by one", { element: "propfind-finite-depth" });
+    throw new DavError(403, "directories are listed one level at a time", {
+      element: "propfind-finite-depth",
+    });
   await exchange.checkIf(root ? null : info);
   const parts = async function* () {
     let unsent = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">${await response(exchange, question, place, info)}`;
@@ -56,7 +58,7 @@ function questionOf(exchange: Exchange, body: Buffer): Question {
   const everything = { names: USUAL_NAMES, all: true, namesOnly: false };
   if (body.length === 0) return everything;
   const root = exchange.xml(body);
-  if (root.space !== DAV || root.name !== "propfind") throw new DavError(400, "the body is no propfind");
+  if (root.space !== DAV || root.name !== "propfind") throw new DavError(400, "the body is not a propfind");
   const asked = (name: string): PropertyName[] => {
     const found = childNamed(root, name);
     const named = found === undefined ? [] : elementsOf(found);

@@ -28,7 +28,7 @@ export async function proppatch(exchange: Exchange): Promise<void> {
   const steps = stepsOf(exchange.xml(await exchange.body()));
   const { place, info } = await files.find(exchange.place);
   if (place.share === "") throw new DavError(403, "the list of shares has no properties to set");
-  if (info === null) throw new DavError(404, "nothing is there");
+  if (info === null) throw new DavError(404, "not found");
   await exchange.admit(info, [{ place }]);
   const directory = info.directory ?? false;
   const before = await server.properties.read(place, directory);
@@ -62,7 +62,7 @@ export async function proppatch(exchange: Exchange): Promise<void> {
 
 function stepsOf(root: Element): Step[] {
   if (root.space !== DAV || root.name !== "propertyupdate")
-    throw new DavError(400, "the body is no propertyupdate");
+    throw new DavError(400, "the body is not a propertyupdate");
   const steps = elementsOf(root).flatMap((each) => {
     const prop =
       each.space === DAV && /^(set|remove)$/.test(each.name) ? childNamed(each, "prop") : undefined;

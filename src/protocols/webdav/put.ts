@@ -15,9 +15,9 @@ export async function put(exchange: Exchange): Promise<void> {
   const { files } = exchange;
   const { place, info } = await files.find(exchange.place);
   if (place.path === "" || info?.directory)
-    throw new DavError(405, "a folder stands there", null, { allow: "OPTIONS, PROPFIND, DELETE" });
+    throw new DavError(405, "the target is a directory", null, { allow: "OPTIONS, PROPFIND, DELETE" });
   if (!/^(identity)?$/i.test(exchange.header("content-encoding") ?? ""))
-    throw new DavError(415, "files are taken as they are, without an encoding");
+    throw new DavError(415, "Content-Encoding is not supported");
   if (info === null) await files.checkParent(place);
   const range = exchange.header("content-range");
   try {
@@ -53,7 +53,7 @@ async function checkRoom(exchange: Exchange, { share }: Place): Promise<void> {
   );
   if (!(length > limits.chunkBytesMax)) return;
   const { availableBytes } = await exchange.files.space(share);
-  if (length > (availableBytes ?? Infinity)) throw new DavError(507, "there is no room for that");
+  if (length > (availableBytes ?? Infinity)) throw new DavError(507, "not enough free space");
 }
 
 async function stored(

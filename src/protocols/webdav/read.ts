@@ -27,7 +27,7 @@ export async function get(exchange: Exchange): Promise<void> {
   const { files, response } = exchange;
   if (exchange.place.share === "") return folderPage(exchange, exchange.place);
   const { place, info } = await files.find(exchange.place);
-  if (info === null) throw new DavError(404, "nothing is there");
+  if (info === null) throw new DavError(404, "not found");
   if (info.directory) return folderPage(exchange, place);
   if ((await answerFor(exchange, place, info)) === null) return;
   await reading(exchange, place, async (file) => {

@@ -301,11 +301,11 @@ class WebDav {
     if (response.headersSent || request.socket.destroyed || error === null) {
       log.info(
         { method: request.method, url: request.url, why: String(thrown) },
-        "a request of WebDAV has no answer",
+        "a WebDAV request has no response",
       );
       return void request.socket.destroy();
     }
-    if (error.status === 500) log.error({ error: (thrown as Error).stack }, "a request of WebDAV failed");
+    if (error.status === 500) log.error({ error: (thrown as Error).stack }, "a WebDAV request failed");
     const named = error.reason !== null;
     const body = Buffer.from(named ? XML_HEAD + errorXml(error, urls) : `${error.message}\n`);
     // The rest of its body, or a body that it was never asked for, cannot be told from its next request.
@@ -326,7 +326,7 @@ class WebDav {
 function handlerOf(method: string): Handler {
   const handler = Object.hasOwn(METHODS, method) ? METHODS[method] : undefined;
   if (handler !== undefined) return handler;
-  throw new DavError(NOT_HERE.test(method) ? 405 : 501, `${method} is not offered`, null, { allow: ALLOW });
+  throw new DavError(NOT_HERE.test(method) ? 405 : 501, `${method} is not supported`, null, { allow: ALLOW });
 }
 
 /** Null: the connection is closed without a response, and the client comes again. */
@@ -336,7 +336,7 @@ function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterV
   // Its lock or open file was closed under it. The repeat finds out what holds now.
   if (error instanceof HoldfastError && error.code === ErrorCode.FILE_CLOSED) return null;
   if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
-  if (!(error instanceof NoAnswer)) return new DavError(500, "this request failed by a fault of the server");
+  if (!(error instanceof NoAnswer)) return new DavError(500, "internal server error");
   // A cordoned node forwards the repeat to another node, so there it is no outage.
   const isOutage = view.isDown() || (error instanceof Unavailable && view.takesSessions());
   if (!isOutage || FINDER.test(headers["user-agent"] ?? "")) return null;

@@ -147,7 +147,7 @@ export class Sessions {
     if (error || !info || over) {
       channel.close();
       throw HoldfastError.fromDetail(
-        error ?? { code: ErrorCode.STOPPING, message: "the session ended at once" },
+        error ?? { code: ErrorCode.STOPPING, message: "the session ended immediately" },
       );
     }
     reconnected.push(...(info.reconnected ?? []));

@@ -18,7 +18,7 @@ export async function makeFolder(exchange: Exchange): Promise<void> {
   const { files } = exchange;
   if ((await exchange.body()).length > 0) throw new DavError(415, "MKCOL takes no body");
   const { place, info } = await files.find(exchange.place);
-  if (place.path === "" || info !== null) throw new DavError(405, "something stands there already");
+  if (place.path === "" || info !== null) throw new DavError(405, "the target already exists");
   await files.checkParent(place);
   await exchange.admit(null, [{ place, name: true }]);
   await files.change({ makeDirectory: place });
@@ -28,8 +28,8 @@ export async function makeFolder(exchange: Exchange): Promise<void> {
 /** DELETE: a file, or a folder with all that is in it. */
 export async function remove(exchange: Exchange): Promise<void> {
   const { place, info } = await exchange.files.find(exchange.place);
-  if (place.path === "") throw new DavError(403, "a share is not removed here");
-  if (info === null) throw new DavError(404, "nothing is there");
+  if (place.path === "") throw new DavError(403, "a share cannot be removed over WebDAV");
+  if (info === null) throw new DavError(404, "not found");
   exchange.depth(info, [Infinity]);
   await exchange.admit(info, [{ place, name: true, below: true }]);
   const failures = await withoutLocks(exchange, [place], () => removeTree(exchange, place, info));
@@ -77,14 +77,14 @@ async function transferOf(exchange: Exchange, move: boolean): Promise<Transfer> 
   const depth = exchange.depth(info, move ? [Infinity] : [0, Infinity]);
   const overwrite = exchange.header("overwrite")?.trim().toUpperCase() ?? "T";
   if (!/^[TF]$/.test(overwrite)) throw new DavError(400, `Overwrite: ${overwrite} is neither T nor F`);
-  if (info === null) throw new DavError(404, "nothing is there");
+  if (info === null) throw new DavError(404, "not found");
   if (to.path === "" || (move && from.path === ""))
-    throw new DavError(403, "a share is neither replaced nor moved here");
+    throw new DavError(403, "a share cannot be replaced or moved over WebDAV");
   if (samePlace(from, to)) throw new DavError(403, "source and destination are the same");
   if ((isBelow(to, from) && depth > 0) || isBelow(from, to))
-    throw new DavError(409, "one of source and destination is in the other");
+    throw new DavError(409, "source and destination contain one another");
   await files.checkParent(to);
-  if (there !== null && overwrite === "F") throw new DavError(412, "something stands at the destination");
+  if (there !== null && overwrite === "F") throw new DavError(412, "the destination already exists");
   return { from, info, to, there, depth };
 }
 

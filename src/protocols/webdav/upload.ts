@@ -72,7 +72,7 @@ export class Upload {
     const time = exchange.header("x-oc-mtime");
     this.modifiedMs = time ? msOfSeconds(time) : null;
     if (Number.isNaN(this.modifiedMs))
-      throw new DavError(400, `X-OC-Mtime: ${time} is no time in seconds since 1970, up to the year 9999`);
+      throw new DavError(400, `X-OC-Mtime: ${time} is not a time in seconds since 1970, up to the year 9999`);
   }
 
   async take(body: AsyncIterable<Uint8Array>): Promise<void> {

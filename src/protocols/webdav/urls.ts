@@ -20,12 +20,12 @@ export class Urls {
     private readonly shareOf: (name: string) => string,
   ) {
     const path = this.pathOf(target);
-    if (path === null) throw new DavError(400, "the URL is of another server");
+    if (path === null) throw new DavError(400, "the URL belongs to another server");
     const asked = origin.stripped ? namesOf(path) : this.belowPrefix(path);
     if (asked === null)
       throw new DavError(
         404,
-        `the shares are below ${this.root}: a proxy must pass the path on unchanged, or send X-Forwarded-Prefix`,
+        `the shares are below ${this.root}: a proxy must forward the path unchanged, or send X-Forwarded-Prefix`,
       );
     this.asked = asked;
     this.place = this.placeAt(asked);
@@ -62,7 +62,7 @@ export class Urls {
   private pathOf(url: string): string | null {
     if (url.startsWith("/")) return url;
     const match = /^https?:\/\/([^/?#]+)(.*)$/i.exec(url);
-    if (match === null) throw new DavError(400, `${url} is no URL of http or https`);
+    if (match === null) throw new DavError(400, `${url} is not an http or https URL`);
     const [, authority = "", path = ""] = match;
     return bare(authority) === bare(this.origin.host ?? authority) ? path || "/" : null;
   }
@@ -74,7 +74,7 @@ export class Urls {
   }
 
   private placeAt(names: readonly string[]): Place {
-    if (names.some((name) => name.startsWith(RESERVED))) throw new DavError(404, "nothing is there");
+    if (names.some((name) => name.startsWith(RESERVED))) throw new DavError(404, "not found");
     const [share = "", ...parts] = names;
     if (parts.length > limits.pathDepthMax)
       throw new DavError(414, `a path has at most ${limits.pathDepthMax} components`);

@@ -34,10 +34,12 @@ export function parseXml(body: Buffer, charset?: string): Element {
   let attributes = 0;
   let expanded = 0;
   parser.on("error", (error) => {
-    throw new DavError(400, `the body is no XML: ${error.message}`);
+    throw new DavError(400, `the body is not XML: ${error.message}`);
   });
   parser.on("doctype", () => {
-    throw new DavError(403, "a document type is not taken", { element: "no-external-entities" });
+    throw new DavError(403, "a document type declaration is not allowed", {
+      element: "no-external-entities",
+    });
   });
   parser.on("attribute", () => {
     if (++attributes > limits.xmlElementsMax)

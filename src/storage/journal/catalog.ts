@@ -30,7 +30,7 @@ export function storeIn(files: Files, folder: string): "journal" | "rocksdb" | n
 /** The catalog of a folder; made for an empty one. */
 export function readCatalog(files: Files, folder: string): Catalog {
   const kind = storeIn(files, folder);
-  if (kind === "rocksdb") throw new Error(`${folder} holds a database of RocksDB`);
+  if (kind === "rocksdb") throw new Error(`${folder} holds a RocksDB database`);
   if (kind === null) writeCatalog(files, folder, { journalFrom: 1, tables: [] });
   if (!files.readdirSync(folder).includes(CATALOG)) throw new Damage(folder, `its ${CATALOG} is missing`);
   const text = readReplaced(files, folder, CATALOG);

@@ -31,7 +31,7 @@ export const realFiles: Files = fs;
 /** A folder does not hold what was written to it. Light, for a thread that is to start quickly. */
 export class Damage extends Error {
   constructor(folder: string, what: string) {
-    super(`data folder ${folder} is damaged: ${what}`);
+    super(`data directory ${folder} is corrupt: ${what}`);
   }
 }
 

@@ -45,7 +45,7 @@ export class JournalReader {
     const { records, end, damaged } = scanRecords(readFile(this.#files, path, from, to));
     const due = this.#place.record;
     const first = records[0]?.number ?? due;
-    if (damaged) throw this.#damaged(segment, `what lies at ${from + end} is no record`);
+    if (damaged) throw this.#damaged(segment, `the data at ${from + end} is not a record`);
     if (first > due) throw this.#damaged(segment, `it begins with record ${first}, and ${due} is missing`);
     // A write that found no space was repeated in the next segment, and may be whole in both.
     const fresh = records.slice(due - first);

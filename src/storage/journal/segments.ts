@@ -194,5 +194,5 @@ export class Segments {
 
 /** A sync that fails is never waited for like a lack of room, whatever reason the system gives. */
 function syncFailed(error: Error): never {
-  throw new Error(`a sync failed: ${error.message}`, { cause: error });
+  throw new Error(`fsync failed: ${error.message}`, { cause: error });
 }

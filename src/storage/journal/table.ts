@@ -132,7 +132,7 @@ export class Table implements Run {
 
   #read(at: number, length: number, crc: number): Buffer {
     const bytes = readAll(this.#files, this.#file, at, length);
-    if (bytes.length < length) throw this.#damaged("it is cut short");
+    if (bytes.length < length) throw this.#damaged("it is truncated");
     if (crc32(bytes) !== crc) throw this.#damaged(`a checksum does not match at ${at}`);
     return bytes;
   }

@@ -42,7 +42,7 @@ export async function openTablesThread(folder: string): Promise<TablesLink> {
   const end = (error: Error): void => {
     ended ??= storageFailed(
       `the thread that reads ${folder} has ended: ${error.message}`,
-      "start the node again; it goes on where it was",
+      "start the node again; it resumes from its log",
       error,
     );
     for (const id of [...waiting.keys()]) answer(id, ({ reject }) => reject(ended as Error));

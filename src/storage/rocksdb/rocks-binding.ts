@@ -61,5 +61,9 @@ export function rocksProblem(): { readonly why: string; readonly next: string } 
 export function newRocksDatabase(folder: string): RocksDatabase {
   const problem = rocksProblem();
   if (problem === null) return (load(PACKAGE) as (folder: string) => RocksDatabase)(folder);
-  throw new StorageError("unusable", `data folder ${folder} cannot be opened, ${problem.why}`, problem.next);
+  throw new StorageError(
+    "unusable",
+    `data directory ${folder} cannot be opened, ${problem.why}`,
+    problem.next,
+  );
 }

@@ -85,5 +85,5 @@ async function contentOf<T>(folder: string, name: string, parse: (bytes: Buffer)
 }
 
 function damaged(folder: string, what: string) {
-  return storageFailed(`data folder ${folder} is damaged: ${what}`, REBUILD_FROM_PEERS);
+  return storageFailed(`data directory ${folder} is corrupt: ${what}`, REBUILD_FROM_PEERS);
 }

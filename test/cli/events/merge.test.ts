@@ -29,7 +29,7 @@ describe("events of several nodes as one list", () => {
   });
 
   it("puts what each node saw behind the revision at which it saw it, apart for each node", () => {
-    const lost = { text: "the node lease has run out" };
+    const lost = { text: "the node lease has expired" };
     const rows = merge([
       [event(3, "node-cordoned"), seen("n2", 3, "lease-lost", lost), seen("n2", 3, "lease-held")],
       [event(3, "node-cordoned"), event(4, "node-down"), seen("n1", 3, "lease-lost", lost)],

@@ -100,7 +100,7 @@ describe("a cluster that begins anew from what is left", function () {
     const second = configOf("second", "second");
     const restored = await restoreSnapshot(snapshot, second, false);
     assert.deepEqual(restored.counts, counts);
-    await assert.rejects(restoreSnapshot(snapshot, second, false), /n1 has data in/);
+    await assert.rejects(restoreSnapshot(snapshot, second, false), /n1 already has data in/);
     const storage = await opened(second);
     const { machine, position } = await loadFolder(storage);
     await storage.close();
@@ -116,7 +116,7 @@ describe("a cluster that begins anew from what is left", function () {
       const place = prng.below(bytes.length);
       changed[place] = (changed[place] ?? 0) ^ (1 << prng.below(8));
       writeFileSync(`${file}.bad`, i % 2 === 0 ? changed : bytes.subarray(0, place));
-      await assert.rejects(openSnapshot(`${file}.bad`), /is no snapshot|damaged or cut short/);
+      await assert.rejects(openSnapshot(`${file}.bad`), /is not a Holdfast snapshot|corrupt or truncated/);
     }
   });
 

@@ -65,7 +65,7 @@ describe("two of three members are lost under load", function () {
       await world.until("the others have ended", () =>
         others.every((id) => cluster.member(id).fatal !== null),
       );
-      for (const id of others) assert.match(cluster.member(id).fatal ?? "", /was begun anew/);
+      for (const id of others) assert.match(cluster.member(id).fatal ?? "", /was recovered from a copy/);
       assert.deepEqual(alone.status().raft.config.voters, [survivor]);
     });
 });

@@ -30,7 +30,7 @@ describe("explain handle", () => {
 8  ca:file opened
 8  effect 1 on ca:file: done
 Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is open and in use (persistent, 1 byte-range lock).
-Next: nothing needs doing; to move it: holdfast transfer --handle 68612e2e2e2e --dry-run
+Next: no action needed; to move it: holdfast transfer --handle 68612e2e2e2e --dry-run
 `,
     );
   });
@@ -46,7 +46,7 @@ Next: nothing needs doing; to move it: holdfast transfer --handle 68612e2e2e2e -
 8  ca:file opened
 8  effect 1 on ca:file: done
 9  session 1 lost its client
-Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 55 s left for that. Until then conflicting opens of the file are refused or wait.
+Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 55 s left to do so. Until then conflicting opens of the file are rejected or wait.
 Next: holdfast explain session 1
 `,
     );
@@ -65,7 +65,7 @@ Next: holdfast explain session 1
 8  node n1 is down: killed by the test
 8  session 1 moved from n1 to n2: n1 is down (epoch 2)
 9  session 1 connected at n2
-Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n2: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 60 s left for that. Until then conflicting opens of the file are refused or wait.
+Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n2: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 60 s left to do so. Until then conflicting opens of the file are rejected or wait.
 Next: holdfast explain session 1
 `,
     );
@@ -85,9 +85,9 @@ Next: holdfast explain session 1
       `
 8  session 2 opened at n1
 9  session 2 connected at n1
-10  call 1 is parked: it waits for lease 6b2e2e2e2e2e2e2e
-10  its holder is told: lease 6b2e2e2e2e2e2e2e on ca:file: RWH to RH
-Handle 68622e2e2e2e on ca:/file, session 2 of client bob, at n1: its open waits for lease 6b2e2e2e2e2e2e2e. Its holder, client alice, has to acknowledge within 60 s, or the lease is taken from it; then the open goes on by itself.
+10  call 1 is blocked: it waits for lease 6b2e2e2e2e2e2e2e
+10  its holder was notified: lease 6b2e2e2e2e2e2e2e on ca:file: RWH to RH
+Handle 68622e2e2e2e on ca:/file, session 2 of client bob, at n1: its open waits for lease 6b2e2e2e2e2e2e2e. Its holder, client alice, must acknowledge within 60 s, or the lease is revoked; then the open continues.
 Next: holdfast explain handle 68612e2e2e2e
 `.trim(),
     );
@@ -102,9 +102,9 @@ Next: holdfast explain handle 68612e2e2e2e
       `
 8  ca:file opened
 8  effect 1 on ca:file: done
-9  transfer op-1 began, asked for by ops (disk swap)
+9  transfer op-1 began, requested by ops (disk swap)
 10  session 1 is frozen by operation op-1
-Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is open (persistent, 0 byte-range locks). About its session: It is frozen by operation op-1, which is moving it: calls wait.
+Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is open (persistent, 0 byte-range locks). Its session: It is frozen by operation op-1, which is moving it: calls wait.
 Next: holdfast ops wait op-1
 `,
     );
@@ -120,8 +120,8 @@ Next: holdfast ops wait op-1
       `
 5  session 1 opened at n1
 6  session 1 connected at n1
-7  effect 1 was announced and its outcome is not recorded: create ca:/new, at n1
-Handle 68612e2e2e2e on ca:/new, session 1 of client alice, at n1: its create waits for its effect on the file system.
+7  file system operation 1 has an intent but no outcome yet: create ca:/new, at n1
+Handle 68612e2e2e2e on ca:/new, session 1 of client alice, at n1: its create is waiting for the file system operation.
 Next: holdfast explain session 1
 `.trim(),
     );
@@ -137,8 +137,8 @@ Next: holdfast explain session 1
 8  ca:file opened
 8  effect 1 on ca:file: done
 9  ca:file closed
-Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is closed (its client closed it); what is left is a tombstone that answers a repeated close or create. It holds no lock, no lease and no share mode.
-Next: nothing needs doing; who has the file now: holdfast handles --share ca --path file
+Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is closed (its client closed it); only a tombstone remains, for a retried close or create. It holds no lock, lease or share mode.
+Next: no action needed; to see who has the file open: holdfast handles --share ca --path file
 `,
     );
   });
@@ -153,8 +153,8 @@ Next: nothing needs doing; who has the file now: holdfast handles --share ca --p
 8  ca:file opened
 8  effect 1 on ca:file: done
 9  ca:file: closed by ops: stuck backup
-Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is closed (closed by ops: stuck backup); what is left is a tombstone that answers a repeated close or create. It holds no lock, no lease and no share mode.
-Next: nothing needs doing; who has the file now: holdfast handles --share ca --path file
+Handle 68612e2e2e2e on ca:/file, session 1 of client alice, at n1: it is closed (closed by ops: stuck backup); only a tombstone remains, for a retried close or create. It holds no lock, lease or share mode.
+Next: no action needed; to see who has the file open: holdfast handles --share ca --path file
 `,
     );
   });
@@ -191,7 +191,7 @@ Next: holdfast explain session 1
     await gives(
       scene,
       handle,
-      `${chain}Handle 68612e2e2e2e on so:/file, session 2 of client alice, at n3, moved there alone from session 1: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 60 s left for that. Until then conflicting opens of the file are refused or wait.
+      `${chain}Handle 68612e2e2e2e on so:/file, session 2 of client alice, at n3, moved on its own from session 1: it is open, but its client has not resumed it (persistent, 0 byte-range locks); it has 60 s left to do so. Until then conflicting opens of the file are rejected or wait.
 Next: holdfast explain session 2
 `,
     );
@@ -199,7 +199,7 @@ Next: holdfast explain session 2
     scene.connect(there, "n3");
     scene.reconnect(there, handle);
     const back = await scene.explain("handle", Buffer.from(handle.id ?? []).toString("hex"));
-    assert.match(back, /moved there alone from session 1: it is open and in use \(persistent/);
+    assert.match(back, /moved on its own from session 1: it is open and in use \(persistent/);
     assert.match(back, /to move it: holdfast transfer --handle 68612e2e2e2e --dry-run$/);
   });
 
@@ -210,7 +210,7 @@ Next: holdfast explain session 2
       scene.explain("handle", "68"),
       /begin with 68: 68612e2e\w+, 68622e2e\w+; more of the id/,
     );
-    await assert.rejects(scene.explain("handle", "zz"), /"zz" is no handle id/);
+    await assert.rejects(scene.explain("handle", "zz"), /"zz" is not a handle id/);
     for (const id of ["77", "7".repeat(32)])
       await assert.rejects(scene.explain("handle", id), (error) => {
         assert(error instanceof HoldfastError);

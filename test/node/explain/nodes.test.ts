@@ -22,8 +22,8 @@ describe("explain node", () => {
       "n2",
       `
 3  node n2 is up, incarnation 1
-Node n2, incarnation 1: up, with 0 sessions; it gets its share of new ones.
-Next: nothing needs doing; holdfast nodes compares it with the others
+Node n2, incarnation 1: up, with 0 sessions; it accepts new sessions.
+Next: no action needed; holdfast nodes compares it with the others
 `,
     );
   });
@@ -41,8 +41,8 @@ Next: nothing needs doing; holdfast nodes compares it with the others
 2  node n1 is up, incarnation 1
 9  node n1 is down: lease lapsed
 9  failover 1: 1 session with 1 handle to n2
-Node n1, incarnation 1: down (lease lapsed); this incarnation will never serve again. What it owned went to n2, after 1 s to be sure of its death.
-Next: holdfast node --config FILE on its host; it comes back as another incarnation
+Node n1, incarnation 1: down (lease lapsed); this incarnation will never serve again. Its sessions moved to n2, after 1 s of fencing.
+Next: holdfast node --config FILE on its host; it rejoins as a new incarnation
 `,
     );
   });
@@ -56,8 +56,8 @@ Next: holdfast node --config FILE on its host; it comes back as another incarnat
       `
 2  node n1 is up, incarnation 1
 5  node n1 is down: killed by the test
-5  failover 1: 0 sessions with 0 handles to nobody
-Node n1, incarnation 1: down (killed by the test); this incarnation will never serve again. No other node was up to take what it owned.
+5  failover 1: 0 sessions with 0 handles to no node
+Node n1, incarnation 1: down (killed by the test); this incarnation will never serve again. No other node was up to take over its sessions.
 Next: start any node (holdfast node --config FILE): 1 session waiting for one
 `,
     );
@@ -88,7 +88,7 @@ Next: holdfast uncordon n1, or holdfast drain n1 --dry-run
 2  node n1 is up, incarnation 1
 7  node n1 is draining by ops (disk swap)
 Node n1, incarnation 1: up and draining (disk swap): it gets no new sessions and has 1 session left to move away.
-Next: holdfast ops list; to go on with it: holdfast drain n1
+Next: holdfast ops list; to continue: holdfast drain n1
 `,
     );
   });
@@ -117,7 +117,7 @@ Next: it may be stopped; to use it again: holdfast uncordon n1
       "n2",
       `
 3  node n2 is up, incarnation 1
-Node n2, incarnation 1: up, with 1 session; 1 inherited session not ready yet, 1 effect to resolve.
+Node n2, incarnation 1: up, with 1 session; 1 inherited session not ready yet, 1 effect to recover.
 Next: holdfast explain session 1
 `,
     );
@@ -162,15 +162,15 @@ describe("explain leader", () => {
     const text = await group().explain("leader", "", {
       leaderId: 0,
       term: 5,
-      notes: [note(10, "n2 leads in term 4"), note(12, "no leader is known here in term 5")],
+      notes: [note(10, "n2 leads in term 4"), note(12, "no leader is known to this node in term 5")],
     });
     assert.equal(
       text,
       `
 10  n2 leads in term 4
-12  no leader is known here in term 5
-n1 knows of no leader in term 5: 2 of the voters n1, n2, n3 have to reach each other to elect one. Nothing can be changed until then.
-Next: holdfast status shows who does not answer; start those (holdfast node --config FILE)
+12  no leader is known to this node in term 5
+n1 knows of no leader in term 5: 2 of the voters n1, n2, n3 must reach each other to elect one. Nothing can be changed until then.
+Next: holdfast status shows which nodes do not respond; start them (holdfast node --config FILE)
 `.trim(),
     );
   });
@@ -178,19 +178,19 @@ Next: holdfast status shows who does not answer; start those (holdfast node --co
   it("after a transfer", async () => {
     const text = await group().explain("leader", "", {
       term: 5,
-      cause: "the leader before handed over",
+      cause: "the previous leader transferred leadership",
       notes: [
-        note(10, "asked to move the leadership to n1 (disk swap)"),
-        note(10, "n1 leads in term 5: the leader before handed over"),
+        note(10, "leadership transfer requested to n1 (disk swap)"),
+        note(10, "n1 leads in term 5: the previous leader transferred leadership"),
       ],
     });
     assert.equal(
       text,
       `
-10  asked to move the leadership to n1 (disk swap)
-10  n1 leads in term 5: the leader before handed over
-n1 leads in term 5, as n1 sees it; 2 of its 3 voters are needed. Its election: the leader before handed over.
-Next: nothing needs doing; to move it: holdfast leader move
+10  leadership transfer requested to n1 (disk swap)
+10  n1 leads in term 5: the previous leader transferred leadership
+n1 leads in term 5, as n1 sees it; 2 of its 3 voters are needed. Its election: the previous leader transferred leadership.
+Next: no action needed; to move it: holdfast leader move
 `.trim(),
     );
   });
@@ -206,7 +206,7 @@ Next: nothing needs doing; to move it: holdfast leader move
       `
 3  n1 leads in term 4
 n1 leads in term 4, as n2 sees it; 2 of its 2 voters are needed.
-Next: nothing needs doing; to move it: holdfast leader move
+Next: no action needed; to move it: holdfast leader move
 `.trim(),
     );
   });
@@ -216,29 +216,29 @@ Next: nothing needs doing; to move it: holdfast leader move
     const text = await group().explain("leader", "", { problems });
     assert.match(
       text,
-      /n1 leads in term 4.* It is not well: the disk is nearly full\. Opens and locks are refused/,
+      /n1 leads in term 4.* It is unhealthy: the disk is nearly full\. Opens and locks are rejected/,
     );
     assert.match(
       text,
-      /Next: free space on its disk; meanwhile holdfast leader move --to NODE, to one with room$/,
+      /Next: free space on its disk; meanwhile holdfast leader move --to NODE, to a node with free space$/,
     );
     // A follower's own disk says nothing about the leader's.
     assert.match(
       await group().explain("leader", "", { self: 2, problems }),
-      /needed\.\nNext: nothing needs doing/,
+      /needed\.\nNext: no action needed/,
     );
   });
 
   it("elected and not ready yet", async () => {
     const text = await group().explain("leader", "", {
       ready: false,
-      cause: "no sign of a leader within the election timeout",
+      cause: "no heartbeat from a leader within the election timeout",
     });
     assert.equal(
       text,
       `
-n1 leads in term 4, as n1 sees it; 2 of its 3 voters are needed. Its election: no sign of a leader within the election timeout. It has not committed an entry of its term yet, so it does not answer reads.
-Next: holdfast status shows which voters do not answer
+n1 leads in term 4, as n1 sees it; 2 of its 3 voters are needed. Its election: no heartbeat from a leader within the election timeout. It has not committed an entry of its term yet, so it does not serve reads.
+Next: holdfast status shows which voters do not respond
 `.trim(),
     );
   });

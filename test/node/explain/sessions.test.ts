@@ -24,7 +24,7 @@ describe("explain session", () => {
 5  session 1 opened at n1
 6  session 1 connected at n1
 Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. Its client is connected.
-Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
+Next: no action needed; to move it: holdfast transfer --session 1 --dry-run
 `,
     );
   });
@@ -41,7 +41,7 @@ Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
 5  session 1 connected at n1
 8  node n1 is down: killed by the test
 8  session 1 moved from n1 to n2: n1 is down (epoch 2)
-Session 1 of client alice is owned by n2 at epoch 2, where it came from n1, with 1 handle. Its client is away and has 60 s left to come back; until then its persistent handles are kept for it.
+Session 1 of client alice is owned by n2 at epoch 2, moved from n1, with 1 handle. Its client is disconnected and has 60 s left to reconnect; its persistent handles are kept until then.
 Next: holdfast handles --session 1
 `,
     );
@@ -61,7 +61,7 @@ Next: holdfast handles --session 1
 7  session 1 moved from n1 to n1: n1 started again (epoch 2)
 8  session 1 connected at n1
 Session 1 of client alice is owned by n1 at epoch 2, with 0 handles. Its client is connected.
-Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
+Next: no action needed; to move it: holdfast transfer --session 1 --dry-run
 `,
     );
   });
@@ -75,7 +75,7 @@ Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
       `
 5  session 1 opened at n1
 6  session 1 connected at n1
-7  transfer op-1 began, asked for by ops (disk swap)
+7  transfer op-1 began, requested by ops (disk swap)
 8  session 1 is frozen by operation op-1
 Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. It is frozen by operation op-1, which is moving it: calls wait.
 Next: holdfast ops wait op-1
@@ -94,13 +94,13 @@ Next: holdfast ops wait op-1
       `
 5  session 1 opened at n1
 6  session 1 connected at n1
-7  transfer op-1 began, asked for by ops (disk swap)
+7  transfer op-1 began, requested by ops (disk swap)
 8  session 1 is frozen by operation op-1
 9  session 1 moved from n1 to n2: operation op-1 (epoch 2)
 10  transfer op-1 done
 11  session 1 connected at n2
-Session 1 of client alice is owned by n2 at epoch 2, where it came from n1, with 0 handles. Its client is connected.
-Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
+Session 1 of client alice is owned by n2 at epoch 2, moved from n1, with 0 handles. Its client is connected.
+Next: no action needed; to move it: holdfast transfer --session 1 --dry-run
 `,
     );
   });
@@ -118,8 +118,8 @@ Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
 7  session 1 lost its client
 8  session 1 moved from n1 to n3: its client went there (epoch 2)
 8  session 1 connected at n3
-Session 1 of client alice is owned by n3 at epoch 2, where it came from n1, with 0 handles. Its client is connected.
-Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
+Session 1 of client alice is owned by n3 at epoch 2, moved from n1, with 0 handles. Its client is connected.
+Next: no action needed; to move it: holdfast transfer --session 1 --dry-run
 `,
     );
   });
@@ -135,7 +135,7 @@ Next: nothing needs doing; to move it: holdfast transfer --session 1 --dry-run
 5  session 1 opened at n1
 6  session 1 connected at n1
 7  session 1 lost its client
-Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. Its client is away and has 42 s left to come back; until then its persistent handles are kept for it.
+Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. Its client is disconnected and has 42 s left to reconnect; its persistent handles are kept until then.
 Next: holdfast handles --session 1
 `,
     );
@@ -153,7 +153,7 @@ Next: holdfast handles --session 1
 6  session 1 connected at n1
 7  session 1 lost its client
 9  session 1 expired
-Session 1 is gone since revision 9: session 1 expired. Its handles went with it; its client has to connect anew.
+Session 1 is gone since revision 9: session 1 expired. Its handles are closed; its client must open a new session.
 Next: holdfast sessions
 `,
     );
@@ -169,10 +169,10 @@ Next: holdfast sessions
       `
 4  session 1 opened at n1
 5  session 1 connected at n1
-6  effect 1 was announced and its outcome is not recorded: create ca:/new, at n2
+6  file system operation 1 has an intent but no outcome yet: create ca:/new, at n2
 7  node n1 is down: killed by the test
 7  session 1 moved from n1 to n2: n1 is down (epoch 2)
-Session 1 of client alice is owned by n2 at epoch 2, where it came from n1, with 1 handle. n2 first resolves 1 inherited effect; until then calls that change something are answered NOT_READY.
+Session 1 of client alice is owned by n2 at epoch 2, moved from n1, with 1 handle. n2 first recovers 1 inherited file system operation; until then calls that change something fail with NOT_READY.
 Next: holdfast explain node n2
 `,
     );
@@ -205,7 +205,7 @@ Next: holdfast explain session 2
 3  session 1 opened at n1
 4  session 1 connected at n1
 5  node n1 is down: killed by the test
-Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. Its owner is down and no other node could take it: whichever node starts next does.
+Session 1 of client alice is owned by n1 at epoch 1, with 0 handles. Its owner is down and no other node could take it over: the next node that starts will.
 Next: start a node (holdfast node --config FILE), then holdfast nodes
 `,
     );
@@ -220,10 +220,10 @@ Next: start a node (holdfast node --config FILE), then holdfast nodes
       scene,
       id,
       `
-0  session 1 was opened; the events from then on are not all kept here
+0  session 1 was opened; this node no longer has all events since then
 8  failover 1 from n1: killed by the test
-8  its latest change: owned by n2 at epoch 2, before at n1
-Session 1 of client alice is owned by n2 at epoch 2, where it came from n1, with 1 handle. Its client is away and has 60 s left to come back; until then its persistent handles are kept for it.
+8  last change: owned by n2 at epoch 2, previously on n1
+Session 1 of client alice is owned by n2 at epoch 2, moved from n1, with 1 handle. Its client is disconnected and has 60 s left to reconnect; its persistent handles are kept until then.
 Next: holdfast handles --session 1
 `,
     );
@@ -238,7 +238,7 @@ Next: holdfast handles --session 1
     const lines = (await scene.explain("session", id)).split("\n");
     assert.equal(lines.length, 40 + 2);
     assert.equal(lines[0], "5  session 1 opened at n1");
-    assert.equal(lines[1], "28  ... 23 steps up to here are left out: holdfast events");
+    assert.equal(lines[1], "28  ... 23 earlier steps are omitted: holdfast events");
     assert.equal(lines[2], "29  session 1 lost its client");
     assert.equal(lines[39], "66  session 1 connected at n1");
   });
@@ -247,7 +247,7 @@ Next: holdfast handles --session 1
     await assert.rejects(begin().scene.explain("session", 77), (error) => {
       assert(error instanceof HoldfastError);
       assert.equal(error.code, ErrorCode.UNKNOWN_SESSION);
-      assert.equal(error.message, "there is no session 77, and no event of it is kept here");
+      assert.equal(error.message, "there is no session 77, and this node has no events for it");
       assert.equal(error.extras.next, "holdfast sessions");
       return true;
     });
@@ -263,6 +263,6 @@ Next: holdfast handles --session 1
       scene.explain("session", "2"),
       /sessions that begin with 2: 20, 21; more of the id is needed/,
     );
-    await assert.rejects(scene.explain("session", "x"), /"x" is no session id/);
+    await assert.rejects(scene.explain("session", "x"), /"x" is not a session id/);
   });
 });

@@ -177,7 +177,7 @@ describe("the status of a cluster with users", () => {
           ...row,
         })) as never,
       );
-    assert.match(warning({ hasUsers: true }, {}) ?? "", /anybody who reaches n1, n2 can administer/);
+    assert.match(warning({ hasUsers: true }, {}) ?? "", /any client that reaches n1, n2 can administer/);
     assert.equal(warning({}, {}), null);
     assert.equal(warning({ hasUsers: true, certificateDaysLeft: 9 }, { error: "gone" }), null);
   });

@@ -55,7 +55,7 @@ describe("WebDAV behind a reverse proxy", () => {
     const [url] = await start({ pathPrefix: "/files" });
     const { status, body } = await ask("PROPFIND", `${url}/demo/box`, { headers: LIST });
     assert.equal(status, 404);
-    assert.match(body, /below \/files\/: a proxy must pass the path on unchanged/);
+    assert.match(body, /below \/files\/: a proxy must forward the path unchanged/);
   });
 
   const forwarded = {

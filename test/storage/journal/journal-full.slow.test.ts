@@ -113,8 +113,8 @@ describe("a journal on a disk that becomes full at once", function () {
   it("latches without a way to make room, and says that the disk is full", async () => {
     store = await openJournal(join(disk.mountPoint, "db2"));
     await disk.fill(0);
-    await assert.rejects(write(400), /the data folder's disk is full/);
-    await assert.rejects(write(1), /the data folder's disk is full/);
+    await assert.rejects(write(400), /the data directory's disk is full/);
+    await assert.rejects(write(1), /the data directory's disk is full/);
     await disk.unfill();
     await store.close();
   });
