@@ -31,12 +31,12 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
   }
   const users = readFiles(config);
   const members = config.cluster.members.map((member) => member.name).join(", ");
-  const lines = [`the configuration is right: ${config.name} of cluster ${config.cluster.id} (${members})`];
+  const lines = [`the configuration is valid: ${config.name} of cluster ${config.cluster.id} (${members})`];
   if (config.shares.length > 0)
     lines.push(`it serves ${config.shares.map(({ name, path }) => `${name} from ${path}`).join(", ")}`);
   if (certificates !== null)
     lines.push(
-      certificates.problem() || `its certificates are good for ${Math.floor(certificates.daysLeft())} days`,
+      certificates.problem() || `its certificates expire in ${Math.floor(certificates.daysLeft())} days`,
     );
   // Only a warning: the node may run as another user than this check.
   const data = dataFolderProblem(config.data) ?? storeProblem(config.data, config.store);
@@ -120,6 +120,6 @@ function openToAnybody({ users, smb, dav, console, tls, shares, listen }: NodeCo
   const files =
     open.length === 0 ? "" : ` and use ${open.length === 1 ? "share" : "shares"} ${open.join(", ")}`;
   return [
-    `gRPC asks for no password: anybody who reaches ${listen.grpc} can administer the cluster${files}. Set tls`,
+    `gRPC is unauthenticated: any client that reaches ${listen.grpc} can administer the cluster${files}. Set tls`,
   ];
 }

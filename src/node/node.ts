@@ -76,7 +76,7 @@ class Undo {
       try {
         await step.run();
       } catch (error) {
-        log.error({ step: step.name, error: String(error) }, "a step of the stop failed");
+        log.error({ step: step.name, error: String(error) }, "a shutdown step failed");
       }
     }
     this.steps.length = 0;
@@ -120,7 +120,7 @@ async function assemble(
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void,
 ): Promise<RunningNode> {
-  undo.add("lock on the data folder", await lockDataFolder(config.data));
+  undo.add("lock on the data directory", await lockDataFolder(config.data));
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, log);
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();
@@ -271,11 +271,11 @@ async function assemble(
     reload() {
       try {
         log.reopen();
-        log.info({}, "the log was opened anew");
+        log.info({}, "the log was reopened");
       } catch (error) {
         log.error(
           { error: (error as Error).message },
-          "the log cannot be opened anew; it goes on in the old file",
+          "the log cannot be reopened; writing continues in the old file",
         );
       }
       audit?.reopen();
@@ -289,11 +289,11 @@ async function assemble(
       notes.note("node-stopping", why);
       stopping = true;
       const timer = setTimeout(() => {
-        log.error({ afterMs: config.options.stopTimeoutMs }, "the ordered stop took too long");
+        log.error({ afterMs: config.options.stopTimeoutMs }, "the graceful shutdown timed out");
         fatal(
           new NodeExitError(
             NODE_EXIT.failed,
-            `${config.name} did not stop in order within ${config.options.stopTimeoutMs} ms`,
+            `${config.name} did not stop gracefully within ${config.options.stopTimeoutMs} ms`,
             "start it again; nothing that was acknowledged is lost",
           ),
         );
@@ -332,8 +332,8 @@ function diskFailure(config: NodeConfig, error: Error): NodeExitError {
     return new NodeExitError(NODE_EXIT.dataDamaged, error.message, REBUILD_FROM_PEERS, error);
   return new NodeExitError(
     NODE_EXIT.diskFailed,
-    `the disk of data folder ${config.data} failed: ${error.message}`,
-    "look at the disk (space, health), then start the node again; it never writes on after a failed sync",
+    `the disk of data directory ${config.data} failed: ${error.message}`,
+    "check the disk (space, health), then start the node again; it never continues writing after a failed fsync",
     error,
   );
 }

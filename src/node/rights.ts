@@ -128,7 +128,7 @@ export class Rights {
     try {
       fresh = loadConfig(this.sources);
     } catch (error) {
-      this.trouble = `${(error as Error).message}; the rights from before stay`;
+      this.trouble = `${(error as Error).message}; the previous permissions remain in effect`;
       return this.log.warn({ next: `holdfast node --config ${this.sources.file} --check` }, this.trouble);
     }
     this.trouble = "";
@@ -146,7 +146,7 @@ export class Rights {
     if (textOf(rules) === textOf(before)) return;
     this.rules = rules;
     this.judge = rightsOf(rules.shares);
-    this.log.info({}, "the rights in the configuration file have changed, and are in force");
+    this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
     this.subscribers.tell();
   }
 }

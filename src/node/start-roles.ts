@@ -282,12 +282,16 @@ async function startFileNode(
         );
         const sent = await fileNode.sendAway(nextOwner);
         const left = await leaving;
-        if (left.error) log.warn({ error: left.error.message }, "sessions could not be given away");
+        if (left.error) log.warn({ error: left.error.message }, "sessions could not be handed over");
         else {
           given = sent;
           parts.companionship.leave();
         }
-      } else log.warn({}, "calls still run: the sessions are not given away, the lease runs out instead");
+      } else
+        log.warn(
+          {},
+          "calls are still in flight: the sessions are not handed over, the lease expires instead",
+        );
       revocation.stop();
       fileNode.close();
       for (const keeper of keepers) keeper.stop();

@@ -144,7 +144,7 @@ export class UsersAdmin {
     if (unguarded === undefined) return;
     throw new HoldfastError(
       ErrorCode.PRECONDITION_FAILED,
-      `this cluster keeps no users: without tls anybody who reaches ${unguarded} could change them and read their hashes`,
+      `this cluster stores no users: without tls any client that reaches ${unguarded} could change them and read their hashes`,
       { next: "set tls and tls.operators on every node, or use a users file: --users FILE" },
     );
   }
@@ -226,7 +226,7 @@ function changed(
 function checked(record: v1.IUserRecord): User {
   const name = checkName(record.name ?? "");
   if (record.passwordHash && parseHash(record.passwordHash) === null)
-    throw invalid(`the password hash of ${name} is none that this version knows`);
+    throw invalid(`the password hash of ${name} has an unknown format`);
   const tokens = (record.tokens ?? []).map(checkedToken);
   if (new Set(tokens.map(({ label }) => label)).size < tokens.length)
     throw invalid(`${name} has two tokens with one label`);
@@ -243,7 +243,7 @@ function checked(record: v1.IUserRecord): User {
 function checkedToken({ label, digest }: v1.IUserToken): Token {
   checkLabel(label ?? "");
   if (!/^[0-9a-f]{64}$/.test(digest ?? ""))
-    throw invalid(`the digest of token ${label} is no SHA-256 in hex`);
+    throw invalid(`the digest of token ${label} is not a SHA-256 in hex`);
   return { label: label ?? "", digest: digest ?? "" };
 }
 

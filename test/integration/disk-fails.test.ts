@@ -77,7 +77,7 @@ describe("a disk that fails under a running node", function () {
     writeFileSync(file, "x");
     const { code, stderr } = await cluster.kill("n1");
     assert.equal(code, 74, stderr);
-    assert.match(stderr, /^holdfast: the disk of data folder .* failed: .*Next: look at the disk/m);
+    assert.match(stderr, /^holdfast: the disk of data directory .* failed: .*Next: check the disk/m);
     assert.equal((await cluster.cli("files", "put", file, "demo:/after")).code, 0);
     for (const name of ["n2", "n3"]) assert.ok(cluster.isRunning(name));
   });

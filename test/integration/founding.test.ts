@@ -49,7 +49,7 @@ describe("a cluster is founded once", function () {
     await until(
       "the log is opened anew",
       WITHIN_MS,
-      () => existsSync(log) && /opened anew/.test(readFileSync(log, "utf8")),
+      () => existsSync(log) && /was reopened/.test(readFileSync(log, "utf8")),
     );
     const both = () => readFileSync(`${log}.1`, "utf8") + readFileSync(log, "utf8");
     await until("each signal is noted", WITHIN_MS, () => /SIGUSR1/.test(both()) && /SIGUSR2/.test(both()));

@@ -179,7 +179,7 @@ describe("users and rights of a cluster with TLS and no users file", function ()
     writeFileSync(config, "shares: [");
     cluster.signal("n1", "SIGHUP");
     await until("status tells", WITHIN_MS, async () =>
-      /node\.yaml, line 1.*rights from before stay/.test(
+      /node\.yaml, line 1.*previous permissions remain/.test(
         (await askOne(grpc, "GetStatus", {}, WITHIN_MS)).errors.join(),
       ),
     );

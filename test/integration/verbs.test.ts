@@ -114,7 +114,7 @@ describe("an operator's commands on three nodes", function () {
     await until("it finds that the nodes run", WITHIN_MS, async () => {
       const found = await check("n1");
       for (const kind of ["grpc", "http", "dav"])
-        assert.match(found, new RegExp(`${kind}: fail: .* is taken`));
+        assert.match(found, new RegExp(`${kind}: fail: .* is in use`));
       assert.match(found, /member n2: ok: .*the clocks agree/);
       return true;
     });

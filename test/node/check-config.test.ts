@@ -6,7 +6,7 @@ import { checkedConfig } from "../../src/node/check-config.js";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 
 const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
-const OPEN = "gRPC asks for no password: anybody who reaches 127.0.0.1:7401 can administer the cluster";
+const OPEN = "gRPC is unauthenticated: any client that reaches 127.0.0.1:7401 can administer the cluster";
 
 describe("holdfast node --check", () => {
   let folder: string;

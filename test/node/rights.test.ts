@@ -69,7 +69,7 @@ describe("the rights in the configuration file", () => {
     ]) {
       damage();
       await look(2);
-      assert.match(rights.problem, /; the rights from before stay$/);
+      assert.match(rights.problem, /; the previous permissions remain in effect$/);
       assert.deepEqual(inForce(), BEFORE);
       write(withRights(["user:anna"], ["alice"]));
       await look(2);

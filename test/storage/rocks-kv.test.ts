@@ -100,7 +100,7 @@ describe("openRocks", () => {
   it("refuses a path that cannot be a folder", async () => {
     const path = join(folder(), "file");
     writeFileSync(path, "x");
-    await assert.rejects(openRocks(join(path, "db")), refused("STORAGE_FAILED", /damaged|not/));
+    await assert.rejects(openRocks(join(path, "db")), refused("STORAGE_FAILED", /corrupt|not/));
   });
 
   it("refuses a folder whose CURRENT file is gone instead of making an empty database in its place", async () => {

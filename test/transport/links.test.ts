@@ -183,7 +183,7 @@ describe("peer links", () => {
     const a = await start(1, { options: { handshakeTimeoutMs: 100 } });
     a.transport.setPeers([{ raftId: 2, address: `127.0.0.1:${port}`, name: "n2" }]);
     await until("a second dial", () => sockets.length >= 2);
-    assert(a.log.lines.some((line) => /no answer within 100 ms/.test(JSON.stringify(line.fields))));
+    assert(a.log.lines.some((line) => /no response within 100 ms/.test(JSON.stringify(line.fields))));
     assert.equal(a.connected.length, 0);
     for (const socket of sockets) socket.destroy();
     await new Promise((resolve) => silent.close(resolve));

@@ -100,9 +100,20 @@ export async function status(context: CliContext): Promise<number> {
     );
     return EXIT.unavailable;
   }
-  if (rows.every((row) => row.error === null && row.health === "ok")) return EXIT.ok;
-  context.say("degraded: the cluster works, but not every node is well. Next: holdfast status -o wide");
+  const verdict = degraded(rows);
+  if (verdict === null) return EXIT.ok;
+  context.say(verdict);
   return EXIT.degraded;
+}
+
+/** Names the nodes that make a cluster with a quorum degraded; null when all are healthy. */
+export function degraded(rows: readonly Pick<StatusRow, "node" | "address" | "health">[]): string | null {
+  const unhealthy = rows.filter(({ health }) => health !== "ok");
+  if (unhealthy.length === 0) return null;
+  const states = unhealthy.map(({ node, address, health }) => `${node || address} is ${health}`);
+  const named = unhealthy.find(({ node }) => node !== "");
+  const next = named === undefined ? "holdfast members" : `holdfast explain node ${named.node}`;
+  return `degraded: the cluster works, but ${states.join(", ")}. Next: ${next}`;
 }
 
 /** Endpoints at which there was a node once are no fault of the cluster. */

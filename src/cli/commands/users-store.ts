@@ -64,8 +64,7 @@ export function userStore(context: CliContext, file: string | undefined): UserSt
 function inCluster(context: CliContext): UserStore {
   const change = async (request: v1.IChangeUserRequest): Promise<void> => {
     const { hidesFile } = await askInTurn(context, "ChangeUser", { ...request, requestedBy: requestedBy() });
-    if (hidesFile)
-      context.say(`${request.name} is kept in the cluster: the lines in the users file count no more`);
+    if (hidesFile) context.say(`${request.name} is stored in the cluster, which overrides the users file`);
   };
   return {
     setPassword: (user, ntHash, password) =>

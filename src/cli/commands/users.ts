@@ -94,14 +94,15 @@ export async function importUsers(context: CliContext, file: string, replace: bo
     );
   }
   const imported = all.length - kept.length;
-  const rest = kept.length === 0 ? "" : "; the cluster has the others already, and --replace overwrites them";
+  const rest =
+    kept.length === 0 ? "" : "; the others already exist in the cluster, and --replace overwrites them";
   printAnswer(
     context,
     { kind: "UserImport", file, imported, kept },
     `${imported} of ${all.length} users imported${rest}`,
   );
   context.say(
-    "Changes to these users in the file count no more. Next: remove `users` from the configuration of the nodes",
+    "Changes to these users in the file no longer apply. Next: remove `users` from the configuration of the nodes",
   );
   return EXIT.ok;
 }
@@ -129,7 +130,7 @@ export async function listUsers(context: CliContext, file?: string): Promise<num
     columns,
     rows,
     extra: { file: file ?? null },
-    empty: "nobody yet",
+    empty: "no users yet",
   });
   return EXIT.ok;
 }

@@ -118,9 +118,9 @@ describe("users in the cluster", () => {
       [{ name: "a:b", action: "passwd", ntHash: HASH }, /cannot be a user's name/],
       [{ action: "passwd" }, /needs nt_hash or password_hash/],
       [{ action: "passwd", ntHash: HASH.subarray(1) }, /NT hash has 15 bytes/],
-      [{ action: "passwd", passwordHash: "plain" }, /none that this version knows/],
+      [{ action: "passwd", passwordHash: "plain" }, /has an unknown format/],
       [{ action: "passwd", ntHash: HASH, principal: "a\nb" }, /control characters/],
-      [{ action: "add-token", token: { label: "x", digest: "short" } }, /no SHA-256/],
+      [{ action: "add-token", token: { label: "x", digest: "short" } }, /not a SHA-256/],
       [{ action: "remove-token", token: { label: "x" } }, /has no token x/],
       [{ name: "nobody", action: "disable" }, /has no user nobody/],
       [{ action: "promote" }, /no action "promote"/],
@@ -151,7 +151,7 @@ describe("users in the cluster", () => {
   it("can only be removed where other hosts reach gRPC without TLS", async () => {
     await passwd("anna");
     const open = new UsersAdmin({ ...parts, unguarded: "192.0.2.1:7401" });
-    const refusal = /without tls anybody who reaches 192.0.2.1:7401/;
+    const refusal = /without tls any client that reaches 192.0.2.1:7401/;
     await assert.rejects(open.change({ name: "anna", action: "passwd", ntHash: HASH }), refusal);
     await assert.rejects(open.import({ users: [{ name: "ben" }] }), refusal);
     const config = { listen: { grpc: "192.0.2.1:7401" }, cluster: { members: [] } } as never;
