@@ -14,3 +14,24 @@ export function isBelow(path: string, directory: string): boolean {
   if (directory === "") return path !== "";
   return path.length > directory.length && path.startsWith(directory) && path[directory.length] === "/";
 }
+
+/** The named streams of `FILE` have the paths `FILE/.holdfast-streams/NAME`. */
+export const STREAMS = ".holdfast-streams";
+
+export function streamsDirectory(file: string): string {
+  return file === "" ? STREAMS : `${file}/${STREAMS}`;
+}
+
+/** The file that a path names a stream of; null for any other path. */
+export function fileOfStream(path: string): string | null {
+  if (!path.includes(STREAMS)) return null;
+  const directory = parentOf(path);
+  return baseName(directory) === STREAMS ? parentOf(directory) : null;
+}
+
+/** A share as it was at a time is `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. */
+export const SNAPSHOTS = ".holdfast-snapshots";
+
+export function isInSnapshot(path: string): boolean {
+  return path === SNAPSHOTS || isBelow(path, SNAPSHOTS);
+}

@@ -343,4 +343,9 @@ export const CODES: Readonly<Record<keyof typeof ErrorCode, CodeText>> = {
     caller: "Copy, then delete the source.",
     next: "holdfast files get, holdfast files put, holdfast files rm",
   },
+  MEDIA_WRITE_PROTECTED: {
+    means: "The path lies in a snapshot of the share, which cannot be changed.",
+    caller: "Copy the file out of the snapshot.",
+    next: "holdfast files get",
+  },
 };

@@ -1,6 +1,7 @@
 import { ErrorCode } from "../../wire/errors.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
+import { fileOfStream } from "../../wire/paths.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
@@ -18,6 +19,7 @@ import { announceLocks, otherNodesOn } from "./file-locks.js";
 import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { placeNumber, sessionCandidates } from "./placement.js";
 import { finishPending } from "./parking.js";
+import { deferDelete } from "./streams.js";
 import { noteWriterGone } from "./tails.js";
 
 /**
@@ -116,16 +118,26 @@ function cancelLocksOf(tx: Tx, handle: HandleRow): void {
  * lowest id: the expiry of one of two marked handles must not lose the mark.
  */
 function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey: Id): EffectRow | null {
-  if (!handle.deleteInitial && !handle.deleteSet) return null;
+  const deletes = handle.extras?.deletes;
+  if (!deletes && !handle.deleteInitial && !handle.deleteSet) return null;
+  const { share } = handle;
+  const path = deletes ? (fileOfStream(handle.path) ?? "") : handle.path;
+  const file = {
+    fileId: (deletes ?? handle).fileId ?? "",
+    directory: (deletes ?? handle).directory ?? false,
+  };
   const others = tx.store.handles.paths
-    .at(handle.share, handle.path)
-    .filter((other) => other !== handle && other.holds && other.fileId === handle.fileId);
+    .at(share, path)
+    .filter((other) => other !== handle && other.holds && other.fileId === file.fileId);
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
     markDeleted(tx, heir);
-    if (levelOf(tx.store.cluster.r) >= 4) recallHandles(tx, handle);
+    if (levelOf(tx.store.cluster.r) >= 4) recallHandles(tx, handle, file.fileId);
     return null;
   }
+  const streams = deferDelete(tx, share, path, file);
+  for (const stream of streams) recallHandles(tx, handle, stream.fileId);
+  if (streams.length > 0) return null;
   const byClient = reason === "client";
   const owner = byClient ? handle.ownerNode : livingOwner(tx, handle.session, handle.ownerNode);
   const effect = addEffect(tx, {
@@ -134,10 +146,9 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
     handleId: bytesOf(handle.id),
     owner,
     ownerIncarnation: tx.store.nodes.get(owner)?.r.incarnation ?? 0,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.fileId,
-    directory: handle.directory,
+    share,
+    path,
+    ...file,
     expiry: !byClient,
     parentKey: bytesOf(parentKey),
   });
@@ -146,8 +157,8 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
 }
 
 /** Clients that only cache a handle of a file that is to be deleted are asked to close it. */
-function recallHandles(tx: Tx, closed: HandleRow): void {
-  for (const lease of tx.store.leases.ofFile(closed.share, closed.fileId)) {
+function recallHandles(tx: Tx, closed: HandleRow, fileId: string): void {
+  for (const lease of tx.store.leases.ofFile(closed.share, fileId)) {
     const { state, breaking, oplock } = lease.r;
     const isOwn = lease.client === closed.client && lease.key === closed.leaseKey;
     if (isOwn || breaking || (state & LeaseBit.handle) === 0 || lease.reachable() === null) continue;
@@ -167,6 +178,7 @@ function entomb(tx: Tx, handle: HandleRow, effect: EffectRow | null, text: strin
   extras.closedNumber = tx.store.nextHandleNumber();
   extras.closeReason = text;
   extras.blob = NOTHING;
+  extras.deletes = null;
   handle.deleteInitial = false;
   handle.deleteSet = false;
   handle.replayEligible = false;

@@ -17,7 +17,16 @@ import { markDeleted, parentKeyOf } from "./changes.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
 import { closeForgotten } from "./forgotten.js";
-import { absentHolders, type Aspirant, holdersOf, shareModes, type Step, waitingText } from "./holders.js";
+import {
+  absentHolders,
+  type Aspirant,
+  holdersOf,
+  shareModes,
+  streamShareModes,
+  type Step,
+  waitingText,
+} from "./holders.js";
+import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
@@ -202,7 +211,7 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
     const source = asDeleter(tx, attempt);
     if (source !== null) return source;
   }
-  if (effect.directory) {
+  if (effect.directory || openStreams(tx, share, effect.path ?? "").length > 0) {
     const below = noneBelow(tx, attempt);
     if (below !== null) return below;
   }
@@ -229,7 +238,11 @@ function asDeleter(tx: Tx, attempt: EffectAttempt): Step {
     overwrites: false,
   };
   const holders = holdersOf(tx, effect.share ?? "", effect.path ?? "", effect.fileId ?? "", null);
-  return absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
+  return (
+    absentHolders(tx, holders, aspirant) ??
+    shareModes(tx, holders, aspirant) ??
+    streamShareModes(tx, effect.share ?? "", effect.path ?? "", aspirant)
+  );
 }
 
 /**
@@ -276,7 +289,7 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     return refuse(ErrorCode.DELETE_PENDING, `${text} is being deleted`);
   if (effect.targetFileId && !effect.replace)
     return refuse(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
-  const open = holders.filter((other) => !closeForgotten(tx, other));
+  const open = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
   if (open.length === 0) return null;
   const stuck = open.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
@@ -306,7 +319,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const holders = holdersOf(tx, share, path, effect.fileId ?? "", null).filter(
     (other) => other.path === path,
   );
-  if (holders.some((other) => other.deleteSet))
+  if (holders.some((other) => other.deleteSet) || isPendingElsewhere(tx, share, path))
     return refuse(ErrorCode.DELETE_PENDING, `${where(effect)} is marked for deletion`);
   const conflict = asDeleter(tx, attempt);
   if (conflict !== null) return conflict;
@@ -317,7 +330,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const waiting = breaks(tx, attempt, "delete");
   if (waiting !== null) return waiting;
   const heir = holders.filter((other) => other.holds).sort(byHandleId)[0];
-  if (heir === undefined) return null;
+  if (heir === undefined) return deferDelete(tx, share, path, effect).length > 0 ? "done" : null;
   markDeleted(tx, heir);
   return "done";
 }

@@ -1,6 +1,7 @@
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { shortHex } from "../ids.js";
+import { Access } from "../rules/access.js";
 import { contention, type Contender } from "../rules/contention.js";
 import { type OpenMode, sharesConflict } from "../rules/share-mode.js";
 import { LeaseBit, leaseText, toLeaseState } from "../../wire/lease-state.js";
@@ -12,6 +13,7 @@ import { type Actor, breakOne, isOwn } from "./breaks.js";
 import { closeHandle } from "./closing.js";
 import { closeForgotten } from "./forgotten.js";
 import { disturbsLeases } from "./lease-grants.js";
+import { conflictsElsewhere } from "./streams.js";
 
 /** A step of a decision: a refusal, what has to be waited for, or null: go on. */
 export type Step = { readonly refuse: v1.ICommandResult } | { readonly waitFor: string } | null;
@@ -97,6 +99,15 @@ export function shareModes(tx: Tx, holders: readonly HandleRow[], aspirant: Aspi
   if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   const still = conflicting.find((holder) => holder.holds);
   return still === undefined ? null : { refuse: violation(still) };
+}
+
+/** The same between the streams of one file. */
+export function streamShareModes(tx: Tx, share: string, path: string, aspirant: Aspirant): Step {
+  const conflicting = conflictsElsewhere(tx, share, path, aspirant);
+  if (conflicting.length === 0) return null;
+  // An open that shares nothing conflicts with each of them.
+  const exclusive = { ...aspirant, access: Access.delete, share: 0 };
+  return absentHolders(tx, conflicting, exclusive) ?? shareModes(tx, conflicting, exclusive);
 }
 
 /** Access and share mode of a handle. */

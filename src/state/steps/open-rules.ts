@@ -21,10 +21,12 @@ import {
   mayObstruct,
   shareModes,
   type Step,
+  streamShareModes,
   waitingText,
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
+import { isPendingElsewhere } from "./streams.js";
 
 /** A create that is to be executed, for the first time or again after it was parked. */
 export interface OpenAttempt {
@@ -106,10 +108,11 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const marked = holdersOf(tx, share, path, fileId, reserved, (holder) => holder.deleteSet).some(
     (holder) => holder.path === path,
   );
-  if (marked) return { refuse: fail(ErrorCode.DELETE_PENDING, `${share}:${path} is marked for deletion`) };
+  if (marked || isPendingElsewhere(tx, share, path))
+    return { refuse: fail(ErrorCode.DELETE_PENDING, `${share}:${path} is marked for deletion`) };
   const plain = plainRules(tx, session, command, outcome);
   if (plain !== null) return { refuse: plain };
-  const shares = shareModes(tx, holders, aspirant);
+  const shares = shareModes(tx, holders, aspirant) ?? streamShareModes(tx, share, path, aspirant);
   if (shares !== null) return shares;
   if (!disturbsLeases(tx, aspirant.access)) return null;
   const operation = outcome.kind === "effect" && aspirant.overwrites && fileId !== "" ? "overwrite" : "open";

@@ -16,6 +16,7 @@ export interface HeldLock {
 export interface HandleExtras {
   appInstance: v1.IAppInstance | null;
   leaseRequest: v1.ILeaseRequest | null;
+  deletes: v1.IPendingDelete | null;
   blob: Uint8Array;
   closeResult: Uint8Array;
   closeReason: string;
@@ -80,6 +81,7 @@ export class HandleRow extends SmallFields {
     this.extras ??= {
       appInstance: null,
       leaseRequest: null,
+      deletes: null,
       blob: EMPTY,
       closeResult: EMPTY,
       closeReason: "",
@@ -185,6 +187,7 @@ export class HandleRow extends SmallFields {
     if (extras !== null) {
       if (extras.appInstance !== null) record.appInstance = extras.appInstance;
       if (extras.leaseRequest !== null) record.leaseRequest = extras.leaseRequest;
+      if (extras.deletes !== null) record.deletes = extras.deletes;
       record.blob = extras.blob;
       record.closeResult = extras.closeResult;
       record.closeReason = extras.closeReason;
@@ -248,6 +251,7 @@ export class HandleRow extends SmallFields {
 function fillExtras(row: HandleRow, record: v1.IHandleRecord): void {
   if (record.appInstance) row.more().appInstance = record.appInstance;
   if (record.leaseRequest) row.more().leaseRequest = record.leaseRequest;
+  if (record.deletes) row.more().deletes = record.deletes;
   if (record.blob?.length) row.more().blob = new Uint8Array(record.blob);
   if (record.closeResult?.length) row.more().closeResult = new Uint8Array(record.closeResult);
   if (record.closeReason) row.more().closeReason = record.closeReason;
