@@ -3,7 +3,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const root = join(dirname(fileURLToPath(import.meta.url)), "..");
+// The argument, for tests: another tree with a `src`.
+const root = process.argv[2] ?? join(dirname(fileURLToPath(import.meta.url)), "..");
 const problems = [];
 
 function* sources(folder) {
@@ -31,7 +32,7 @@ const FLOORS = {
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
   filenode: ["access", "acl", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
-  protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "vfs", "wire"],
+  protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "wire"],
   client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
   "admin-server": ["access", "coordinator", "filenode", "replica", "runtime", "state", "storage", "wire"],
@@ -41,11 +42,25 @@ FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
 FLOORS.cli = ["acl", "admin", "auth", "client", "console", "node", "protocols", "runtime", "vfs", "wire"];
 
-/** Names of the folders of src that a file imports. */
-function* folders(path, text) {
-  for (const [, target] of text.matchAll(/(?:from|import\() ?"(\.\.?\/[^"]*)"/g))
-    yield relative(join(root, "src"), join(dirname(path), target)).split(sep)[0];
+/** The files that a file imports, types included, relative to src. */
+function importsOf(path, text) {
+  return [...text.matchAll(/(?:from|import\() ?"(\.\.?\/[^"]*)"/g)].map(([, target]) =>
+    relative(join(root, "src"), join(dirname(path), target))
+      .replaceAll(sep, "/")
+      .replace(/\.js$/, ".ts"),
+  );
 }
+
+/** The pure rules of the state, by which the file node judges what bypasses the log. */
+const SHARED_RULES = /^state\/(rules\/|tables\/small-fields\.ts)/;
+
+/** Ways to a share, or to a client's path in it, that skip authorization. */
+const PAST_RESOLVE =
+  /\.\s*vfs\(|\bshares\s*\.\s*(get|values|entries|forEach)\(|\bof [\w.]*\bshares\)|\bcaseIndex\s*\.\s*find\(/;
+
+/** Directories in which no file may import itself through others. */
+const ACYCLIC = ["vfs/"];
+const graph = new Map();
 
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
 const WORLD =
@@ -56,13 +71,20 @@ for (const path of sources(join(root, "src"))) {
   const name = relative(root, path).replaceAll("\\", "/");
   const text = readFileSync(path, "utf8");
   const floor = name.split("/")[1];
-  for (const other of new Set(folders(path, text)))
+  const imports = importsOf(path, text);
+  graph.set(name.slice("src/".length), imports);
+  const others = imports.filter((file) => floor !== "filenode" || !SHARED_RULES.test(file));
+  for (const other of new Set(others.map((file) => file.split("/")[0])))
     if (other !== floor && other !== "gen" && !FLOORS[floor]?.includes(other))
       problems.push(`${name}: src/${floor} must not import src/${other}`);
   if (!name.startsWith("src/wire/") && /from "(\.\.\/)+gen\//.test(text))
     problems.push(`${name}: imports src/gen; go through src/wire`);
   if (floor === "protocols" && /\/filenode\/(?!api\.js")/.test(text))
     problems.push(`${name}: a protocol knows the file node by filenode/api.ts alone`);
+  if (name.startsWith("src/filenode/calls/") && PAST_RESOLVE.test(text))
+    problems.push(
+      `${name}: a call reaches a share through resolve.ts, or through a handle that came from it`,
+    );
   if (name !== "src/wire/channels.ts" && /\bnew Client\(/.test(text))
     problems.push(`${name}: makes a gRPC client; take openChannel, whose options hold for all`);
   if (MAY_TOUCH_WORLD.test(name)) continue;
@@ -73,6 +95,16 @@ for (const path of sources(join(root, "src"))) {
       problems.push(`${name}:${i + 1}: ${hit[1]} outside src/runtime; take a Clock, Scheduler or Random`);
   });
 }
+
+const checked = new Set();
+function findCycles(file, way) {
+  if (way.includes(file))
+    problems.push(`import cycle: ${[...way.slice(way.indexOf(file)), file].join(" -> ")}`);
+  if (checked.has(file) || !ACYCLIC.some((directory) => file.startsWith(directory))) return;
+  checked.add(file);
+  for (const next of new Set(graph.get(file))) findCycles(next, [...way, file]);
+}
+for (const file of graph.keys()) findCycles(file, []);
 
 if (problems.length > 0) {
   console.error(problems.join("\n"));

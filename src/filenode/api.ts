@@ -1,5 +1,6 @@
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
+import type { PathProperties } from "../vfs/metadata.js";
 import type { v1 } from "../wire/index.js";
 
 export type { NodeLease } from "../runtime/api.js";
@@ -13,6 +14,10 @@ export interface FileNode {
   connect(peer: PeerInfo, notify: (response: v1.IFileResponse) => void): FileChannel;
   /** The live channel that a session is attached to here, if any: for single calls of thin clients. */
   channelOfSession(sessionId: number): FileChannel | undefined;
+  /** The shares that this node serves. */
+  readonly shareNames: readonly string[];
+  /** WebDAV's dead properties in a share. It authorizes nothing: use it for paths that a call of the client has just passed. */
+  propertiesOf(share: string): PathProperties | undefined;
   /** The identity of a peer now. Keep no copy: groups change. */
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
   /** A session's peer has authenticated again and may be in other groups now. */

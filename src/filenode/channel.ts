@@ -227,6 +227,7 @@ export class Channel implements SessionChannel {
       cancelled: false,
       callerGone: false,
       counted: [],
+      directories: [],
     };
     this.calls.set(id, call);
     return call;

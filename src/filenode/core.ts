@@ -8,7 +8,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { Vfs } from "../vfs/api.js";
-import { Spellings } from "./calls/spelling.js";
+import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/runs.js";
 import { FolderHolds } from "./files/delegations.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
@@ -65,7 +65,7 @@ export class NodeCore {
   readonly pauses: Pauses;
   readonly refusedOpens: RefusedOpens;
   readonly listings: Listings;
-  readonly spellings: Spellings;
+  readonly caseIndex: CaseIndex;
   readonly changes = new ShareChanges();
   readonly staging = new Staging(this);
   readonly holds = new FolderHolds(this);
@@ -92,7 +92,7 @@ export class NodeCore {
     this.refusedOpens = new RefusedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
     this.listings = new Listings(runtime);
-    this.spellings = new Spellings(runtime);
+    this.caseIndex = new CaseIndex(runtime);
   }
 
   get node(): string {

@@ -25,7 +25,7 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.leaseBreak]: leaseBreak,
   [EventKind.effectNeeded]: (core, { effect }) => void endEffect(core, effect ?? {}),
   [EventKind.effectFinished]: (core, { effect }) => {
-    core.spellings.changed(effect ?? {});
+    core.caseIndex.changed(effect ?? {});
     core.changes.ended(effect ?? {});
     effectFinished(core, effect ?? {});
   },

@@ -1,6 +1,7 @@
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import { sleep } from "../runtime/wait.js";
+import { PathProperties } from "../vfs/metadata.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
@@ -75,6 +76,16 @@ export class FileNodeImpl implements FileNode {
   channelOfSession(sessionId: number): FileChannel | undefined {
     const [first] = this.core.sessions.get(sessionId)?.channels ?? [];
     return first;
+  }
+
+  get shareNames(): readonly string[] {
+    return [...this.core.options.shares.keys()];
+  }
+
+  propertiesOf(share: string): PathProperties | undefined {
+    const { shares, runtime } = this.core.options;
+    const vfs = shares.get(share);
+    return vfs && new PathProperties(vfs, runtime.random);
   }
 
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity {

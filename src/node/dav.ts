@@ -16,7 +16,7 @@ const BARRIER_MS = 5_000;
 
 /** WebDAV for file managers, office programs and phones, where it is configured. */
 export function webdav(parts: ProtocolParts): readonly Protocol[] {
-  const { config, runtime, replica, fileNode, users, shares } = parts;
+  const { config, runtime, replica, fileNode, users } = parts;
   if (config.dav === undefined) return [];
   const { listen, certificate, key, ...settings } = config.dav;
   const dav = {
@@ -26,7 +26,6 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     users,
     guard: users.guard,
     view: clusterView(config.name, replica, runtime.clock),
-    shares,
     certificate: certificate && key ? new Certificate({ certificate, key }, runtime) : null,
   };
   return [webdavProtocol(dav, doorAt(listen, "WebDAV"))];

@@ -96,8 +96,21 @@ export interface Vfs {
   /** A new file at `to` (COLLISION when something stands there) with the same content: shared blocks where the file system can. */
   copy(from: string, to: string): Promise<void>;
   space(): Promise<VfsSpace>;
-  /** The folder keeps its place until the answered function is called, so it need not be walked to each time. */
+  /** Fails with OBJECT_PATH_NOT_FOUND. Optional: call it through `openDirectory` of directory.ts. */
+  openDirectory?(path: string): Promise<OpenDirectory>;
+  /** @deprecated Nothing calls it; see `openDirectory`. */
   pin?(path: string): Promise<() => void>;
+}
+
+/** A directory handle. It follows the directory when that is renamed. */
+export interface OpenDirectory {
+  /**
+   * The same share with the same paths. Those of the directory and below it start at the handle, as do those of directories that
+   * were open in the share that it came from, until they are closed. Others are walked from the root.
+   */
+  readonly vfs: Vfs;
+  /** Never blocks, and may be repeated. Calls in flight keep the handle until they end. */
+  readonly close: () => void;
 }
 
 /** What an open file may get besides content; what is absent stays. */

@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeLease } from "../runtime/api.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { interceptVfs, type VfsCall } from "./intercept.js";
+import { type Interceptor, interceptVfs, type VfsCall } from "./intercept.js";
 import { SharedSyncs } from "./shared-syncs.js";
 import type { Claim, ThreadBudget } from "./thread-budget.js";
 
@@ -26,7 +26,7 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
     lane: `${isOpen ? "open" : "name"} ${share}/${path}`,
     laneMax: isOpen ? ON_DESCRIPTORS_MAX : BY_NAME_MAX,
   });
-  const bounded = interceptVfs(vfs, (call, run) => {
+  const around: Interceptor = (call, run) => {
     if (call.kind !== "change" || lease === null) return budget.run(claim(call), run);
     const { incarnation } = lease;
     return budget.run(claim(call), (waited) => {
@@ -41,13 +41,16 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
         );
       return run();
     });
-  });
-  /** Stats that have not begun yet: later ones of the same path share them, so retries do not pile up. */
-  const waiting = new Map<string, Promise<VfsStat | null>>();
+  };
   const syncs = new SharedSyncs();
+  const wrap = (inner: Vfs): Vfs => {
+    const bounded = interceptVfs(inner, around, wrap);
+    return { ...bounded, syncDirectory: (path) => syncs.run(path, () => bounded.syncDirectory(path)) };
+  };
+  /** Stats that have not begun yet: later ones of the same path share them, so retries do not pile up. Not so in open directories, which may differ. */
+  const waiting = new Map<string, Promise<VfsStat | null>>();
   return {
-    ...bounded,
-    syncDirectory: (path) => syncs.run(path, () => bounded.syncDirectory(path)),
+    ...wrap(vfs),
     stat(path) {
       const shared = waiting.get(path);
       if (shared !== undefined) return shared;

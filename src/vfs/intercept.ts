@@ -1,4 +1,5 @@
 import type { Vfs, VfsFile } from "./api.js";
+import { openDirectory } from "./directory.js";
 
 /** One call into a share. */
 export interface VfsCall {
@@ -12,8 +13,15 @@ export interface VfsCall {
 /** Runs a call, now or later, or throws in its place. */
 export type Interceptor = <T>(call: VfsCall, run: () => Promise<T>) => Promise<T>;
 
-/** The same share, with every call on it and on its files going through `around`. */
-export function interceptVfs(vfs: Vfs, around: Interceptor): Vfs {
+/**
+ * The same share, with every call on it, its files and its open directories going through `around`. A layer that overrides
+ * methods of the result passes `wrap`, which puts that whole layer around an open directory.
+ */
+export function interceptVfs(
+  vfs: Vfs,
+  around: Interceptor,
+  wrap: (directory: Vfs) => Vfs = (directory) => interceptVfs(directory, around),
+): Vfs {
   const byName = <T>(kind: VfsCall["kind"], path: string, run: () => Promise<T>) =>
     around({ kind, path, isOpen: false }, run);
   const file = (path: string, open: VfsFile) =>
@@ -47,7 +55,12 @@ export function interceptVfs(vfs: Vfs, around: Interceptor): Vfs {
     adopt: (path, from) => byName("change", path, () => vfs.adopt(path, from)),
     copy: (from, to) => byName("change", to, () => vfs.copy(from, to)),
     space: () => byName("lookup", "", () => vfs.space()),
-    pin: (path) => byName("lookup", path, async () => (await vfs.pin?.(path)) ?? (() => undefined)),
+    ...(vfs.openDirectory && {
+      async openDirectory(path) {
+        const directory = await byName("lookup", path, () => openDirectory(vfs, path));
+        return { vfs: wrap(directory.vfs), close: directory.close };
+      },
+    }),
   };
 }
 

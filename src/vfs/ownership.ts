@@ -4,8 +4,7 @@ import { access, chmod, chown, stat } from "node:fs/promises";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js";
-import { closeFd, openFd } from "./posix-calls.js";
-import { O_PATH } from "./posix-walk.js";
+import { closeFd, O_PATH, openFd } from "./posix-calls.js";
 
 const OWNER_WRITES = 0o200;
 const WRITE_BITS = 0o222;

@@ -64,11 +64,8 @@ function checkComponent(path: string, component: string): void {
     throw invalid(path, `has a part that begins with "${RESERVED_PREFIX}", which Holdfast keeps for itself`);
 }
 
-/**
- * Storage that does not tell upper from lower case finds Holdfast's own folder by other spellings too: those are refused
- * where it does.
- */
-export async function refuseOtherSpelling(vfs: Pick<Vfs, "stat">, path: string): Promise<void> {
+/** On case-insensitive storage, `.HOLDFAST` leads into `.holdfast`: rejects such a path where it does. */
+export async function rejectReservedAlias(vfs: Pick<Vfs, "stat">, path: string): Promise<void> {
   const parts = path.split("/");
   for (const [i, part] of parts.entries()) {
     if (!LOOKS_RESERVED.test(part)) continue;

@@ -6,6 +6,9 @@ import { pieceOf } from "../wire/piece.js";
  * when collected, with a warning and at an unforeseen time.
  */
 
+/** Not in node:fs: a descriptor that only names a place. It needs no permission to read, and opens no device. */
+export const O_PATH = 0o10000000;
+
 /** Opens and resolves with the descriptor. */
 export function openFd(path: string, flags: number, mode = 0o644): Promise<number> {
   return new Promise((resolve, reject) => {

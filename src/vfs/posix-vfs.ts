@@ -12,22 +12,22 @@ import {
   unlink,
 } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import type { OpenDirectory, OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
 import { copyContent } from "./direct-io.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
-import { changeOf, type FileMarks, fileMarks, marked, versionAt } from "./file-marks.js";
+import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { page } from "./page.js";
-import { closeFd, fullSync, openFd, statFd } from "./posix-calls.js";
+import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
-import { checkKind, linkRefused, O_PATH, PosixWalk } from "./posix-walk.js";
+import { checkKind, linkRefused, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
 import { refuseSnapshots, snapshotName } from "./snapshots.js";
 import { StatThread } from "./stat-thread.js";
@@ -36,19 +36,18 @@ import { SyncGuard } from "./sync-guard.js";
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
 
 /**
- * A share on a real directory (Linux: it needs /proc/self/fd). Every operation walks from the root's descriptor without
- * following links, so that no path and no race leads outside.
+ * A share on a real directory (Linux: it needs /proc/self/fd). Every operation starts at a directory's descriptor and
+ * follows no link, so that no path and no race leads outside.
  */
 export class PosixVfs implements Vfs {
-  private readonly stats = new StatThread();
-
   private constructor(
     private readonly walk: PosixWalk,
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
-    private readonly extended: FileMarks | null,
+    private readonly extended: InodeMetadata | null,
     /** The name that is refused in every directory. */
     private readonly snapshots: string | null,
+    private readonly stats = new StatThread(),
   ) {}
 
   /** `onFailure` hears of the first failed sync, after which nothing is written any more. `mountOf` is for tests. */
@@ -60,7 +59,13 @@ export class PosixVfs implements Vfs {
     const walk = await PosixWalk.open(root);
     try {
       const snapshots = snapshotName(await mountOf((await walk.place()).mountId));
-      return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), await fileMarks(), snapshots);
+      return new PosixVfs(
+        walk,
+        new SyncGuard(onFailure),
+        await exactTimes(),
+        await inodeMetadata(),
+        snapshots,
+      );
     } catch (error) {
       await walk.close();
       throw fileError(error, root);
@@ -73,7 +78,7 @@ export class PosixVfs implements Vfs {
       return await this.at(path, what, async (name) => {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
-        const stat = await this.withMarks(name, toVfsStat(stats));
+        const stat = await this.withMetadata(name, toVfsStat(stats));
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
     } catch (error) {
@@ -262,7 +267,7 @@ export class PosixVfs implements Vfs {
     const stats: (VfsStat | null)[] = [];
     for (const name of names) {
       const stat = await servedStat(`${directory}/${name}`, this.walk.device);
-      stats.push(stat && (await this.withMarks(`${directory}/${name}`, stat).catch(() => stat)));
+      stats.push(stat && (await this.withMetadata(`${directory}/${name}`, stat).catch(() => stat)));
     }
     return stats;
   }
@@ -285,8 +290,14 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  pin(path: string): Promise<() => void> {
-    return this.walk.pin(path, placeOf(path));
+  async openDirectory(path: string): Promise<OpenDirectory> {
+    const what = placeOf(path);
+    refuseSnapshots(this.snapshots, path, what);
+    const { walk, close } = await this.walk.anchoredAt(path, what);
+    return {
+      vfs: new PosixVfs(walk, this.guard, this.setTimes, this.extended, this.snapshots, this.stats),
+      close,
+    };
   }
 
   /** Which directory this is, and on which mount; the latter is empty where the system does not tell. */
@@ -300,8 +311,8 @@ export class PosixVfs implements Vfs {
     await this.walk.close();
   }
 
-  private async withMarks(name: string, stat: VfsStat): Promise<VfsStat> {
-    return this.extended === null ? stat : marked(stat, await this.extended.readLater(name));
+  private async withMetadata(name: string, stat: VfsStat): Promise<VfsStat> {
+    return this.extended === null ? stat : withDosInfo(stat, await this.extended.readLater(name));
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {

@@ -4,28 +4,55 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { EFFECTS_FOLDER } from "./paths.js";
 import { type DirectIo, directIo } from "./direct-io.js";
 import { isIncoherent, LOCAL_TYPES } from "./local-storage.js";
-import { closeFd, openFd, statFd } from "./posix-calls.js";
+import { type OpenBeneath, openBeneath } from "./open-beneath.js";
+import { closeFd, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError } from "./posix-errors.js";
 
-/** Not in node:fs: a descriptor that only names a place, which needs no permission to read and opens no device. */
-export const O_PATH = 0o10000000;
 const DIRECTORY = O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 
+/** An O_PATH descriptor of a directory. Closing it asks nothing of the storage, so that is done at once, by its last user. */
+class Descriptor {
+  private users = 1;
+
+  constructor(readonly fd: number) {}
+
+  retain(): this {
+    this.users += 1;
+    return this;
+  }
+
+  release(): void {
+    this.users -= 1;
+    if (this.users === 0) closeSync(this.fd);
+  }
+}
+
+/** An open directory at which walks may start. */
+interface Anchor {
+  readonly path: string;
+  /** Null once it is closed. */
+  descriptor: Descriptor | null;
+}
+
+/** What all walks in one share have in common. */
+interface Share {
+  readonly root: Descriptor;
+  readonly openBeneath: OpenBeneath | null;
+  /** `.holdfast`, which is never renamed: it is opened once. */
+  own: Promise<number> | null;
+  closed: boolean;
+}
+
 /**
- * Walks below a share's root, one component at a time, each opened relative to the descriptor of the one before it and
- * never through a symbolic link. A path string is never resolved as a whole: a program that swaps a directory for a link
- * between check and use finds us holding the directory. Such a descriptor only names a place: to close it asks nothing of the
- * storage, and is done at once.
+ * Walks below a share's root, or below an open directory, never through a symbolic link. The operation then starts at the
+ * descriptor of the parent: a program that swaps a directory for a link between check and use cannot redirect it.
  */
 export class PosixWalk {
-  /** The folder of our own, where effects work: it is not renamed by others, so it is walked to once. */
-  private own: Promise<number> | null = null;
-  /** Folders that keep their place for a while, by path. */
-  private readonly pinned = new Map<string, Pinned>();
-
   private constructor(
-    private readonly rootFd: number,
+    private readonly share: Share,
+    /** Newest first. */
+    private readonly anchors: readonly Anchor[],
     /** Device of the root: what is mounted inside the share is another file system, where names cannot be linked to. */
     readonly device: bigint,
     /** No other host has this storage. */
@@ -42,7 +69,8 @@ export class PosixWalk {
       const stats = await lstat(`/proc/self/fd/${rootFd}/.`, { bigint: true });
       const { type } = await statfs(`/proc/self/fd/${rootFd}/.`);
       return new PosixWalk(
-        rootFd,
+        { root: new Descriptor(rootFd), openBeneath: await openBeneath(), own: null, closed: false },
+        [],
         stats.dev,
         LOCAL_TYPES.has(type),
         isIncoherent(type) ? await directIo() : null,
@@ -58,50 +86,37 @@ export class PosixWalk {
   }
 
   /** Runs `use` with a name for `path` that the kernel resolves in one step from an open directory. */
-  async inParent<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    const cut = path.lastIndexOf("/");
-    if (cut === EFFECTS_FOLDER.length && path.startsWith(EFFECTS_FOLDER))
-      return this.inOwn(what, (folder) => use(`${folder}/${path.slice(cut + 1)}`));
-    const pinned = this.pinned.get(path.slice(0, Math.max(0, cut)));
-    if (pinned !== undefined) {
-      pinned.users += 1;
-      return use(`/proc/self/fd/${pinned.fd}/${path.slice(cut + 1)}`).finally(() => leave(pinned));
-    }
-    const fd = cut < 0 ? this.rootFd : await this.descend(path.slice(0, cut).split("/"), what);
-    try {
-      return await use(`/proc/self/fd/${fd}/${path.slice(cut + 1) || "."}`);
-    } finally {
-      if (fd !== this.rootFd) closeSync(fd);
-    }
-  }
-
-  /** Keeps the way to a folder until the answered function is called: nobody renames it before. */
-  async pin(path: string, what: string): Promise<() => void> {
-    if (path === "") return () => undefined;
-    const pinned = { fd: await this.descend(path.split("/"), what), users: 1 };
-    this.pinned.set(path, pinned);
-    return () => {
-      if (this.pinned.get(path) === pinned) this.pinned.delete(path);
-      leave(pinned);
-    };
+  inParent<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    const slash = path.lastIndexOf("/");
+    const name = path.slice(slash + 1) || ".";
+    return this.at(path.slice(0, Math.max(0, slash)), what, (directory) => use(`${directory}/${name}`));
   }
 
   /** Runs `use` with the directory at `path` itself. */
-  async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    if (path === "") return use(`/proc/self/fd/${this.rootFd}/.`);
-    if (path === EFFECTS_FOLDER) return this.inOwn(what, (folder) => use(`${folder}/.`));
-    const fd = await this.descend(path.split("/"), what);
-    try {
-      return await use(`/proc/self/fd/${fd}/.`);
-    } finally {
-      closeSync(fd);
-    }
+  inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    return this.at(path, what, (directory) => use(`${directory}/.`));
+  }
+
+  /** The same walk, with `path` open until `close`. */
+  async anchoredAt(
+    path: string,
+    what: string,
+  ): Promise<{ readonly walk: PosixWalk; readonly close: () => void }> {
+    const anchor: Anchor = { path, descriptor: await this.descend(path, what) };
+    const anchors = [anchor, ...this.anchors.filter(({ descriptor }) => descriptor !== null)];
+    return {
+      walk: new PosixWalk(this.share, anchors, this.device, this.isLocal, this.direct),
+      close() {
+        anchor.descriptor?.release();
+        anchor.descriptor = null;
+      },
+    };
   }
 
   /** Which directory this is, on which mount: two walks that answer the same stand on the same ground. */
   async place(): Promise<{ readonly directory: string; readonly mountId: string }> {
-    const stats = await lstat(`/proc/self/fd/${this.rootFd}/.`, { bigint: true });
-    const info = await readFile(`/proc/self/fdinfo/${this.rootFd}`, "utf8").catch(() => "");
+    const stats = await lstat(`/proc/self/fd/${this.share.root.fd}/.`, { bigint: true });
+    const info = await readFile(`/proc/self/fdinfo/${this.share.root.fd}`, "utf8").catch(() => "");
     return {
       directory: `${stats.dev}:${BigInt.asUintN(64, stats.ino)}`,
       mountId: /^mnt_id:\s*(\d+)/m.exec(info)?.[1] ?? "",
@@ -109,16 +124,28 @@ export class PosixWalk {
   }
 
   async close(): Promise<void> {
-    await closeFd(this.rootFd);
-    const own = await this.own?.catch(() => null);
-    if (own !== null && own !== undefined) await closeFd(own);
+    const { share } = this;
+    if (share.closed) return;
+    share.closed = true;
+    share.root.release();
+    await share.own?.then(closeFd, () => undefined);
+  }
+
+  private async at<T>(path: string, what: string, use: (directory: string) => Promise<T>): Promise<T> {
+    if (path === EFFECTS_FOLDER) return this.inOwn(what, use);
+    const descriptor = await this.descend(path, what);
+    try {
+      return await use(`/proc/self/fd/${descriptor.fd}`);
+    } finally {
+      descriptor.release();
+    }
   }
 
   private async inOwn<T>(what: string, use: (folder: string) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
-      const opened = (this.own ??= this.descend([EFFECTS_FOLDER], what));
+      const opened = (this.share.own ??= this.descend(EFFECTS_FOLDER, what).then(({ fd }) => fd));
       const forget = () => {
-        if (this.own === opened) this.own = null;
+        if (this.share.own === opened) this.share.own = null;
       };
       opened.catch(forget);
       const fd = await opened;
@@ -133,21 +160,43 @@ export class PosixWalk {
     }
   }
 
-  private async descend(components: readonly string[], what: string): Promise<number> {
-    let fd = this.rootFd;
-    for (const component of components) {
-      const name = `/proc/self/fd/${fd}/${component}`;
-      let next: number;
-      try {
-        next = await openFd(name, DIRECTORY);
-      } catch (error) {
-        throw await this.pathError(error, name, component, what);
-      } finally {
-        if (fd !== this.rootFd) closeSync(fd);
+  /** The directory at `path`, for the caller to release. */
+  private async descend(path: string, what: string): Promise<Descriptor> {
+    const { start, rest } = this.startOf(path, what);
+    let at = start.retain();
+    if (rest === "") return at;
+    const components = rest.split("/");
+    try {
+      const { openBeneath: open } = this.share;
+      const fd = components.length > 1 && open !== null ? await open(at.fd, rest) : -1;
+      if (fd >= 0) return new Descriptor(fd);
+      // Step by step, also to learn which component is in the way.
+      for (const component of components) {
+        const name = `/proc/self/fd/${at.fd}/${component}`;
+        const next = await openFd(name, DIRECTORY).catch(async (error: unknown) => {
+          throw await this.pathError(error, name, component, what);
+        });
+        at.release();
+        at = new Descriptor(next);
       }
-      fd = next;
+      return at.retain();
+    } finally {
+      at.release();
     }
-    return fd;
+  }
+
+  /** The nearest open directory at or above `path`, and the rest of the way. */
+  private startOf(path: string, what: string): { readonly start: Descriptor; readonly rest: string } {
+    // Its descriptor's number may belong to another file by now.
+    if (this.share.closed)
+      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `${what}: the share is closed`);
+    let nearest = { start: this.share.root, rest: path };
+    for (const { path: above, descriptor } of this.anchors) {
+      if (descriptor === null || !(path === above || path.startsWith(`${above}/`))) continue;
+      const rest = path.slice(above.length + 1);
+      if (rest.length < nearest.rest.length) nearest = { start: descriptor, rest };
+    }
+    return nearest;
   }
 
   // The kernel says ENOTDIR for a link where a directory was wanted; people should read which of the two it was.
@@ -169,16 +218,6 @@ export class PosixWalk {
       );
     return fileError(error, what);
   }
-}
-
-interface Pinned {
-  readonly fd: number;
-  users: number;
-}
-
-function leave(pinned: Pinned): void {
-  pinned.users -= 1;
-  if (pinned.users === 0) closeSync(pinned.fd);
 }
 
 /** Symbolic links are refused, wherever they lead: an alias would also pass by the open table, which goes by path. */

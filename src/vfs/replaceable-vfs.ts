@@ -1,32 +1,42 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { withoutBirth } from "../wire/file-ids.js";
-import type { OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import type { OpenDirectory, OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import { openDirectory } from "./directory.js";
 
-/** A directory in use, and how many operations are under way in it. */
-interface Ground {
-  readonly vfs: Vfs & { close(): Promise<void> };
-  users: number;
+type Closable = Vfs & { close(): Promise<void> };
+
+/** An opened root of the share. It is closed once it has been replaced and its last operation has ended. */
+class Root {
+  /** Being the current root counts as one. */
+  private users = 1;
+
+  constructor(readonly vfs: Closable) {}
+
+  retain(): void {
+    this.users += 1;
+  }
+
+  release(): void {
+    this.users -= 1;
+    if (this.users === 0) void this.vfs.close();
+  }
 }
 
-/**
- * A share whose directory may be exchanged while it is in use: storage that was mounted late, or mounted anew. An operation
- * ends in the directory in which it began; one that was exchanged is closed after its last.
- */
-export class ReplaceableVfs implements Vfs {
-  private ground: Ground | null = null;
+/** Where an operation goes: to a root itself, or to a directory that is open in it. */
+interface Target {
+  readonly vfs: Vfs;
+  readonly root: Root;
+}
 
+/** Forwards each operation to the target of that moment. */
+class ForwardingVfs implements Vfs {
   constructor(
-    private readonly share: string,
-    /** True where a file is known by its inode number alone. */
+    private readonly target: () => Target,
+    /** The current root, for directories that have been closed. */
+    private readonly rootTarget: () => Target,
+    /** True where a file is identified by its inode number alone. */
     private readonly numbersAlone: () => boolean,
   ) {}
-
-  /** From now on operations go there. */
-  stand(vfs: Ground["vfs"]): void {
-    const before = this.ground;
-    this.ground = { vfs, users: 0 };
-    if (before?.users === 0) void before.vfs.close();
-  }
 
   async stat(path: string): Promise<VfsStat | null> {
     const stat = await this.on((vfs) => vfs.stat(path));
@@ -66,11 +76,12 @@ export class ReplaceableVfs implements Vfs {
   }
 
   async *names(path: string): AsyncGenerator<readonly string[]> {
-    const ground = this.take();
+    const { vfs, root } = this.target();
+    root.retain();
     try {
-      yield* ground.vfs.names(path);
+      yield* vfs.names(path);
     } finally {
-      this.give(ground);
+      root.release();
     }
   }
 
@@ -103,8 +114,21 @@ export class ReplaceableVfs implements Vfs {
     return this.on((vfs) => vfs.space());
   }
 
-  async pin(path: string): Promise<() => void> {
-    return (await this.on(async (vfs) => vfs.pin?.(path))) ?? (() => undefined);
+  openDirectory(path: string): Promise<OpenDirectory> {
+    return this.on(async (vfs, root) => {
+      const directory = await openDirectory(vfs, path);
+      let open: Target | null = { vfs: directory.vfs, root };
+      root.retain();
+      return {
+        vfs: new ForwardingVfs(() => open ?? this.rootTarget(), this.rootTarget, this.numbersAlone),
+        close() {
+          if (open === null) return;
+          open = null;
+          directory.close();
+          root.release();
+        },
+      };
+    });
   }
 
   private known(stat: VfsStat): VfsStat {
@@ -125,28 +149,41 @@ export class ReplaceableVfs implements Vfs {
     };
   }
 
-  private async on<T>(use: (vfs: Vfs) => Promise<T>): Promise<T> {
-    const ground = this.take();
+  private async on<T>(use: (vfs: Vfs, root: Root) => Promise<T>): Promise<T> {
+    const { vfs, root } = this.target();
+    root.retain();
     try {
-      return await use(ground.vfs);
+      return await use(vfs, root);
     } finally {
-      this.give(ground);
+      root.release();
     }
   }
+}
 
-  private take(): Ground {
-    const { ground } = this;
-    if (ground === null)
-      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share ${this.share} is not there yet`, {
+/**
+ * A share whose root may be replaced while it is in use: storage that was mounted late, or remounted. An operation ends under the
+ * root at which it began.
+ */
+export class ReplaceableVfs extends ForwardingVfs {
+  private readonly current: { root: Root | null };
+
+  constructor(share: string, numbersAlone: () => boolean) {
+    const current: { root: Root | null } = { root: null };
+    const target = (): Target => {
+      if (current.root !== null) return { vfs: current.root.vfs, root: current.root };
+      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share ${share} is not there yet`, {
         next: "go to another node",
         retryAfterMs: 500,
       });
-    ground.users += 1;
-    return ground;
+    };
+    super(target, target, numbersAlone);
+    this.current = current;
   }
 
-  private give(ground: Ground): void {
-    ground.users -= 1;
-    if (ground.users === 0 && ground !== this.ground) void ground.vfs.close();
+  /** From now on operations go there. */
+  stand(vfs: Closable): void {
+    const before = this.current.root;
+    this.current.root = new Root(vfs);
+    before?.release();
   }
 }

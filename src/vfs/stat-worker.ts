@@ -5,17 +5,17 @@
 import { lstatSync } from "node:fs";
 import { parentPort } from "node:worker_threads";
 import type { VfsStat } from "./api.js";
-import { fileMarks, marked } from "./file-marks.js";
+import { inodeMetadata, withDosInfo } from "./metadata.js";
 import { toVfsStat } from "./posix-stat.js";
 import type { StatAnswer, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void look(question));
 
 async function look({ directory, names, device }: StatQuestion): Promise<void> {
-  const marks = await fileMarks();
+  const marks = await inodeMetadata();
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);
-    return stat && marks ? marked(stat, marks.read(`${directory}/${name}`)) : stat;
+    return stat && marks ? withDosInfo(stat, marks.read(`${directory}/${name}`)) : stat;
   });
   parentPort?.postMessage({ stats } satisfies StatAnswer);
 }

@@ -146,7 +146,7 @@ export async function sessionInfo(core: NodeCore, session: OwnedSession): Promis
       httpAddress: node.httpAddress ?? "",
     }));
   const record = session.record;
-  const principal = record.principal ?? "";
+  const identity = core.identityOf(session);
   const shares = [...core.options.shares.keys()];
   const { cluster } = await core.options.coordinator.query({ stale: true, cluster: {} });
   const takesPuts = await core.hasLevel(2);
@@ -159,8 +159,8 @@ export async function sessionInfo(core: NodeCore, session: OwnedSession): Promis
     timeoutMs: record.timeoutMs ?? 0,
     slots: limits.slotsPerSession,
     chunkBytesMax: takesPuts ? limits.pieceBytesMax : limits.chunkBytesMax,
-    shares: shares.filter((share) => core.rightOf(principal, share) !== "none"),
-    readOnlyShares: shares.filter((share) => core.rightOf(principal, share) === "read"),
+    shares: shares.filter((share) => core.rightOf(identity, share) !== "none"),
+    readOnlyShares: shares.filter((share) => core.rightOf(identity, share) === "read"),
     connection: record.connection ?? 0,
     channels: session.channels.size,
     takesPuts,

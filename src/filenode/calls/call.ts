@@ -3,14 +3,14 @@ import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
+import { type Caller, closeDirectories } from "../resolve.js";
 import { executeOnce } from "./execute-once.js";
 import { idKey } from "../ids.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 
 /** One call of a client on an attached session, as the handlers see it. */
-export interface Call {
-  readonly session: OwnedSession;
+export interface Call extends Caller {
   /** The channel by which it came. Not one of the session's any more: its client has gone on without it. */
   readonly channel: SessionChannel;
   /** Names a mutating call for ever; null: the client does not want its reply kept. */
@@ -98,6 +98,8 @@ export function needAccess(handle: OpenHandle, bits: number, what: string): void
  */
 export async function apart<T>(call: Call, wait: () => Promise<T>): Promise<T> {
   call.wasApart = true;
+  // The wait may be long, and a program that bypasses Holdfast may move them meanwhile.
+  closeDirectories(call);
   for (const running of call.counted) running.end();
   try {
     return await wait();

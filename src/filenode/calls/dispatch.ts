@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
+import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
 import { refuseWhileFrozen } from "../sessions/release.js";
 import { apart, type Call, refuseWhileEnding, type Reply } from "./call.js";
@@ -26,6 +27,7 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   try {
     return await run(core, call, authorize(core, call, request));
   } finally {
+    closeDirectories(call);
     call.session.running.end();
   }
 }

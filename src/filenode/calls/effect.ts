@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { perform } from "../effects/runs.js";
 import { effectReply } from "../effects/reply.js";
@@ -11,6 +12,8 @@ import { type Call, type Reply, executeToEnd } from "./call.js";
 export interface EffectWish {
   readonly kind: v1.EffectKind;
   readonly handle?: OpenHandle;
+  /** From `resolve()`, with the directories open. It needs `seenRevision`. */
+  readonly vfs?: Vfs;
   readonly share: string;
   readonly path: string;
   readonly targetPath?: string;
@@ -90,7 +93,11 @@ export async function effectOnce(core: NodeCore, call: Call, wish: EffectWish): 
   if (effect.status === v1.EffectResult.Status.PERFORM && effect.effect) {
     await wish.beforePerform?.();
     const take = (answer: v1.ICommandResult) => noteHandle(wish, answer);
-    const finished = await perform(core, effect.effect, call.session, { data: wish.data, take });
+    const finished = await perform(core, effect.effect, call.session, {
+      data: wish.data,
+      take,
+      vfs: wish.vfs,
+    });
     return storedReply(finished.effect?.outcome) ?? effectReply(effect.effect);
   }
   return storedReply(effect.outcome) ?? (effect.effect ? effectReply(effect.effect) : { done: {} });

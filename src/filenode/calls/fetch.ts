@@ -1,29 +1,30 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
+import { access } from "../../wire/access.js";
+import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import type { Vfs, VfsStat } from "../../vfs/api.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import { resolve, type Resolved, resolveShare } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
-import { clientName } from "../../vfs/paths.js";
 import type { Call, Reply } from "./call.js";
-import { shareFor } from "./rights.js";
-import { pathMeant } from "./spelling.js";
+import { mayReadUnlogged } from "./unlogged.js";
 
 /** Files of one call that are open at once. */
 const OPEN_AT_ONCE = 16;
 
 /**
- * A small file as a whole, or many of one folder. Nothing of it goes through the log, so a file is given only while no client has it
- * open: then there are no locks, share modes and leases to observe.
+ * A small file as a whole, or many of one folder. Nothing of it goes through the log, so a file is given only if an open that
+ * shares nothing would be granted.
  */
 export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRequest): Promise<Reply> {
   core.admit(call.session);
   const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, "read");
-  const fetch = async (name: string, room: number): Promise<v1.IFetchReply> => {
-    const path = await pathMeant(core, vfs, request, clientName(name).join("/"));
-    return fetchOne(core, vfs, { share, path, room });
+  resolveShare(core, core.identityOf(call.session), share, "read");
+  const fetch = async (path: string, room: number): Promise<v1.IFetchReply> => {
+    const named = { share, path, ignoreCase: request.ignoreCase };
+    const file = await resolve(core, call, named, { use: "read", access: access.readData });
+    return fetchOne(core, file, room).finally(() => file.close());
   };
   const path = request.path ?? "";
   const fetched = request.names?.length
@@ -71,27 +72,21 @@ async function fetchMany(
 
 async function fetchOne(
   core: NodeCore,
-  vfs: Vfs,
-  { share, path, room }: { readonly share: string; readonly path: string; readonly room: number },
+  { vfs, share, path }: Resolved,
+  room: number,
 ): Promise<v1.IFetchReply> {
   const file = await vfs.open(path, { write: false });
   try {
     const before = await file.stat();
     const info = fileInfo(path, before);
-    if (before.size > room || (await isInUse(core, share, before.fileId))) return { info };
+    const read = { share, path, fileId: before.fileId, shareMode: {} };
+    if (before.size > room || !(await mayReadUnlogged(core, read, false))) return { info };
     const content = await file.read(0, before.size);
     const isOneVersion = content.length === before.size && isSame(before, await file.stat());
     return isOneVersion ? { info, whole: true, content } : { info };
   } finally {
     await file.close();
   }
-}
-
-/** By its id: it may be open under another name. */
-async function isInUse(core: NodeCore, share: string, fileId: string): Promise<boolean> {
-  const { handles, effects } = await core.options.coordinator.query({ file: { share, path: fileId } });
-  const open = (handles ?? []).filter(({ state }) => state !== v1.HandleState.HANDLE_CLOSED);
-  return open.length > 0 || (effects ?? []).length > 0;
 }
 
 function isSame(before: VfsStat, after: VfsStat): boolean {

@@ -3,6 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import { resolve, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
 import type { OpenHandle } from "../sessions/sessions.js";
@@ -17,8 +18,6 @@ import {
   executeToEnd,
 } from "./call.js";
 import { effectCall } from "./effect.js";
-import { shareFor } from "./rights.js";
-import { look } from "./spelling.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
@@ -33,7 +32,11 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     });
   }
   core.admit(call.session);
-  const { path, stat } = await look(core, call.session, request);
+  const { path, stat } = await resolve(core, call, request, {
+    use: "read",
+    access: access.readAttributes,
+    allowsRoot: true,
+  });
   core.admitReply(call.session);
   return { stat: { info: fileInfo(path, stat ?? missing(path)) } };
 }
@@ -47,7 +50,7 @@ async function isMarked(core: NodeCore, { share, path }: OpenHandle): Promise<bo
 /** How much room there is where a share lies. */
 export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRequest): Promise<Reply> {
   core.admit(call.session);
-  const space = await shareFor(core, call.session, request.share ?? "", "read").space();
+  const space = await resolveShare(core, core.identityOf(call.session), request.share ?? "", "read").space();
   core.admitReply(call.session);
   return { space };
 }

@@ -2,10 +2,9 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
+import { resolve, type Resolved } from "../resolve.js";
 import { entryInfo } from "../files/handles.js";
-import { clientPath, refuseOtherSpelling } from "../../vfs/paths.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
-import { shareFor } from "./rights.js";
 
 /**
  * One page of a folder, by name. Files may go between the look at their names and the look at themselves: the answer says
@@ -16,26 +15,20 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
     const handle = handleOf(call.session, request.handle);
     needAccess(handle, access.readData, "list");
     return onHandle(core, call, handle, { modifying: false, recorded: false }, () =>
-      listFolder(core, call, handle.share, handle.path, request),
+      listFolder(core, call, handle, request),
     );
   }
   core.admit(call.session);
-  const asked = clientPath(request.path ?? "").join("/");
-  const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, "read");
-  await refuseOtherSpelling(vfs, asked);
-  const path = request.ignoreCase ? (await core.spellings.find(vfs, share, asked)).path : asked;
-  return listFolder(core, call, share, path, request);
+  const wanted = { use: "read", access: access.readData, allowsRoot: true } as const;
+  return listFolder(core, call, await resolve(core, call, request, wanted), request);
 }
 
 async function listFolder(
   core: NodeCore,
   call: Call,
-  share: string,
-  path: string,
+  { vfs, share, path }: Pick<Resolved, "vfs" | "share" | "path">,
   request: v1.IListRequest,
 ): Promise<Reply> {
-  const vfs = core.vfs(share);
   const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);
   // A client that knows nothing of kept listings goes on behind its last entry: it needs one on each page but the last.
   const kept = request.listing ? await core.listings.open(request.listing, vfs, share, path) : null;

@@ -3,14 +3,16 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import { type Named, resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
-import { clientName, refuseOtherSpelling } from "../../vfs/paths.js";
+import { baseName, clientName } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectWish, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
 import { needPuts, stagedId } from "./put.js";
-import { shareFor } from "./rights.js";
+
+export const DELETES: Wanted = { use: "write", access: access.delete };
 
 /** Renames what a handle has open, or what a path names. */
 export function renameCall(core: NodeCore, call: Call, request: v1.IRenameRequest): Promise<Reply> {
@@ -31,9 +33,15 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
       })),
     );
   }
-  return byPath(core, call, request, async ({ vfs, share, path, stat }) => {
+  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
     const source = existing(call, path, stat);
-    const target = await newName(vfs, share, path, source?.fileId ?? "");
+    const target = await newName({
+      vfs,
+      share,
+      path,
+      fileId: source?.fileId ?? "",
+      directory: !!source?.directory,
+    });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
       share,
@@ -50,7 +58,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
 export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   // A second name takes no right to the file itself.
-  shareFor(core, call.session, handle.share, "write");
+  resolveShare(core, core.identityOf(call.session), handle.share, "write");
   const newName = newNameOf(core, call, request);
   return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
     effectCall(core, call, async (seenRevision) => ({
@@ -65,7 +73,7 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   );
 }
 
-type NewName = Pick<EffectWish, "targetPath" | "targetFileId" | "replace" | "asked">;
+type NewName = Pick<EffectWish, "vfs" | "targetPath" | "targetFileId" | "replace" | "asked">;
 
 /** For a handle, with nothing in the way that its client has forgotten. */
 async function newNameFor(
@@ -74,24 +82,40 @@ async function newNameFor(
   handle: OpenHandle,
   newName: ReturnType<typeof newNameOf>,
 ): Promise<NewName> {
-  const look = () => newName(handle.vfs, handle.share, handle.path, handle.record.fileId ?? "");
+  const look = () => {
+    const { vfs, share, path, record } = handle;
+    return newName({ vfs, share, path, fileId: record.fileId ?? "", directory: !!record.directory });
+  };
   const name = await look();
   const replaced = name.replace ? (name.targetPath ?? "") : null;
   return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? look() : name;
 }
 
-/** The part of a wish that tells of the new name; what stands there is looked at anew each time. */
+/** The file that gets a new name. */
+interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
+  readonly fileId: string;
+  readonly directory: boolean;
+}
+
+/** The part of a wish that tells of the new name, which is resolved again for each try. */
 function newNameOf(
   core: NodeCore,
   call: Call,
   request: { targetPath?: string | null; replace?: boolean | null; ignoreCase?: boolean | null },
-): (vfs: Vfs, share: string, path: string, fileId: string) => Promise<NewName> {
+): (source: Source) => Promise<NewName> {
   const asked = clientName(request.targetPath ?? "").join("/");
   const replace = request.replace ?? false;
-  return async (vfs, share, path, fileId) => {
-    const targetPath = request.ignoreCase ? await core.spellings.target(vfs, share, path, asked) : asked;
-    const targetFileId = await targetOf(vfs, call, path, fileId, targetPath, replace);
+  return async (source) => {
+    const named = { share: source.share, path: asked, ignoreCase: request.ignoreCase };
+    const creates = source.directory ? "directory" : "file";
+    const wanted = { use: "write", access: replace ? access.delete : 0, creates } as const;
+    const { vfs, path, stat } = await resolve(core, call, named, wanted, source);
+    // A case variant of its own name is a new name.
+    const targetPath = path === source.path ? path.slice(0, -baseName(path).length) + baseName(asked) : path;
+    const target = targetPath === path ? stat : await vfs.stat(targetPath);
+    const targetFileId = await targetOf(vfs, call, source, targetPath, target, replace);
     return {
+      vfs,
       targetPath,
       targetFileId,
       replace,
@@ -107,13 +131,11 @@ function newNameOf(
 async function targetOf(
   vfs: Vfs,
   call: Call,
-  path: string,
-  fileId: string,
+  { path, fileId }: Source,
   targetPath: string,
+  target: VfsStat | null,
   replace: boolean,
 ): Promise<string> {
-  await refuseOtherSpelling(vfs, targetPath);
-  const target = await vfs.stat(targetPath);
   if (target === null) return "";
   if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
   if (replace && !call.replay && (target.directory || target.readOnly))
@@ -127,7 +149,7 @@ async function targetOf(
 
 /** Deletes a file or an empty folder; one that others have open and share for deletion goes with its last handle. */
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
-  return byPath(core, call, request, async ({ vfs, share, path, stat }) => {
+  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
     const there = existing(call, path, stat);
     if (there !== null) await checkRemovable(vfs, share, path, there, request.directory ?? false);
     return {
@@ -184,7 +206,8 @@ export async function makeDirectoryCall(
     await needPuts(core);
     await core.staging.end(call.session, request.share ?? "", staged);
   }
-  return byPath(core, call, request, async ({ share, path, stat }) => {
+  const wanted = { use: "write", access: 0, creates: "directory" } as const;
+  return byPath(core, call, request, wanted, async ({ share, path, stat }) => {
     if (stat !== null && !call.replay)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
     return {
@@ -206,40 +229,25 @@ export function existing(call: Call, path: string, stat: VfsStat | null): VfsSta
   return stat;
 }
 
-/** What a path stood for when it was looked at. */
-interface Seen {
-  readonly vfs: Vfs;
-  readonly share: string;
-  readonly path: string;
-  readonly stat: VfsStat | null;
-}
-
+/** Runs an effect on a path, which is resolved again for each try. */
 export async function byPath(
   core: NodeCore,
   call: Call,
-  request: {
-    share?: string | null;
-    path?: string | null;
-    parentLeaseKey?: Uint8Array | null;
-    ignoreCase?: boolean | null;
-  },
-  wish: (seen: Seen) => Promise<EffectWish>,
+  request: Named & { readonly parentLeaseKey?: Uint8Array | null },
+  wanted: Wanted,
+  wish: (resolved: Resolved) => Promise<EffectWish>,
 ): Promise<Reply> {
   core.admit(call.session);
-  const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, "write");
-  const asked = clientName(request.path ?? "").join("/");
-  await refuseOtherSpelling(vfs, asked);
-  const look = async () =>
-    request.ignoreCase
-      ? core.spellings.find(vfs, share, asked)
-      : { path: asked, stat: await vfs.stat(asked) };
-  const reply = await effectCall(core, call, async (seenRevision) => ({
-    ...(request.ignoreCase ? { asked: { path: asked } } : {}),
-    ...(await wish({ vfs, share, ...(await look()) })),
-    parentKey: request.parentLeaseKey ?? null,
-    seenRevision,
-  }));
+  const reply = await effectCall(core, call, async (seenRevision) => {
+    const resolved = await resolve(core, call, request, wanted);
+    return {
+      vfs: resolved.vfs,
+      ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
+      ...(await wish(resolved)),
+      parentKey: request.parentLeaseKey ?? null,
+      seenRevision,
+    };
+  });
   core.admitReply(call.session);
   return reply;
 }

@@ -2,23 +2,23 @@ import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs, VfsStat } from "../../vfs/api.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { ABSENT } from "../../vfs/names.js";
 import type { FolderHold } from "../files/delegations.js";
 import { descriptor, dropHandle, keepDescriptor, takeFile } from "../files/handles.js";
 import { idKey } from "../ids.js";
+import type { Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
-import { shareFor } from "./rights.js";
+import { needsState } from "./unlogged.js";
 
 /** What an open asks for that is told apart from the request: rights after they were looked at, and where it is to be. */
 export interface HeldWish {
   readonly request: v1.IOpenRequest;
-  readonly path: string;
+  readonly resolved: Resolved;
   readonly handleId: Uint8Array;
-  readonly vfs: Vfs;
 }
 
 /**
@@ -26,15 +26,16 @@ export interface HeldWish {
  * given back (semantics.md C7). Null: it has to be an ordinary open.
  */
 export async function openHeld(core: NodeCore, call: Call, wish: HeldWish): Promise<Reply | null> {
-  const { request, path, handleId } = wish;
+  const { request, resolved, handleId } = wish;
+  const { share, path, stat } = resolved;
   const known = call.session.handles.get(idKey(handleId));
   // The same call again: its first answer was held back for a moment without a lease.
   if (known?.hold) return replyTo(core, known, await (await descriptor(core, known)).stat());
-  if (!isSimple(request) || !(await core.hasLevel(3))) return null;
-  const share = request.share ?? "";
+  if (stat !== null || !isSimple(request) || !(await core.hasLevel(3))) return null;
   const hold = await core.holds.of(call.session, share, path);
   if (hold === null) return null;
-  shareFor(core, call.session, share, "write");
+  // No intent has checked that the directory still had this path when the hold began.
+  resolved.close();
   return hold.inTurn(() => make(core, hold, wish));
 }
 
@@ -53,23 +54,22 @@ const MAKING: ReadonlySet<v1.Disposition> = new Set([
 ]);
 
 function isSimple(request: v1.IOpenRequest): boolean {
-  const { kind, disposition, lease, appInstance, createGuid, deleteOnClose, wantDirectory } = request;
+  const { kind, disposition, createGuid, blob } = request;
   if (!request.unrecorded || !MAKING.has(disposition ?? 0)) return false;
   if (kind && kind !== v1.HandleKind.PLAIN) return false;
-  if (lease?.key?.length || appInstance?.id?.length || createGuid?.length) return false;
-  if (deleteOnClose || wantDirectory || request.blob?.length) return false;
+  if (needsState(request) || createGuid?.length || blob?.length) return false;
   return (
     ((request.fileAttributes ?? 0) & KEPT_ATTRIBUTES) === 0 && ((request.desiredAccess ?? 0) & GENERIC) === 0
   );
 }
 
 async function make(core: NodeCore, hold: FolderHold, wish: HeldWish): Promise<Reply | null> {
-  const { request, path, vfs, handleId } = wish;
+  const { request, resolved, handleId } = wish;
+  const { share, path, vfs } = resolved;
   const { session } = hold;
-  const share = request.share ?? "";
   if (hold.ended !== null || hold.isFull) return null;
   // Somebody may have to be asked about what is there.
-  if (request.ignoreCase && (await core.spellings.isTaken(vfs, share, path))) return null;
+  if (request.ignoreCase && (await core.caseIndex.isTaken(vfs, share, path))) return null;
   const admit = () => core.admit(session);
   const file = await core
     .writeGateOf(share)
@@ -79,7 +79,7 @@ async function make(core: NodeCore, hold: FolderHold, wish: HeldWish): Promise<R
   const stat = await file.stat();
   hold.usedMs = core.options.runtime.clock.monotonicMs();
   const effect = { kind: v1.EffectKind.EFFECT_CREATE, share, path };
-  core.spellings.changed(effect);
+  core.caseIndex.changed(effect);
   core.changes.ended(effect);
   const handle = takeFile(core, session, {
     id: handleId,

@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { fileInfo } from "../files/handles.js";
 
@@ -8,13 +8,13 @@ import { fileInfo } from "../files/handles.js";
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
  * flush writes that it cached, with or without a lease break, and this one caches the size that it is told (semantics.md F6).
  */
-export async function statGranted(core: NodeCore, record: v1.IHandleRecord): Promise<VfsStat | null> {
+export async function statGranted(
+  core: NodeCore,
+  record: v1.IHandleRecord,
+  vfs: Vfs,
+): Promise<VfsStat | null> {
   const share = record.share ?? "";
-  const statOf = (path: string | null | undefined) =>
-    core
-      .vfs(share)
-      .stat(path ?? "")
-      .catch(keepHandle);
+  const statOf = (path: string | null | undefined) => vfs.stat(path ?? "").catch(keepHandle);
   const stat = await statOf(record.path);
   if (stat?.fileId === record.fileId) return stat;
   // Another handle renames it just now.

@@ -3,12 +3,13 @@ import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
-import type { VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import { resolve, resolveShare, type Wanted } from "../resolve.js";
 import { perform } from "../effects/runs.js";
 import { descriptor, dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../files/handles.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { baseName, clientName, clientPath, refuseOtherSpelling } from "../../vfs/paths.js";
+import { baseName } from "../../vfs/paths.js";
 import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
 import { overtaken } from "./effect.js";
@@ -17,7 +18,7 @@ import { openHeld } from "./open-held.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./outcome.js";
-import { shareFor, useOf } from "./rights.js";
+import { useOf } from "./rights.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
 /**
@@ -26,50 +27,49 @@ import { closeWhole, holdingTail } from "./tail.js";
  */
 export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
-  const asked = clientPath(request.path ?? "").join("/");
-  if (asked === "" && request.disposition !== v1.Disposition.OPEN) clientName(asked);
-  const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, useOf(request));
-  await refuseOtherSpelling(vfs, asked);
   if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
   if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
-  const ignoreCase = request.ignoreCase ?? false;
-  const askedPath = ignoreCase && (await core.hasLevel(2)) ? asked : "";
+  const recordsAsked = request.ignoreCase && (await core.hasLevel(2));
   const handleId = request.handleId?.length
     ? checkGuid(request.handleId, "handle id")
     : core.options.runtime.random.bytes(limits.guidBytes);
-  if (request.unrecorded) {
-    const held = await openHeld(core, call, { request, path: asked, handleId, vfs });
-    if (held !== null) return held;
-  }
   const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
   for (let tries = 1; ; tries++) {
     const revision = core.revision;
-    const { path, stat } = ignoreCase
-      ? await core.spellings.find(vfs, share, asked)
-      : { path: asked, stat: await vfs.stat(asked) };
-    if (stat === null && request.disposition !== v1.Disposition.OPEN)
-      shareFor(core, call.session, share, "write");
+    const resolved = await resolve(core, call, request, wantedBy(request));
+    const { vfs, share, path, stat } = resolved;
+    if (request.unrecorded && tries === 1) {
+      const held = await openHeld(core, call, { request, resolved, handleId });
+      if (held !== null) return held;
+    }
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
       const permitted = stat === null ? request : await permittedOpen(vfs, path, stat, request);
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
-      if (askedPath !== "" && command.openHandle) command.openHandle.askedPath = askedPath;
+      if (recordsAsked && resolved.asked !== "" && command.openHandle)
+        command.openHandle.askedPath = resolved.asked;
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
       if (stat === null || !CUTS.has(request.disposition ?? 0))
-        return await opened(core, call, await executeToEnd(core, call, command, take), path);
+        return await opened(core, call, await executeToEnd(core, call, command, take), vfs, path);
       return await holdingTail(core, call, share, stat.fileId, async (file, hold) => {
         await closeWhole(file, hold);
         const result = await executeToEnd(core, call, command, take);
         // Writes that were let go while it was parked are cut now, and only once.
         await file.writesEnded(0);
-        return opened(core, call, result, path);
+        return opened(core, call, result, vfs, path);
       });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+function wantedBy(request: v1.IOpenRequest): Wanted {
+  const { disposition, desiredAccess, wantDirectory } = request;
+  const wanted = { use: useOf(request), access: desiredAccess ?? 0 };
+  if (disposition === v1.Disposition.OPEN) return { ...wanted, allowsRoot: true };
+  return { ...wanted, creates: wantDirectory ? "directory" : "file" };
 }
 
 /** Dispositions that may cut a file that stands there. */
@@ -119,12 +119,18 @@ function openCommand(
   };
 }
 
-async function opened(core: NodeCore, call: Call, result: v1.ICommandResult, path: string): Promise<Reply> {
+async function opened(
+  core: NodeCore,
+  call: Call,
+  result: v1.ICommandResult,
+  vfs: Vfs,
+  path: string,
+): Promise<Reply> {
   let open = result.open ?? {};
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
     const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
     const how = open.handle?.kind === v1.HandleKind.PLAIN ? "unsynced" : "first";
-    open = (await perform(core, open.effect, call.session, { take, how })).open ?? open;
+    open = (await perform(core, open.effect, call.session, { take, how, vfs })).open ?? open;
     if (open.handle?.createAction === v1.CreateAction.CREATED)
       core.holds.noteCreated(call.session, open.handle.share ?? "", path, open.handle.directory ?? false);
   }
@@ -132,7 +138,7 @@ async function opened(core: NodeCore, call: Call, result: v1.ICommandResult, pat
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
   // A repeat is answered with what was once so; whether the handle is still open shows at its next use.
   if (!result.repeated) takenHandle(core, call.session, record);
-  const now = await statGranted(core, record);
+  const now = await statGranted(core, record, vfs);
   core.admitReply(call.session);
   return { open: openReply(record, open, now) };
 }
@@ -193,7 +199,7 @@ async function mayTakeUp(
   const handle = handles?.[0];
   if (handle === undefined) return;
   const use = useOf({ desiredAccess: handle.grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
-  shareFor(core, session, handle.share ?? "", use);
+  resolveShare(core, core.identityOf(session), handle.share ?? "", use);
 }
 
 /** What the state is asked for a reconnect. */
@@ -224,8 +230,8 @@ export async function reconnected(
   const open = result.open ?? {};
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state reconnected a handle without a record");
-  takenHandle(core, session, record);
-  const stat = await statGranted(core, record);
+  const { vfs } = takenHandle(core, session, record);
+  const stat = await statGranted(core, record, vfs);
   core.admitReply(session);
   return { open: openReply(record, open, stat) };
 }

@@ -2,18 +2,18 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
+import { resolveShare } from "../resolve.js";
 import { effectReply } from "../effects/reply.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
-import { shareFor } from "./rights.js";
 
 /** Says what became of a mutating call whose answer was lost: never seen, under way, or its answer. */
 export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
   core.admit(call.session);
   const asked = request.request;
   if (!asked && request.path) {
-    shareFor(core, call.session, request.share ?? "", "write");
+    resolveShare(core, core.identityOf(call.session), request.share ?? "", "write");
     const change = await lastChangeOf(core, call.session, request.share ?? "", request.path);
     return { resolve: { known: change !== null, change } };
   }

@@ -3,6 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
+import { resolve } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { type PassingRead, Running } from "../sessions/sessions.js";
@@ -10,7 +11,7 @@ import { type Call, position, type Reply } from "./call.js";
 import { checkedLength, readCall } from "./io.js";
 import { closeCall, openCall } from "./open.js";
 import { stageCall } from "./put.js";
-import { look } from "./spelling.js";
+import { mayReadUnlogged, needsState } from "./unlogged.js";
 
 /** Open at a time by one connection; further ones are ordinary handles. */
 const PASSING_MAX = 256;
@@ -32,13 +33,14 @@ export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpe
   const { passing } = call.channel;
   const ordinary = { ...request, inPassing: false };
   if (!isQuiet(request) || passing.size >= PASSING_MAX) return openCall(core, call, ordinary);
-  const { vfs, path, stat } = await look(core, call.session, request);
+  const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true } as const;
+  const { vfs, share, path, stat } = await resolve(core, call, request, wanted);
   if (stat === null || stat.directory) return openCall(core, call, ordinary);
   const file = await vfs.open(path, { write: false });
   try {
     const { fileId } = await file.stat();
     // Not by what this node has heard: another client may have been given a lease already.
-    if (await nobodyMinds(core, request.share ?? "", path, fileId, false)) {
+    if (await mayReadUnlogged(core, { share, path, fileId, shareMode: SHARES_ALL }, false)) {
       // A client that cached writes may have flushed them and closed the file meanwhile.
       const now = await file.stat();
       const id = core.options.runtime.random.bytes(limits.guidBytes);
@@ -67,38 +69,14 @@ function replyOf(id: Uint8Array, info: v1.IFileInfo): v1.IOpenReply {
 }
 
 const VOLATILE = 1;
+const SHARES_ALL = { read: true, write: true, delete: true };
 
 function isQuiet(request: v1.IOpenRequest): boolean {
-  const { shareMode, disposition, lease, appInstance, deleteOnClose, wantDirectory } = request;
+  const { shareMode, disposition } = request;
   if (disposition !== v1.Disposition.OPEN && disposition !== v1.Disposition.OPEN_IF) return false;
-  if (lease?.key?.length || appInstance?.id?.length || deleteOnClose || wantDirectory) return false;
+  if (needsState(request)) return false;
   if (!shareMode?.read || !shareMode.write || !shareMode.delete) return false;
   return ((request.desiredAccess ?? 0) & ~QUIET_ACCESS) === 0;
-}
-
-/** True when an open to read would be let in at once, and no client caches writes to the file. */
-async function nobodyMinds(
-  core: NodeCore,
-  share: string,
-  name: string,
-  fileId: string,
-  stale: boolean,
-): Promise<boolean> {
-  const answer = await core.options.coordinator.query({ stale, file: { share, path: fileId, name } });
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  const { handles, leases, effects, locks } = answer;
-  return (
-    !effects?.length &&
-    !leases?.some(({ state, breaking }) => breaking || ((state ?? 0) & WRITE_CACHE) !== 0) &&
-    !locks?.some(({ exclusive }) => exclusive) &&
-    !handles?.some(minds)
-  );
-}
-
-const WRITE_CACHE = 4;
-
-function minds({ state, connected, shareMode, deleteOnCloseSet }: v1.IHandleRecord): boolean {
-  return state !== v1.HandleState.HANDLE_OPEN || !connected || !shareMode?.read || deleteOnCloseSet === true;
 }
 
 /** Serves a call on a handle that is not on record; null: the call is about another one. */
@@ -128,7 +106,8 @@ async function use(core: NodeCore, call: Call, read: PassingRead, request: v1.IF
     const offset = position(request.read.offset, "offset");
     const length = checkedLength(request.read.length ?? 0);
     const share = read.request.share ?? "";
-    if (read.recorded === null && !(await nobodyMinds(core, share, read.path, read.fileId, true))) {
+    const unlogged = { share, path: read.path, fileId: read.fileId, shareMode: SHARES_ALL };
+    if (read.recorded === null && !(await mayReadUnlogged(core, unlogged, true))) {
       read.recorded ??= record(core, call, read);
       read.recorded.catch(() => {
         read.recorded = null;

@@ -4,6 +4,7 @@ import { access } from "../../wire/access.js";
 import { limits } from "../../wire/limits.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import { resolve, resolveShare, type Wanted } from "../resolve.js";
 import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
@@ -13,27 +14,26 @@ import { type EffectWish, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { shareFor } from "./rights.js";
-import { pathMeant } from "./spelling.js";
 import { closeWhole, holdingTail } from "./tail.js";
+
+const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
 
 /** Takes a piece of content that has no name yet. Nothing of it goes through the log. */
 export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRequest): Promise<Reply> {
   core.admit(call.session);
   const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, "write");
+  // Staged content outlives the call, so it is reached from the root.
+  const vfs = resolveShare(core, core.identityOf(call.session), share, "write");
   const staged = stagedId(request.staged);
   if (request.discard) {
     const name = await core.staging.end(call.session, share, staged);
     await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name);
     return { done: {} };
   }
-  const path = await pathMeant(core, vfs, request, clientName(request.path ?? "").join("/"));
+  const { path } = await resolve(core, call, request, WRITES_CONTENT);
   if (request.files?.length || request.folder) {
     const wish = request.folder ?? {};
     checkTime(wish.modified);
-    // Where it has no place, this says so of the folder that the client means.
-    await vfs.stat(path);
     const files = (request.files ?? []).map(stagedFile);
     const bytes = checkedLength(files.reduce((sum, { content }) => sum + content.length, 0));
     await queued(core, bytes, () =>
@@ -95,19 +95,20 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
   core.admit(call.session);
   await needPuts(core);
-  const share = request.share ?? "";
-  const vfs = shareFor(core, call.session, share, "write");
-  const asked = clientName(request.path ?? "").join("/");
-  const path = await pathMeant(core, vfs, request, asked);
+  const resolveNow = async () => {
+    const seenRevision = core.revision;
+    return { seenRevision, ...(await resolve(core, call, request, WRITES_CONTENT)) };
+  };
+  const first = await resolveNow();
+  const { share, asked } = first;
   const length = position(request.size, "size");
   const content = request.staged?.length ? undefined : wholeContent(request.content, length);
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
-  const handle = request.handle ? handleAt(call, path, request.handle) : undefined;
+  const handle = request.handle ? handleAt(call, first.path, request.handle) : undefined;
   const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
-  const wish: EffectWish = {
+  const wish: Omit<EffectWish, "path"> = {
     kind: v1.EffectKind.EFFECT_PUT,
     share,
-    path,
     length,
     description: v1.PutRequest.encode({ ...request, ...own }).finish(),
     parentKey: request.parentLeaseKey ?? null,
@@ -115,18 +116,18 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     ...(handle === undefined ? {} : { handle }),
     ...(content === undefined ? {} : { data: content, dataDigest: digestOf(content) }),
   };
+  let tries = 0;
   const once = async (): Promise<Reply> => {
-    const seenRevision = core.revision;
-    const stat = await vfs.stat(path);
+    const { vfs, path, stat, seenRevision } = tries++ === 0 ? first : await resolveNow();
     if (!call.replay) checkReplaceable(path, stat, request);
-    if (stat === null) return effectOnce(core, call, { ...wish, seenRevision });
+    if (stat === null) return effectOnce(core, call, { ...wish, vfs, path, seenRevision });
     // Each try closes the tail of the very file that stands there then.
     const { fileId } = stat;
     return holdingTail(core, call, share, fileId, async (file, hold) => {
       await closeWhole(file, hold);
       const sizeBefore = (await vfs.stat(path))?.size ?? 0;
       const beforePerform = () => file.writesEnded(0);
-      return effectOnce(core, call, { ...wish, fileId, sizeBefore, seenRevision, beforePerform });
+      return effectOnce(core, call, { ...wish, vfs, path, fileId, sizeBefore, seenRevision, beforePerform });
     });
   };
   const run = () => queued(core, content?.length ?? 0, () => untilNotOvertaken(core, call, once));

@@ -7,7 +7,7 @@ import { ensureEffectsFolder } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
 import type { Call, Reply } from "./call.js";
-import { byPath, checkRemovable, existing } from "./names.js";
+import { byPath, checkRemovable, DELETES, existing } from "./names.js";
 
 /**
  * Removes a folder with all that is in it, or nothing of it. One effect takes it out of everybody's sight; its files go from the
@@ -19,7 +19,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
   let removed: { readonly vfs: Vfs; readonly path: string } | undefined;
-  const reply = await byPath(core, call, request, async ({ vfs, share, path, stat }) => {
+  const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
     const there = existing(call, path, stat);
     if (there !== null) {
       await checkRemovable(vfs, share, path, there, true, true);

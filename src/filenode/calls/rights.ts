@@ -1,15 +1,10 @@
 import { FILE_REQUESTS, OPEN_FIELDS } from "../../access/table.js";
 import { copyOf } from "../../wire/copy.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import type { ShareRight } from "../api.js";
-import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import type { OwnedSession } from "../sessions/sessions.js";
+import { checkShareRight, type Use } from "../resolve.js";
 import type { Call } from "./call.js";
 import { targetOf } from "./target.js";
-
-type Use = "read" | "write";
 
 /**
  * Holds a call to its row in the authorization table, by the rights of this moment. Throws ACCESS_DENIED; answers the request as
@@ -24,37 +19,11 @@ export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest):
   if (who === "client") return request;
   const { open, lock } = request;
   const writes = who !== "reader" || (open && useOf(open) === "write") || lock?.elements?.some(isExclusive);
-  const right = need(core, call.session, target.share, writes ? "write" : "read");
+  const right = checkShareRight(core, core.identityOf(call.session), target.share, writes ? "write" : "read");
   return open && right === "read" ? copyOf(request, { open: forReader(open) }) : request;
 }
 
 const isExclusive = ({ exclusive, unlock }: v1.ILockElement): boolean => !!exclusive && !unlock;
-
-/** A share for a call that reads it, or changes something there; throws ACCESS_DENIED without the right to do so. */
-export function shareFor(core: NodeCore, session: OwnedSession, share: string, use: Use): Vfs {
-  if (!core.options.shares.has(share)) throw unknownShare(core, session, share);
-  need(core, session, share, use);
-  return core.vfs(share);
-}
-
-function need(core: NodeCore, session: OwnedSession, share: string, use: Use): ShareRight {
-  const principal = session.record.principal ?? "";
-  const right = core.rightOf(principal, share);
-  if (right === "write" || right === use) return right;
-  throw new HoldfastError(
-    ErrorCode.ACCESS_DENIED,
-    `${principal} may ${right === "read" ? "only read" : "not use"} share ${share}`,
-    { next: "an operator can change that: users and writers of the share in the configuration of the nodes" },
-  );
-}
-
-function unknownShare(core: NodeCore, session: OwnedSession, share: string): HoldfastError {
-  const principal = session.record.principal ?? "";
-  const own = [...core.options.shares.keys()].filter((name) => core.rightOf(principal, name) !== "none");
-  return new HoldfastError(ErrorCode.UNKNOWN_SHARE, `no share ${JSON.stringify(share)} on ${core.node}`, {
-    next: `use one of: ${own.join(", ")}`,
-  });
-}
 
 const ROWS = Object.values(OPEN_FIELDS).filter((row) => row !== "reader");
 

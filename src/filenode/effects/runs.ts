@@ -2,7 +2,9 @@ import type { Take } from "../../coordinator/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../../vfs/api.js";
+import type { OpenDirectory, Vfs } from "../../vfs/api.js";
+import { openDirectory } from "../../vfs/directory.js";
+import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import type { NodeCore } from "../core.js";
 import { crashPoint } from "../crash-points.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
@@ -55,8 +57,10 @@ export interface Performance {
   /** What an append carries. */
   readonly data?: Uint8Array | undefined;
   /** As for a command. */
-  readonly take?: Take;
+  readonly take?: Take | undefined;
   readonly how?: EffectRun;
+  /** From `resolve()`. The state has rejected the intent if one of its directories was renamed or removed since. */
+  readonly vfs?: Vfs | undefined;
 }
 
 /** Performs an effect that the state has announced, records its outcome, and answers what the record says then. */
@@ -64,7 +68,7 @@ export async function perform(
   core: NodeCore,
   record: v1.IEffectRecord,
   session: OwnedSession | null,
-  { data, take, how }: Performance = {},
+  { data, take, how, vfs: resolved }: Performance = {},
 ): Promise<v1.ICommandResult> {
   const id = record.id ?? 0;
   // The announcement arrived late, and the effect was resolved as an abandoned one. Performed now, the share would differ
@@ -75,7 +79,7 @@ export async function perform(
     });
   // An earlier attempt stopped at an unknown point.
   const resolves = core.effects.unfinished.has(id);
-  return once(core, record, session, take, (vfs, known) =>
+  return once(core, record, session, { take, vfs: resolved }, (vfs, known) =>
     resolves ? resolveEffect(vfs, record, known) : performEffect(vfs, record, data, how, known),
   );
 }
@@ -90,7 +94,7 @@ export async function resolve(
   session: OwnedSession | null,
 ): Promise<void> {
   try {
-    await once(core, record, session, undefined, (vfs, known) => resolveEffect(vfs, record, known));
+    await once(core, record, session, {}, (vfs, known) => resolveEffect(vfs, record, known));
   } catch (error) {
     const { log, clock } = core.options.runtime;
     const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
@@ -133,7 +137,7 @@ function once(
   core: NodeCore,
   record: v1.IEffectRecord,
   session: OwnedSession | null,
-  take: Take | undefined,
+  { take, vfs }: Performance,
   act: Act,
 ): Promise<v1.ICommandResult> {
   const { running } = core.effects;
@@ -142,20 +146,46 @@ function once(
   const takers = present?.takers ?? [];
   if (take !== undefined) takers.push(take);
   if (present !== undefined) return present.end;
-  const end = run(core, record, session, takers, act).finally(() => running.delete(id));
+  const end = inParents(core, record, vfs, (open) => run(core, record, session, open, takers, act)).finally(
+    () => running.delete(id),
+  );
   running.set(id, { end, takers });
   return end;
+}
+
+/** Keeps the directories of an effect's names open while it runs. Its pending intent keeps other nodes from moving them. */
+async function inParents<T>(
+  core: NodeCore,
+  { share, path, targetPath }: v1.IEffectRecord,
+  resolved: Vfs | undefined,
+  use: (vfs: Vfs) => Promise<T>,
+): Promise<T> {
+  let vfs = resolved ?? core.vfs(share ?? "");
+  const opened: OpenDirectory[] = [];
+  try {
+    for (const parent of new Set([parentOf(path ?? ""), parentOf(targetPath ?? "")])) {
+      if (parent === "" || parent === EFFECTS_FOLDER || vfs.openDirectory === undefined) continue;
+      // The effect meets the same error, and knows what it means for its outcome.
+      const directory = await openDirectory(vfs, parent).catch(() => null);
+      if (directory === null) continue;
+      opened.push(directory);
+      vfs = directory.vfs;
+    }
+    return await use(vfs);
+  } finally {
+    for (const directory of opened) directory.close();
+  }
 }
 
 async function run(
   core: NodeCore,
   record: v1.IEffectRecord,
   session: OwnedSession | null,
+  vfs: Vfs,
   takers: readonly Take[],
   act: Act,
 ): Promise<v1.ICommandResult> {
   crashPoint("intent.recorded");
-  const vfs = core.vfs(record.share ?? "");
   const performed = performedBefore(core, record) ?? (await performNow(core, record, session, vfs, act));
   crashPoint("effect.performed");
   const result = await putOnRecord(core, record, performed, takers);

@@ -23,8 +23,6 @@ export class FolderHold {
   readonly handles = new Set<OpenHandle>();
   /** Set when it is given back; resolves when that is on record. */
   ended: Promise<void> | null = null;
-  /** Lets the share forget the way to the folder. */
-  unpin: () => void = () => undefined;
   usedMs: number;
   private turn: Promise<unknown> = Promise.resolve();
 
@@ -134,11 +132,6 @@ export class FolderHolds {
       if (fateOf(error) === "again") scheduler.after(REFUSED_MS, () => void this.endUnheard(session));
     }
     if (made.hold === undefined) return null;
-    made.hold.unpin =
-      (await core
-        .vfs(share)
-        .pin?.(path)
-        .catch(() => undefined)) ?? made.hold.unpin;
     this.watch(made.hold);
     return made.hold;
   }
@@ -169,7 +162,6 @@ export class FolderHolds {
   private async end(hold: FolderHold): Promise<void> {
     const { core } = this;
     await hold.idle();
-    hold.unpin();
     const effectId = hold.effect.id ?? 0;
     const held = [...hold.handles].map(heldFile);
     // A node that leaves need not: its next owner does, and the handles end with this one.

@@ -1,6 +1,5 @@
 import { constants } from "node:fs";
-import { closeFd, openFd, statFd } from "../../vfs/posix-calls.js";
-import { O_PATH } from "../../vfs/posix-walk.js";
+import { closeFd, O_PATH, openFd, statFd } from "../../vfs/posix-calls.js";
 import type { Runtime } from "../../runtime/index.js";
 import { sleep } from "../../runtime/wait.js";
 import { errnoOf } from "../../wire/errno.js";

@@ -7,7 +7,6 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import type { Socket } from "node:net";
 import type { FileNode } from "../../filenode/api.js";
-import type { Vfs } from "../../vfs/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -83,8 +82,6 @@ export interface DavParts extends ProxySettings {
   readonly users: Users;
   readonly guard: GuessGuard;
   readonly view: ClusterView;
-  /** For what clients keep beside their files. */
-  readonly shares: ReadonlyMap<string, Vfs>;
   /** Null: without TLS. */
   readonly certificate: Certificate | null;
   readonly corsOrigins?: readonly string[] | undefined;
@@ -133,15 +130,15 @@ class WebDav {
   constructor(private readonly parts: DavParts) {
     const { node, runtime, view, certificate, silenceMs = SILENCE_MS } = parts;
     const sessions = new Sessions(node, runtime);
-    const properties = new PropertyStore(parts.shares, runtime.random);
+    const properties = new PropertyStore(node);
     const locks = new LockKeeper(runtime, view, sessions, properties);
     const mayWrite = (principal: string, share: string) => node.rightOf(principal, share) === "write";
     const sharesOf = (principal: string) =>
-      [...parts.shares.keys()].filter((share) => node.rightOf(principal, share) !== "none");
+      node.shareNames.filter((share) => node.rightOf(principal, share) !== "none");
     this.server = { runtime, view, sessions, locks, properties, mayWrite, sharesOf };
     this.login = new Login(parts.users, parts.guard, "webdav");
     this.origins = new Origins(parts);
-    this.shareNames = new Map([...parts.shares.keys()].map((name) => [shareKey(name), name]));
+    this.shareNames = new Map(node.shareNames.map((name) => [shareKey(name), name]));
     // Uploads take as long as they take; silence ends them.
     const options = { requestTimeout: 0, keepAliveTimeout: KEPT_MS };
     this.http = certificate === null ? createServer(options) : certificate.serve(createTlsServer(options));

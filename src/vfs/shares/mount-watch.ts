@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
 import { testWrite } from "../canary.js";
-import { interceptVfs } from "../intercept.js";
+import { type Interceptor, interceptVfs } from "../intercept.js";
 import { mayBeOfMount } from "../posix-errors.js";
 
 /**
@@ -21,19 +21,24 @@ export class MountWatch {
     private readonly share: string,
     private readonly plain: Vfs,
   ) {
-    const watched = interceptVfs(plain, async (_, run) => {
+    this.vfs = this.watched(plain);
+  }
+
+  private watched(vfs: Vfs): Vfs {
+    const around: Interceptor = async (_, run) => {
       try {
         return await run();
       } catch (error) {
         if (error instanceof HoldfastError && mayBeOfMount(error)) await this.check();
         throw error;
       }
-    });
-    this.vfs = {
+    };
+    const watched = interceptVfs(vfs, around, (directory) => this.watched(directory));
+    return {
       ...watched,
       statAll: async (path, names) => {
         const stats = await watched.statAll(path, names);
-        // A listing leaves out what cannot be looked at. On a failed mount that would be an empty directory.
+        // A listing omits entries whose stat fails. On a failed mount that would be an empty directory.
         if (stats.includes(null)) await this.check();
         return stats;
       },

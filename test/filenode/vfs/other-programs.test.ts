@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { performEffect } from "../../../src/filenode/effects/index.js";
 import type { Mount } from "../../../src/vfs/shares/mounts.js";
 import { type ExtendedAttributes, extendedAttributes } from "../../../src/vfs/extended-attributes.js";
-import { fileMarks } from "../../../src/vfs/file-marks.js";
+import { inodeMetadata } from "../../../src/vfs/metadata.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { checkContent } from "../../../src/node/preflight/share-content.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
@@ -59,7 +59,7 @@ describe("what other programs keep in a share", () => {
 
     it("that cannot be read or written are an error, and not taken for absent", async () => {
       await writeFile(join(root, "f"), "");
-      const marks = (await fileMarks()) ?? assert.fail("koffi is not installed");
+      const marks = (await inodeMetadata()) ?? assert.fail("koffi is not installed");
       await assert.rejects(marks.readLater(join(root, "f", "below")), { code: "ENOTDIR" });
       await assert.rejects(marks.change(join(root, "missing"), { marks: 2 }), { code: "ENOENT" });
       assert.equal(await attributes.get(join(root, "f"), "user.none"), null);

@@ -129,15 +129,15 @@ describe("no path leads out of a share", () => {
     assert.ok(inside > 0, "the folder was never there");
   });
 
-  it("goes to the very folder that is pinned, and looks for it again afterwards", async () => {
-    const unpin = await vfs.pin("dir");
+  it("stays in a directory that is open, and walks to it again once it is closed", async () => {
+    const directory = await vfs.openDirectory("dir");
     await rename(join(root, "dir"), join(root, "moved"));
     await symlink(join(base, "outside"), join(root, "dir"));
-    const made = vfs.create("dir/new");
-    unpin();
+    const made = directory.vfs.create("dir/new");
+    directory.close();
     await (await made).close();
     assert.equal(await readFile(join(root, "moved", "new"), "utf8"), "");
-    await refuses(ErrorCode.ACCESS_DENIED, vfs.create("dir/later"));
+    await refuses(ErrorCode.ACCESS_DENIED, directory.vfs.create("dir/later"));
   });
 
   it("says clearly when the share's folder is missing", async () => {

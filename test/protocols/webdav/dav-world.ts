@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Vfs } from "../../../src/vfs/api.js";
 import { createFileNode, type FileNodeImpl } from "../../../src/filenode/file-node.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
+import { layered } from "../../filenode/layered.js";
 import { clusterView } from "../../../src/node/dav.js";
 import type { Protocol } from "../../../src/protocols/api.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
@@ -146,7 +147,7 @@ export class DavWorld {
     });
     const lease = new TestLease(incarnation);
     const vfs = await PosixVfs.open(this.share, (error) => assert.fail(error));
-    const shares = new Map([[this.shareName, this.options.storage?.(vfs) ?? vfs]]);
+    const shares = new Map([[this.shareName, layered(vfs, this.options.storage ?? ((plain) => plain))]]);
     const coordinator = this.coordinator.client();
     const node = createFileNode({ node: name, runtime: this.runtime, coordinator, lease, shares });
     await node.start();
@@ -169,7 +170,6 @@ export class DavWorld {
         users: this.users as Users,
         guard: new GuessGuard(this.runtime),
         view: clusterView(name, replica, realClock),
-        shares,
         certificate: null,
       },
       {

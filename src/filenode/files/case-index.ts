@@ -2,51 +2,29 @@ import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
-import type { Vfs, VfsStat } from "../../vfs/api.js";
-import type { NodeCore } from "../core.js";
-import { baseName, clientPath, parentOf, refuseOtherSpelling } from "../../vfs/paths.js";
-import type { OwnedSession } from "../sessions/sessions.js";
-import { shareFor } from "./rights.js";
+import type { OpenDirectory, Vfs, VfsStat } from "../../vfs/api.js";
+import { openDirectory } from "../../vfs/directory.js";
+import { baseName, parentOf } from "../../vfs/paths.js";
 
-/** So long the names of a folder are believed in: a program that works past Holdfast may add some. */
+/** How long the names of a directory are trusted: a program that bypasses Holdfast may add some. */
 const KEPT_MS = 1_000;
-/** And this much longer than it took to read them, or a large folder would be read all the time. */
+/** At least this many times as long as it took to read them, or a large directory would be read all the time. */
 const KEPT_TIMES = 10;
-/** Names kept for all folders together; one of which there is no room for is read at each need. */
+/** Names cached for all directories together. A directory that does not fit is read at each need. */
 const NAMES_MAX = 500_000;
 
-/** What stands under a path that was asked for, and the path in the letters that it has. */
-export interface Found {
+/** A path in the case that the share has, and what is there. */
+interface Entry {
   readonly path: string;
   readonly stat: VfsStat | null;
 }
 
-/** What stands where a client's path leads. */
-export async function look(
-  core: NodeCore,
-  session: OwnedSession,
-  request: { share?: string | null; path?: string | null; ignoreCase?: boolean | null },
-): Promise<Found & { readonly vfs: Vfs }> {
-  const path = clientPath(request.path ?? "").join("/");
-  const share = request.share ?? "";
-  const vfs = shareFor(core, session, share, "read");
-  await refuseOtherSpelling(vfs, path);
-  if (request.ignoreCase) return { vfs, ...(await core.spellings.find(vfs, share, path)) };
-  return { vfs, path, stat: await vfs.stat(path) };
+/** The same with its parent directory, which the caller has to close. */
+export interface Found extends Entry {
+  readonly parent: OpenDirectory;
 }
 
-/** The path that a request means: with `ignoreCase`, each component as it stands on the share. */
-export async function pathMeant(
-  core: NodeCore,
-  vfs: Vfs,
-  request: { share?: string | null; ignoreCase?: boolean | null },
-  asked: string,
-): Promise<string> {
-  await refuseOtherSpelling(vfs, asked);
-  return request.ignoreCase ? (await core.spellings.find(vfs, request.share ?? "", asked)).path : asked;
-}
-
-/** The names of one folder, by how they read without regard to letter case. */
+/** The names in one directory, by their case-folded form. */
 type Names = Map<string, Set<string>>;
 
 interface Folder {
@@ -55,43 +33,73 @@ interface Folder {
 }
 
 /**
- * Finds files whose names are asked for in other letters (README.TXT for readme.txt). Names that change through Holdfast, at
- * any node, are told by events, so a folder is not read again for each name that it lacks.
+ * Case-insensitive lookup (README.TXT for readme.txt) on case-sensitive storage. Events tell of the names that change through
+ * Holdfast at any node, so a directory is not read again for each name that it lacks.
  */
-export class Spellings {
+export class CaseIndex {
   private readonly folders = new Map<string, Folder>();
 
   constructor(private readonly runtime: Runtime) {}
 
   /**
-   * What stands at the path: under the very name if there is one, else under one in other letters. Where nothing does, the path
-   * is the one for something new: its folders as they stand, its last part as it was asked for.
+   * An exact match wins over a case variant. If neither exists, the result is the path for a new file: its directories as the
+   * share has them, its last component as asked. Throws OBJECT_PATH_NOT_FOUND if a directory is missing.
    */
   async find(vfs: Vfs, share: string, path: string): Promise<Found> {
-    const stat = await vfs.stat(path).catch(noPath);
+    const exact = await openDirectory(vfs, parentOf(path))
+      .then((parent) => this.findIn(parent, share, path))
+      .catch(noPath);
+    return exact ?? this.walk(vfs, share, path.split("/"));
+  }
+
+  /** Each step starts at the directory of the step before, so the cost is linear in depth. */
+  private async walk(vfs: Vfs, share: string, components: readonly string[]): Promise<Found> {
+    let parent = await openDirectory(vfs, "");
+    let directory = "";
+    for (const [i, name] of components.slice(0, -1).entries()) {
+      const above = parent;
+      const { path, stat } = await this.findIn(above, share, below(directory, name));
+      try {
+        if (!stat?.directory) {
+          const rest = [path, ...components.slice(i + 1)].join("/");
+          // The storage's error names the component that is in the way.
+          await above.vfs.stat(rest);
+        }
+        parent = await openDirectory(above.vfs, path);
+        directory = path;
+      } finally {
+        above.close();
+      }
+    }
+    return this.findIn(parent, share, below(directory, components.at(-1) ?? ""));
+  }
+
+  /** Closes `parent` if it throws. */
+  private async findIn(parent: OpenDirectory, share: string, path: string): Promise<Found> {
+    try {
+      return { ...(await this.entry(parent.vfs, share, path)), parent };
+    } catch (error) {
+      parent.close();
+      throw error;
+    }
+  }
+
+  private async entry(vfs: Vfs, share: string, path: string): Promise<Entry> {
+    const stat = await vfs.stat(path);
     if (stat !== null || path === "") return { path, stat };
-    const folder = await this.find(vfs, share, parentOf(path));
-    // Says that the folder is missing.
-    if (!folder.stat?.directory) return { path, stat: await vfs.stat(path) };
-    const name = baseName(path);
-    const there = (await this.namesOf(vfs, share, folder.path)).get(folded(name)) ?? [];
-    for (const other of [name, ...[...there].sort()]) {
-      const found = below(folder.path, other);
-      const seen = found === path ? null : await vfs.stat(found).catch(noPath);
+    const [directory, name] = [parentOf(path), baseName(path)];
+    const variants = (await this.namesOf(vfs, share, directory)).get(folded(name)) ?? [];
+    for (const variant of [...variants].sort()) {
+      const found = below(directory, variant);
+      const seen = variant === name ? null : await vfs.stat(found);
       if (seen !== null) return { path: found, stat: seen };
     }
-    return { path: below(folder.path, name), stat: null };
+    return { path, stat: null };
   }
 
-  /** True when something in the folder has this name, in whatever letters. */
+  /** True if the directory has this name in any case. */
   async isTaken(vfs: Vfs, share: string, path: string): Promise<boolean> {
     return (await this.namesOf(vfs, share, parentOf(path))).has(folded(baseName(path)));
-  }
-
-  /** Where a name is to be given to what stands at `source`: one that differs in letters alone is a new one. */
-  async target(vfs: Vfs, share: string, source: string, path: string): Promise<string> {
-    const { path: found } = await this.find(vfs, share, path);
-    return found === source ? below(parentOf(found), baseName(path)) : found;
   }
 
   /** An effect has changed names, here or at another node. Those that went are noticed when they are looked at. */

@@ -1,0 +1,273 @@
+/**
+ * The one owner of what Holdfast keeps about a file besides its content and stat:
+ *
+ * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
+ * - WebDAV's dead properties, in a tree `.holdfast-dav` that mirrors the share. They follow the path.
+ */
+import { createHash } from "node:crypto";
+import { stat as statOf } from "node:fs/promises";
+import type { Random } from "../runtime/api.js";
+import { closing } from "../runtime/closing.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { limits } from "../wire/limits.js";
+import { errnoOf } from "../wire/errno.js";
+import { withoutBirth } from "../wire/file-ids.js";
+import type { Vfs, VfsAttributes, VfsStat } from "./api.js";
+import { type ExtendedAttributes, extendedAttributes, isUnsupported } from "./extended-attributes.js";
+import { setAttribute } from "./ownership.js";
+import { clientName, clientPath, parentOf } from "./paths.js";
+import { floorOf, toVfsStat } from "./posix-stat.js";
+
+/** What Windows keeps with a file and the storage does not, as hidden and a time of creation that was set. */
+export interface DosInfo {
+  /** As in `VfsStat`. */
+  readonly marks: number;
+  /** In units of 100 ns since 1970; null: the file was made when the storage says. */
+  readonly created: bigint | null;
+  /**
+   * The `versionOf` the file when its archive attribute was cleared. So every write sets that again at no cost, a local
+   * program's too. Programs below cluster level 4 cannot read marks that have it.
+   */
+  readonly archived: bigint | null;
+}
+
+const NO_DOS_INFO: DosInfo = { marks: 0, created: null, archived: null };
+
+const NAME = "user.holdfast.marks";
+const BYTES = 4;
+const BYTES_WITH_TIME = 12;
+const BYTES_MAX = 20;
+/** In the longest form, for a time of creation that was not set. */
+const NO_TIME = -(2n ** 63n);
+const TIME_MAX = 2n ** 63n - 1n;
+const TICKS_PER_MS = 10_000n;
+
+/** Marks in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
+export interface InodeMetadata {
+  /** Of what stands there itself, no link followed. For listings, which one file must not spoil: none where they cannot be read. */
+  read(path: string): DosInfo;
+  /** The same; throws where the storage fails. */
+  readLater(path: string): Promise<DosInfo>;
+  /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
+  change(name: string, change: Partial<DosInfo>): Promise<void>;
+}
+
+/** Null where the optional package `koffi` is not installed. */
+export async function inodeMetadata(): Promise<InodeMetadata | null> {
+  const system = await extendedAttributes();
+  return system && metadataIn(system);
+}
+
+/** The node may not read the file, the file has gone, or the value is in no format of ours. */
+const UNREADABLE: ReadonlySet<string> = new Set(["EACCES", "EPERM", "ENOENT", "ERANGE"]);
+
+function orNone(error: unknown): DosInfo {
+  if (UNREADABLE.has(errnoOf(error))) return NO_DOS_INFO;
+  throw error;
+}
+
+function metadataIn(system: ExtendedAttributes): InodeMetadata {
+  return {
+    read(path) {
+      try {
+        return decoded(system.getOwnSync(path, NAME, BYTES_MAX));
+      } catch {
+        return NO_DOS_INFO;
+      }
+    },
+    readLater: (path) => system.getOwn(path, NAME, BYTES_MAX).then(decoded, orNone),
+    async change(name, change) {
+      const before = await system.get(name, NAME, BYTES_MAX).then(decoded, orNone);
+      const wanted = { ...before, ...change };
+      if (encoded(wanted).equals(encoded(before))) return;
+      await setAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
+        if (!isUnsupported(error)) throw error;
+      });
+    },
+  };
+}
+
+function decoded(value: Buffer | null): DosInfo {
+  if (value === null || ![BYTES, BYTES_WITH_TIME, BYTES_MAX].includes(value.length)) return NO_DOS_INFO;
+  const created = value.length === BYTES ? NO_TIME : value.readBigInt64LE(BYTES);
+  return {
+    marks: value.readUInt32LE(),
+    created: created === NO_TIME ? null : created,
+    archived: value.length === BYTES_MAX ? value.readBigInt64LE(BYTES_WITH_TIME) : null,
+  };
+}
+
+function encoded({ marks: value, created, archived }: DosInfo): Buffer {
+  const bytes = Buffer.alloc(BYTES_MAX);
+  bytes.writeUInt32LE(value);
+  bytes.writeBigInt64LE(created ?? NO_TIME, BYTES);
+  bytes.writeBigInt64LE(archived ?? 0n, BYTES_WITH_TIME);
+  return bytes.subarray(0, archived !== null ? BYTES_MAX : created !== null ? BYTES_WITH_TIME : BYTES);
+}
+
+/** The marks that go with these attributes, but for clearing the archive attribute: that takes `versionAt`. */
+export function changeOf(attributes: VfsAttributes): Partial<DosInfo> {
+  const { marks, archived, createdMs, createdTicks, modifiedMs } = attributes;
+  // A time that is put back after a write must not bring the old version back.
+  const isChanged = archived === false || (archived === undefined && modifiedMs !== undefined);
+  return {
+    ...(marks === undefined ? {} : { marks }),
+    ...(createdMs === undefined ? {} : { created: createdAt(createdMs, createdTicks) }),
+    ...(isChanged ? { archived: null } : {}),
+  };
+}
+
+/** The version of the file that is open under this name. */
+export async function versionAt(name: string): Promise<bigint> {
+  return versionOf(toVfsStat(await statOf(name, { bigint: true })));
+}
+
+/** Differs once a file has been written or replaced. */
+function versionOf({ fileId, size, modifiedMs, modifiedTicks }: VfsStat): bigint {
+  const facts = [withoutBirth(fileId), size, modifiedMs, modifiedTicks];
+  return createHash("sha256").update(facts.join()).digest().readBigInt64LE();
+}
+
+/** What the storage says of a file, and its marks. */
+export function withDosInfo(stat: VfsStat, { marks: value, created, archived }: DosInfo): VfsStat {
+  let told = value === 0 ? stat : { ...stat, marks: value };
+  if (archived !== null && archived === versionOf(stat)) told = { ...told, archived: true };
+  if (created === null) return told;
+  const ms = floorOf(created, TICKS_PER_MS);
+  return { ...told, createdMs: Number(ms), createdTicks: Number(created - ms * TICKS_PER_MS) };
+}
+
+/** A time of creation as marks have it. One that does not fit becomes the nearest that does, as with the storage's own times. */
+function createdAt(ms: number, ticks = 0): bigint {
+  const time = BigInt(ms) * TICKS_PER_MS + BigInt(ticks);
+  return time > TIME_MAX ? TIME_MAX : time < -TIME_MAX ? -TIME_MAX : time;
+}
+
+const PROPERTIES_ROOT = ".holdfast-dav";
+/** Holds the properties of a directory itself. No client can have that name. */
+const OF_DIRECTORY = ".holdfast";
+const READ_BYTES = 64 * 1024;
+
+/** One opaque value for each path of a share. A file that is replaced keeps it. Nothing of it goes through the log. */
+export class PathProperties {
+  constructor(
+    private readonly vfs: Vfs,
+    private readonly random: Random,
+  ) {}
+
+  /** Null: the path has none. */
+  async read(path: string, directory: boolean): Promise<Uint8Array | null> {
+    try {
+      return await closing(await this.vfs.open(valueOf(path, directory), { write: false }), async (file) => {
+        const { size } = await file.stat();
+        if (size > limits.davPropertiesBytesMax) return null;
+        const pieces: Uint8Array[] = [];
+        for (let at = 0; at < size; at += READ_BYTES) pieces.push(await file.read(at, READ_BYTES));
+        return Buffer.concat(pieces);
+      });
+    } catch (error) {
+      // Left by a directory of this name that another protocol replaced with a file.
+      if (hasCode(error, ABSENT) || hasCode(error, [ErrorCode.FILE_IS_A_DIRECTORY])) return null;
+      throw error;
+    }
+  }
+
+  /** Atomic, and durable when it resolves. Null removes the value. */
+  async write(path: string, directory: boolean, value: Uint8Array | null): Promise<void> {
+    const { vfs } = this;
+    const target = valueOf(path, directory);
+    if (value === null) return this.remove(target);
+    await this.makeDirectories(parentOf(target));
+    const fresh = `${PROPERTIES_ROOT}/${OF_DIRECTORY}-new-${Buffer.from(this.random.bytes(8)).toString("hex")}`;
+    await closing(await vfs.create(fresh), async (file) => {
+      await file.write(0, value);
+      await file.sync();
+    });
+    await vfs.rename(fresh, target);
+    await vfs.syncDirectory(parentOf(target));
+  }
+
+  /** The entries of a directory that may have a value: none, for most directories. */
+  async namesIn(path: string): Promise<ReadonlySet<string>> {
+    const names = new Set<string>();
+    try {
+      for await (const part of this.vfs.names(mirrorOf(path))) for (const name of part) names.add(name);
+    } catch (error) {
+      if (!hasCode(error, ABSENT)) throw error;
+    }
+    return names;
+  }
+
+  /** Removes the values at and below a path. */
+  async forget(path: string): Promise<void> {
+    if (path !== "") await this.removeTree(mirrorOf(path));
+  }
+
+  /** Moves the values at and below a path. */
+  async move(from: string, to: string): Promise<void> {
+    clientName(to);
+    await this.removeTree(mirrorOf(to));
+    if ((await this.stat(mirrorOf(from))) === null) return;
+    await this.makeDirectories(mirrorOf(parentOf(to)));
+    await this.vfs.rename(mirrorOf(from), mirrorOf(to));
+  }
+
+  private stat(path: string): Promise<VfsStat | null> {
+    return this.vfs.stat(path).catch(unlessTransient);
+  }
+
+  private async makeDirectories(path: string): Promise<void> {
+    if ((await this.stat(path))?.directory) return;
+    if (path.includes("/")) await this.makeDirectories(parentOf(path));
+    try {
+      // Left by a file of this name that another protocol replaced with a directory.
+      if ((await this.vfs.stat(path)) !== null) await this.vfs.unlink(path);
+      await this.vfs.makeDirectory(path);
+    } catch (error) {
+      if (!hasCode(error, [ErrorCode.OBJECT_NAME_COLLISION])) throw error;
+    }
+  }
+
+  private async remove(path: string): Promise<void> {
+    await this.vfs.unlink(path).catch((error: unknown) => {
+      if (!hasCode(error, ABSENT)) throw error;
+    });
+  }
+
+  private async removeTree(path: string): Promise<void> {
+    const stat = await this.stat(path);
+    if (stat === null) return;
+    if (!stat.directory) return this.remove(path);
+    for await (const names of this.vfs.names(path))
+      for (const name of names) await this.removeTree(`${path}/${name}`);
+    await this.remove(`${path}/${OF_DIRECTORY}`);
+    await this.vfs.removeDirectory(path).catch(unlessTransient);
+  }
+}
+
+function mirrorOf(path: string): string {
+  return [PROPERTIES_ROOT, ...clientPath(path)].join("/");
+}
+
+function valueOf(path: string, directory: boolean): string {
+  return directory ? `${mirrorOf(path)}/${OF_DIRECTORY}` : mirrorOf(path);
+}
+
+const ABSENT = [ErrorCode.OBJECT_NAME_NOT_FOUND, ErrorCode.OBJECT_PATH_NOT_FOUND, ErrorCode.NOT_A_DIRECTORY];
+const TRANSIENT = [
+  ErrorCode.LEASE_LOST,
+  ErrorCode.SHARE_UNAVAILABLE,
+  ErrorCode.FILE_NOT_AVAILABLE,
+  ErrorCode.NOT_READY,
+  ErrorCode.OVERLOADED,
+];
+
+function hasCode(error: unknown, codes: readonly ErrorCode[]): boolean {
+  return error instanceof HoldfastError && codes.includes(error.code);
+}
+
+/** Storage that is away for a moment does not say that a path has no value. */
+function unlessTransient(error: unknown): null {
+  if (hasCode(error, TRANSIENT)) throw error;
+  return null;
+}

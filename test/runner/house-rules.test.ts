@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const SCRIPT = fileURLToPath(new URL("../../../scripts/check-house-rules.mjs", import.meta.url));
+
+/** What the script says of a tree with these files below src. */
+function problemsOf(files: Record<string, string>): string[] {
+  const root = mkdtempSync(join(tmpdir(), "house-rules-"));
+  try {
+    for (const [name, text] of Object.entries(files)) {
+      const path = join(root, "src", name);
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, text);
+    }
+    const { status, stderr } = spawnSync(process.execPath, [SCRIPT, root], { encoding: "utf8" });
+    assert.equal(status, stderr === "" ? 0 : 1);
+    return stderr.split("\n").filter((line) => line !== "");
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+}
+
+describe("the house rules", () => {
+  it("reject a call that reaches a share past resolve()", () => {
+    const problems = problemsOf({
+      "filenode/calls/a.ts": "core\n  .vfs(share).stat(path);",
+      "filenode/calls/b.ts": "core.options.shares.get(share);",
+      "filenode/calls/c.ts": "for (const [, vfs] of core.options.shares) use(vfs);",
+      "filenode/calls/good.ts": "(await resolve(core, call, request, wanted)).vfs.stat(handle.path);",
+      "filenode/resolve.ts": "core.vfs(share);",
+    });
+    assert.deepEqual(
+      problems.map((line) => /(\w+)\.ts: a call reaches a share through resolve/.exec(line)?.[1]),
+      ["a", "b", "c"],
+    );
+  });
+
+  it("keep protocols from the share, and the file node from all of the state but its rules", () => {
+    const problems = problemsOf({
+      "filenode/bad.ts": 'import { x } from "../state/store.js";',
+      "filenode/good.ts": 'import { x } from "../state/rules/access.js";',
+      "protocols/bad.ts": 'import type { Vfs } from "../vfs/api.js";',
+    });
+    assert.deepEqual(problems, [
+      "src/filenode/bad.ts: src/filenode must not import src/state",
+      "src/protocols/bad.ts: src/protocols must not import src/vfs",
+    ]);
+  });
+
+  it("find an import cycle that closes through a type", () => {
+    const problems = problemsOf({
+      "vfs/a.ts": 'import { b } from "./b.js";\nimport { c } from "./c.js";',
+      "vfs/b.ts": 'import type { A } from "./a.js";\nimport { c } from "./c.js";',
+      "vfs/c.ts": "",
+    });
+    assert.deepEqual(problems, ["import cycle: vfs/a.ts -> vfs/b.ts -> vfs/a.ts"]);
+  });
+});
