@@ -116,14 +116,16 @@ function fileAnswer(state: StateView, file: v1.IFileQuery, revision: number): v1
     effects: [...state.effects()].filter(
       (effect) =>
         effect.share === share &&
-        (effect.fileId === path || effect.path === path || isHeldAbove(effect, file.name ?? "")),
+        (effect.fileId === path || effect.path === path || concerns(effect, file.name ?? "")),
     ),
   };
 }
 
-function isHeldAbove({ kind, path }: v1.IEffectRecord, name: string): boolean {
-  if (kind !== v1.EffectKind.EFFECT_HOLD || name === "") return false;
-  return !path || name.startsWith(`${path}/`);
+/** A create has no file id before its outcome, but its client may have the handle already. */
+function concerns({ kind, path, early }: v1.IEffectRecord, name: string): boolean {
+  if (name === "") return false;
+  if (kind === v1.EffectKind.EFFECT_HOLD) return !path || name.startsWith(`${path}/`);
+  return early === true && path === name;
 }
 
 function fileLocks(state: StateView, share: string, file: string): v1.IFileLock[] {

@@ -35,6 +35,8 @@ export const EventKind = {
   handleResumed: "handle-resumed",
   /** An operator wants it closed: [owner], who ends what runs on it first and gives the event's text as the reason. */
   handleClosing: "handle-closing",
+  /** A call depends on a sole handle: [owner], who commits what it has deferred and releases it. Since cluster level 5. */
+  handleRecalled: "handle-recalled",
   /** Closed by its client. */
   handleClosed: "handle-closed",
   /** Closed by an operator, an application takeover, a broken promise of a durable handle: [owner], who tells the client. */

@@ -7,10 +7,12 @@ import { idOf, shortHex } from "../ids.js";
 import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
+import { allowEarly, EARLY_LEVEL } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
 import { mayRun } from "../steps/ownership.js";
+import { releaseSole } from "../steps/sole.js";
 import { moveIfWaiting } from "../steps/takeover.js";
 import { advanceSequence } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
@@ -82,6 +84,7 @@ function closeOnce(
   if (closeResult.length > 0) handle.more().closeResult = closeResult;
   if (effect === null) return { close: { closeResult } };
   effect.r.request = command.request ? { ...command.request } : null;
+  if (command.early) allowEarly(tx, effect);
   return { close: { perform: true, effect: { ...effect.r }, closeResult } };
 }
 
@@ -109,6 +112,7 @@ function underWay(tx: Tx, handle: HandleRow): v1.ICommandResult {
  * create is none (semantics.md A4). A newer channel sequence is remembered over a change of owner.
  */
 export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
+  if (command.release && levelOf(tx.store.cluster.r) >= EARLY_LEVEL) return release(tx, command);
   const found = enterHandle(tx, command.fence, idOf(command.handleId));
   if (!("handle" in found)) return failed(found);
   const { handle, session } = found;
@@ -120,6 +124,19 @@ export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandR
     handle.replayEligible = false;
     tx.touchHandle(handle);
   }
+  return {};
+}
+
+/** The response to a recall (semantics.md C8). */
+function release(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
+  const handle = tx.store.handles.byId.get(idOf(command.handleId));
+  if (!handle?.isOpen) return {};
+  // Nothing is deferred for a disconnected handle, and its session may have been replaced since the recall.
+  const found = handle.isConnected
+    ? enterHandle(tx, command.fence, handle.id, { whileFrozen: true })
+    : { handle };
+  if (!("handle" in found)) return failed(found);
+  releaseSole(tx, handle);
   return {};
 }
 

@@ -181,6 +181,9 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
   if (handle === null) return notFound("no such handle");
   moveIfWaiting(tx, handle.session);
   if (closeDoomed(tx, handle)) return notFound("no such handle");
+  // The client may have the response already. It would take FILE_NOT_AVAILABLE for the loss of its handle.
+  if (tx.store.effects.ofHandle(handle.id).some(({ r }) => r.early))
+    return fail(ErrorCode.NOT_READY, "an outcome of this handle is not committed yet", { retryAfterMs: 20 });
   if (handle.state === v1.HandleState.HANDLE_PENDING)
     return fail(ErrorCode.FILE_NOT_AVAILABLE, "the create of this handle is still under way", {
       retryAfterMs: 200,

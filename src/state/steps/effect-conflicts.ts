@@ -1,9 +1,12 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
+import { fileOfStream } from "../../wire/paths.js";
 import { effectReach, effectsConflict } from "../rules/effect-conflict.js";
+import { Access, specificAccess } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
 import type { EffectRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
+import { earlyEffectIn } from "./early.js";
 import { tellOwner } from "./effect-rows.js";
 
 /**
@@ -20,6 +23,13 @@ function beforeOpen(tx: Tx, command: Decoded<v1.IOpenHandle>): EffectRow | null 
   const share = command.share;
   for (const effect of effects.atOrAbove(share, command.path)) {
     if (effectReach(effect.r.kind).name) return effect;
+  }
+  const file = fileOfStream(command.path);
+  const ofFile = file === null ? undefined : effects.atOrAbove(share, file).find(({ r }) => r.early);
+  if (ofFile !== undefined) return ofFile;
+  if (command.observed?.directory && (specificAccess(command.desiredAccess) & Access.delete) !== 0) {
+    const inside = earlyEffectIn(tx, share, command.path);
+    if (inside !== null) return inside;
   }
   const fileId = command.observed?.fileId ?? "";
   if (fileId === "" || !overwrites(command.disposition)) return null;

@@ -14,6 +14,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
 import { markDeleted, parentKeyOf } from "./changes.js";
+import { allowEarly } from "./early.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
 import { closeForgotten } from "./forgotten.js";
@@ -31,6 +32,7 @@ import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
 import { mayPut } from "./putting.js";
+import { recallForEffect } from "./sole.js";
 import { earlierOffsets } from "./taken-back.js";
 import {
   closeTail,
@@ -84,7 +86,8 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   if (closing !== null) return parkEffect(tx, attempt, tailBeforeText(closing));
   const stale = observationProblem(tx, effect, handle);
   if (stale !== null) return stale;
-  const step = RULES[effect.kind ?? 0](tx, attempt) ?? removalFirst(tx, effect);
+  const step =
+    recallForEffect(tx, effect) ?? RULES[effect.kind ?? 0](tx, attempt) ?? removalFirst(tx, effect);
   if (step === "done")
     return { effect: { status: v1.EffectResult.Status.DONE, fileId: effect.fileId ?? "" } };
   if (step !== null) {
@@ -98,6 +101,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   }
   if (attempt.parked?.r.preparing.length) return parkedEffect(attempt.parked);
   const row = addEffect(tx, { ...effect, earlierOffsets: earlierOffsets(tx, attempt.session, effect) });
+  if (attempt.command.early) allowEarly(tx, row);
   if (handle !== null) tx.touchHandle(handle);
   return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...row.r } } };
 }
@@ -391,6 +395,7 @@ export function effectOf(
     requestDigest: bytesOf(digest),
     handedOver: 0,
     expiry: false,
+    early: false,
     parentKey: handle === null ? given.parentKey : bytesOf(parentKeyOf(tx, handle)),
   };
   if (command.request) effect.request = { ...command.request };

@@ -6,7 +6,8 @@ import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
 import { noteChangedBy } from "./changes.js";
-import { buryTombstone } from "./closing.js";
+import { buryTombstone, closeHandle } from "./closing.js";
+import { DOOMS } from "./doomed.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
@@ -138,12 +139,17 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
   const handle = handleOfEffect(tx, effect);
   if (handle === undefined || handle.state !== v1.HandleState.HANDLE_PENDING || handle.effectId !== r.id)
     return finishChange(tx, effect, outcome);
-  return completeOpen(tx, handle, {
+  const result = completeOpen(tx, handle, {
     fileId: outcome.fileId || r.fileId,
     action: outcome.createAction || handle.createAction,
     directory: outcome.directory || r.directory,
     lease: handle.extras?.leaseRequest ?? null,
+    promised: r.early,
   });
+  // Its client may have had it, and even closed it, at the former owner.
+  if (r.early && r.handedOver > 0 && !DOOMS.lost.survives(tx.store, handle))
+    closeHandle(tx, handle, DOOMS.lost.reason, DOOMS.lost.text);
+  return result;
 }
 
 function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {

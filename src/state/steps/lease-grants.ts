@@ -53,25 +53,40 @@ export function leaseMask(share: v1.IShareRecord | undefined): number {
  * Gives a handle that has just been opened its lease, new or shared with other handles of the same key. Without a key, or
  * when the key still names a file that is being deleted, it has none.
  */
-export function grantTo(tx: Tx, handle: HandleRow, request: v1.ILeaseRequest | null): LeaseRow | null {
+export function grantTo(
+  tx: Tx,
+  handle: HandleRow,
+  request: v1.ILeaseRequest | null,
+  promised = false,
+): LeaseRow | null {
   const key = idOf(request?.key);
   if (request === null || key === "") return null;
   const { store } = tx;
-  const oplock = levelOf(store.cluster.r) >= 2 && (request.oplock ?? false);
   const known = store.leases.get(handle.client, key);
-  if (known !== undefined && (known.r.share !== handle.share || known.r.fileId !== handle.fileId))
-    return null;
-  const granted = grantLease(situation(tx, handle, request, known, oplock));
-  handle.leaseKey = key;
-  handle.leaseVersion = request.version || 2;
-  if (known !== undefined) {
-    known.handles.add(handle);
-    setState(tx, known, granted);
-    return known;
+  if (known === undefined) {
+    const lease = firstLease(tx, handle, request, promised);
+    store.leases.add(lease);
+    store.touch(lease);
+    return lease;
   }
+  if (known.r.share !== handle.share || known.r.fileId !== handle.fileId) return null;
+  const granted = grantLease(situation(tx, handle, request, known, isOplock(tx, request)));
+  noteKey(handle, request);
+  known.handles.add(handle);
+  setState(tx, known, granted);
+  return known;
+}
+
+/** The lease that a handle gets under a key that is not in use. It is in no table yet. */
+export function firstLease(tx: Tx, handle: HandleRow, request: v1.ILeaseRequest, promised = false): LeaseRow {
+  const oplock = isOplock(tx, request);
+  const granted = promised
+    ? (request.state ?? 0)
+    : grantLease(situation(tx, handle, request, undefined, oplock));
+  noteKey(handle, request);
   const lease = new LeaseRow({
     clientGuid: bytesOf(handle.client),
-    key: bytesOf(key),
+    key: bytesOf(handle.leaseKey),
     parentKey: request.parentKey ?? null,
     share: handle.share,
     fileId: handle.fileId,
@@ -84,9 +99,16 @@ export function grantTo(tx: Tx, handle: HandleRow, request: v1.ILeaseRequest | n
     oplock,
   });
   lease.handles.add(handle);
-  store.leases.add(lease);
-  store.touch(lease);
   return lease;
+}
+
+function noteKey(handle: HandleRow, request: v1.ILeaseRequest): void {
+  handle.leaseKey = idOf(request.key);
+  handle.leaseVersion = request.version || 2;
+}
+
+function isOplock(tx: Tx, request: v1.ILeaseRequest): boolean {
+  return levelOf(tx.store.cluster.r) >= 2 && (request.oplock ?? false);
 }
 
 function situation(

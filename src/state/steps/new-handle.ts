@@ -1,5 +1,6 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
+import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
@@ -11,7 +12,7 @@ import { shareBits } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
 import { locksOn, preparingOn } from "./file-locks.js";
 import { endsNoLease } from "./breaks.js";
-import { grantTo } from "./lease-grants.js";
+import { firstLease, grantTo } from "./lease-grants.js";
 import { closedTail } from "./tails.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
@@ -83,6 +84,8 @@ export interface OpenOutcome {
   readonly action: v1.CreateAction;
   readonly directory: boolean;
   readonly lease: v1.ILeaseRequest | null;
+  /** The client may have been told of the lease already: it gets exactly the state in `lease`. */
+  readonly promised?: boolean;
 }
 
 /** The handle is open: for its client, and for everybody else to reckon with. */
@@ -97,7 +100,7 @@ export function completeOpen(tx: Tx, handle: HandleRow, outcome: OpenOutcome): v
   handle.createAction = outcome.action;
   handle.directory = outcome.directory;
   if (handle.extras !== null) handle.extras.leaseRequest = null;
-  const lease = grantTo(tx, handle, outcome.lease);
+  const lease = grantTo(tx, handle, outcome.lease, outcome.promised);
   settleKind(handle, lease?.r.state ?? 0);
   handle.replayEligible = isReplayEligible(handle);
   watchDeadline(tx, handle);
@@ -109,6 +112,33 @@ export function completeOpen(tx: Tx, handle: HandleRow, outcome: OpenOutcome): v
   tx.emitHandle(EventKind.handleOpened, "", handle, `${handle.share}:${handle.path} opened`);
   tx.wakeHandle(handle);
   return { open: openResult(tx, handle, false) };
+}
+
+/**
+ * What `completeOpen` will make of a handle whose file is being created. Nobody else can have that file before then, so the
+ * lease is decided now, and kept in the handle's request.
+ */
+export function promiseOpen(tx: Tx, pending: HandleRow, directory: boolean): v1.IOpenResult {
+  const handle = HandleRow.fromRecord(pending.toRecord(false), pending.session);
+  handle.state = v1.HandleState.HANDLE_OPEN;
+  handle.effectId = 0;
+  handle.directory = directory;
+  const request = pending.extras?.leaseRequest ?? null;
+  const lease = request === null ? null : firstLease(tx, handle, request);
+  if (lease !== null) {
+    pending.more().leaseRequest = { ...request, state: lease.r.state };
+    handle.more().leaseRequest = null;
+  }
+  settleKind(handle, lease?.r.state ?? 0);
+  handle.replayEligible = isReplayEligible(handle);
+  // A write breaks a level II oplock, its holder's own too.
+  const isLevelTwo = lease?.r.oplock === true && lease.r.state === LeaseBit.read;
+  return {
+    status: v1.OpenResult.Status.DONE,
+    handle: handle.toRecord(),
+    lease: lease?.toRecord() ?? null,
+    unleased: !isLevelTwo && endsNoLease(tx, handle),
+  };
 }
 
 /** Its client may have gone while the create was under way: its deadline would not be looked at then. */

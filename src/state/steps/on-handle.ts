@@ -21,7 +21,11 @@ export function onHandleOnce(
   identity: () => Uint8Array,
   run: (session: SessionRow, handle: HandleRow, digest: Id) => v1.ICommandResult,
 ): v1.ICommandResult {
-  const found = enterHandle(tx, command.fence, idOf(command.handleId));
+  const id = idOf(command.handleId);
+  // The command may have been acknowledged before the session was frozen.
+  const found = enterHandle(tx, command.fence, id, {
+    whileFrozen: tx.store.handles.byId.get(id)?.sole ?? false,
+  });
   if (!("handle" in found)) return failed(found);
   const { session, handle } = found;
   return onceOnly(tx, session, command.request, identity, (digest) => run(session, handle, digest));

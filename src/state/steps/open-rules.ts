@@ -26,6 +26,7 @@ import {
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
+import { recallForOpen, recallLeaseKey } from "./sole.js";
 import { isPendingElsewhere } from "./streams.js";
 
 /** A create that is to be executed, for the first time or again after it was parked. */
@@ -100,6 +101,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   if (changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
+  const recall = recallForOpen(tx, share, path, fileId) ?? recallLeaseKey(tx, aspirant);
+  if (recall !== null) return recall;
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
   if (command.closeMyOrphans && attempt.parked === null) closeOrphans(tx, session, share, path, fileId);
   const holders = holdersOf(tx, share, path, fileId, reserved, (holder) => mayObstruct(holder, aspirant));

@@ -5,10 +5,12 @@ import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 import { awaitEnd } from "./app-instance.js";
+import { allowEarly } from "./early.js";
 import { addEffect } from "./effect-rows.js";
-import { completeOpen, newHandle } from "./new-handle.js";
+import { completeOpen, newHandle, promiseOpen } from "./new-handle.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
+import { mayBeSole } from "./sole.js";
 import { closeTail, nodesToClose, reopenTail, tailBefore, tailBeforeText } from "./tails.js";
 
 /**
@@ -34,6 +36,9 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
   const handle = reserved ?? newHandle(tx, session, command);
   handle.pendingId = 0;
   handle.connection = session.r.connection;
+  // While an existing file is overwritten, it may be opened by another name.
+  const replaces = outcome.kind === "effect" && outcome.effect !== v1.EffectKind.EFFECT_CREATE;
+  handle.sole = !replaces && mayBeSole(tx, handle, command);
   if (outcome.kind === "effect") return perform(tx, attempt, handle, outcome);
   const observed = command.observed;
   return completeOpen(tx, handle, {
@@ -140,9 +145,18 @@ function perform(
     tx.store.handles.indexFile(handle);
   }
   if (command.lease?.key?.length) handle.more().leaseRequest = copyLease(command.lease);
+  // A lease key that is in use may be free by the time of the outcome.
+  if (command.early && tx.store.leases.get(session.client, idOf(command.lease?.key)) === undefined)
+    allowEarly(tx, effect, command.lease?.parentKey);
+  const promise = effect.r.early ? { promised: promiseOpen(tx, handle, effect.r.directory) } : {};
   tx.touchHandle(handle);
   return {
-    open: { status: v1.OpenResult.Status.PERFORM, handle: handle.toRecord(), effect: { ...effect.r } },
+    open: {
+      status: v1.OpenResult.Status.PERFORM,
+      handle: handle.toRecord(),
+      effect: { ...effect.r },
+      ...promise,
+    },
   };
 }
 

@@ -128,7 +128,7 @@ function store(
 
 function encodeReply(result: v1.ICommandResult): Uint8Array {
   // Others may have leases when it is repeated.
-  const open = result.open ? copyOf(result.open, { unleased: null }) : null;
+  const open = result.open ? copyOf(result.open, { unleased: null, promised: null }) : null;
   const bytes = v1.CommandResult.encode(copyOf(result, { open })).finish();
   if (bytes.length <= limits.replyBytesMax) return bytes;
   // Only the locks of others make an answer this large. A repeat does without: the file node has them from its load.

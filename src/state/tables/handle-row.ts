@@ -25,7 +25,7 @@ export interface HandleExtras {
 }
 
 /** Fields that only few handles have, and those that follow from the session. */
-type Rare = keyof HandleExtras | "putsOnly" | "forgotten" | "connected" | "deadlineMs";
+type Rare = keyof HandleExtras | "putsOnly" | "forgotten" | "sole" | "recalled" | "connected" | "deadlineMs";
 
 /** The record of a handle: what every handle has is always present. */
 export type HandleRecord = Full<Omit<v1.IHandleRecord, Rare>> & Pick<v1.IHandleRecord, Rare>;
@@ -183,6 +183,8 @@ export class HandleRow extends SmallFields {
       connection: this.connection,
       ...(this.putsOnly ? { putsOnly: true } : {}),
       ...(this.forgotten ? { forgotten: true } : {}),
+      ...(this.sole ? { sole: true } : {}),
+      ...(this.recalled ? { recalled: true } : {}),
     };
     if (extras !== null) {
       if (extras.appInstance !== null) record.appInstance = extras.appInstance;
@@ -230,6 +232,8 @@ export class HandleRow extends SmallFields {
     row.deleteSet = record.deleteOnCloseSet ?? false;
     row.putsOnly = record.putsOnly ?? false;
     row.forgotten = record.forgotten ?? false;
+    row.sole = record.sole ?? false;
+    row.recalled = record.recalled ?? false;
     row.timeoutMs = record.timeoutMs ?? 0;
     row.leaseKey = idOf(record.leaseKey);
     row.leaseVersion = record.leaseVersion ?? 0;

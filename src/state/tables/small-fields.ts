@@ -25,6 +25,8 @@ const SMALL = {
   deleteSet: [18, 2],
   putsOnly: [19, 2],
   forgotten: [20, 2],
+  sole: [21, 2],
+  recalled: [22, 2],
 } as const;
 
 /**
@@ -115,6 +117,21 @@ export abstract class SmallFields extends Row {
   }
   set forgotten(forgotten: boolean) {
     this.put("forgotten", forgotten ? 1 : 0);
+  }
+
+  /** Its owner may have acknowledged its close (semantics.md C8). */
+  get sole(): boolean {
+    return this.get("sole") !== 0;
+  }
+  set sole(sole: boolean) {
+    this.put("sole", sole ? 1 : 0);
+  }
+
+  get recalled(): boolean {
+    return this.get("recalled") !== 0;
+  }
+  set recalled(recalled: boolean) {
+    this.put("recalled", recalled ? 1 : 0);
   }
 }
 

@@ -1,0 +1,61 @@
+import { v1 } from "../../wire/index.js";
+import { fileOfStream, parentOf } from "../../wire/paths.js";
+import { idOf } from "../ids.js";
+import { levelOf } from "../level.js";
+import { Access } from "../rules/access.js";
+import type { EffectRow } from "../tables/records.js";
+import type { Tx } from "../tx.js";
+
+// An early effect is one whose owner may respond as soon as it is performed, before the outcome is committed (semantics.md C7).
+// The intent blocks its names until then, and resolving it can only complete it. So it is enough that the outcome has nothing
+// to tell another client, and that nothing comes between which the intent does not block.
+
+export const EARLY_LEVEL = 5;
+
+const { EFFECT_CREATE, EFFECT_DELETE, EFFECT_MKDIR, EFFECT_RENAME } = v1.EffectKind;
+
+/** Resolving any other kind may truncate a file or set its times again, after the client has gone on writing. */
+const KINDS: ReadonlySet<v1.EffectKind> = new Set([
+  EFFECT_CREATE,
+  EFFECT_MKDIR,
+  EFFECT_RENAME,
+  EFFECT_DELETE,
+]);
+
+/** Marks an effect that has just been announced as early, if it can be. `parentKey`: the directory lease that it leaves alone. */
+export function allowEarly(tx: Tx, { r }: EffectRow, parentKey = r.parentKey): void {
+  if (levelOf(tx.store.cluster.r) < EARLY_LEVEL || !KINDS.has(r.kind)) return;
+  const { handles, leases } = tx.store;
+  const isQuiet = (path: string): boolean => {
+    const parent = parentOf(path);
+    return (
+      fileOfStream(path) === null &&
+      !isAwaited(tx, r.share, path) &&
+      // Other handles learn of a new path from the outcome.
+      handles.paths.at(r.share, path).every(({ id }) => id === idOf(r.handleId)) &&
+      // A new owner has to find the directory.
+      !handles.paths.at(r.share, parent).some(({ grantedAccess }) => (grantedAccess & Access.delete) !== 0) &&
+      // The outcome would send a lease break.
+      leases.paths
+        .at(r.share, parent)
+        .every(
+          (lease) =>
+            lease.r.state === 0 || (lease.client === idOf(r.clientGuid) && lease.key === idOf(parentKey)),
+        )
+    );
+  };
+  r.early = isQuiet(r.path) && (r.targetPath === "" || isQuiet(r.targetPath));
+}
+
+/** A parked call is at, above or below the path. It would starve if one deferred command followed another. */
+export function isAwaited(tx: Tx, share: string, path: string): boolean {
+  const { pending } = tx.store;
+  return pending.byId.size > 0 && pending.near(share, path).length > 0;
+}
+
+/** The oldest early effect inside a directory. An open that may remove the directory waits for it. */
+export function earlyEffectIn(tx: Tx, share: string, directory: string): EffectRow | null {
+  if (tx.store.effects.byId.size === 0) return null;
+  const early = tx.store.effects.below(share, directory).filter(({ r }) => r.early);
+  return early.sort((a, b) => a.r.id - b.r.id)[0] ?? null;
+}
