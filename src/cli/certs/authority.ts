@@ -1,21 +1,9 @@
-import { execFileSync } from "node:child_process";
-import { randomBytes, X509Certificate } from "node:crypto";
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { isIP } from "node:net";
-import { tmpdir } from "node:os";
+import { createPrivateKey, generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
+import { caCertificate, leafCertificate } from "./x509.js";
 
 /** A certificate of the folder. */
 export interface Issued {
@@ -27,7 +15,8 @@ export interface Issued {
 }
 
 const CA = "ca";
-const CURVE = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-noenc"];
+
+const newKey = () => generateKeyPairSync("ec", { namedCurve: "prime256v1" }).privateKey;
 
 /** An authority of one's own in a folder, with the certificates that it has signed: NAME.crt and NAME.key. */
 export class Authority {
@@ -40,12 +29,9 @@ export class Authority {
         next: `holdfast certs node NAME HOST, or another folder with --folder`,
       });
     mkdirSync(this.folder, { recursive: true, mode: 0o700 });
-    openssl(
-      ...["req", "-x509", ...CURVE, "-days", String(days), "-subj", "/CN=Holdfast authority"],
-      ...["-addext", "keyUsage=critical,keyCertSign,cRLSign"],
-      ...["-keyout", this.file(CA, "key"), "-out", this.file(CA, "crt")],
-    );
-    chmodSync(this.file(CA, "key"), 0o600);
+    const key = newKey();
+    this.put(caCertificate("Holdfast authority", key, days), CA, "crt", 0o644);
+    this.putKey(key, CA);
     return this.read(CA);
   }
 
@@ -58,24 +44,13 @@ export class Authority {
     if (name === CA) throw usageError("ca is the authority itself", "give another name");
     const renewed = existsSync(this.file(name, "key"));
     const before = renewed ? this.read(name).hosts : [];
-    const work = mkdtempSync(join(tmpdir(), "holdfast-certs-"));
-    const at = (file: string) => join(work, file);
-    try {
-      const key = renewed ? this.file(name, "key") : at("key");
-      const request = renewed ? ["-new", "-key", key] : [...CURVE, "-keyout", key];
-      openssl("req", ...request, "-subj", `/CN=${name}`, "-out", at("csr"));
-      writeFileSync(at("ext"), extensions(hosts.length > 0 ? hosts : before));
-      const serial = `0x${randomBytes(16).toString("hex")}`;
-      openssl(
-        ...["x509", "-req", "-in", at("csr"), "-days", String(days), "-set_serial", serial],
-        ...["-CA", this.file(CA, "crt"), "-CAkey", this.file(CA, "key")],
-        ...["-extfile", at("ext"), "-out", at("crt")],
-      );
-      if (!renewed) this.put(readFileSync(key), name, "key", 0o600);
-      this.put(readFileSync(at("crt")), name, "crt", 0o644);
-    } finally {
-      rmSync(work, { recursive: true, force: true });
-    }
+    const ca = { certificate: new X509Certificate(readFileSync(this.file(CA, "crt"))), key: this.key(CA) };
+    if (!ca.certificate.checkPrivateKey(ca.key))
+      throw usageError(`ca.key in ${this.folder} is not the key of ca.crt`, "put the matching pair there");
+    const key = renewed ? this.key(name) : newKey();
+    const certificate = leafCertificate(ca, { name, key, hosts: hosts.length > 0 ? hosts : before }, days);
+    if (!renewed) this.putKey(key, name);
+    this.put(certificate, name, "crt", 0o644);
     return this.read(name);
   }
 
@@ -100,8 +75,24 @@ export class Authority {
     return { name, file, until: new Date(certificate.validTo), hosts };
   }
 
+  private key(name: string): KeyObject {
+    const file = this.file(name, "key");
+    try {
+      return createPrivateKey(readFileSync(file));
+    } catch (error) {
+      throw usageError(
+        `${file} cannot be used: ${(error as Error).message}`,
+        "it must be a readable PEM key without a passphrase",
+      );
+    }
+  }
+
+  private putKey(key: KeyObject, name: string): void {
+    this.put(key.export({ type: "pkcs8", format: "pem" }), name, "key", 0o600);
+  }
+
   /** In one step: a node may read it right now. */
-  private put(content: Buffer, name: string, suffix: string, mode: number): void {
+  private put(content: string | Buffer, name: string, suffix: string, mode: number): void {
     const file = this.file(name, suffix);
     writeFileSync(`${file}.new`, content, { mode });
     renameSync(`${file}.new`, file);
@@ -109,35 +100,5 @@ export class Authority {
 
   private file(name: string, suffix: string): string {
     return join(this.folder, `${name}.${suffix}`);
-  }
-}
-
-function extensions(hosts: readonly string[]): string {
-  const usage = hosts.length === 0 ? "clientAuth" : "serverAuth,clientAuth";
-  const names = hosts.map((host) => `${isIP(host) === 0 ? "DNS" : "IP"}:${host}`);
-  const lines = ["basicConstraints=critical,CA:false", `extendedKeyUsage=${usage}`];
-  if (names.length > 0) lines.push(`subjectAltName=${names.join(",")}`);
-  return `${lines.join("\n")}\n`;
-}
-
-function openssl(...args: string[]): void {
-  try {
-    execFileSync("openssl", args, { stdio: ["ignore", "ignore", "pipe"] });
-  } catch (thrown) {
-    const { code, stderr } = thrown as { code?: string; stderr?: Buffer };
-    if (code === "ENOENT")
-      throw new HoldfastError(
-        ErrorCode.NOT_SUPPORTED,
-        "certificates are made with openssl, which is not here",
-        {
-          next: "install it (apt install openssl), or make them on another machine",
-        },
-      );
-    const lines = String(stderr ?? thrown)
-      .trim()
-      .split("\n");
-    throw new HoldfastError(ErrorCode.INTERNAL, `openssl ${args[0]}: ${lines.at(-1) ?? ""}`, {
-      cause: thrown,
-    });
   }
 }
