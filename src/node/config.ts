@@ -81,7 +81,7 @@ function applyEnvironment(raw: Record<string, unknown>, key: string, value: stri
     (each) => each.replaceAll(".", "_").toUpperCase() === key.slice(prefix.length),
   );
   if (path === undefined) {
-    refuse(`environment variable ${key} names no setting`, `settings are ${settablePaths().join(", ")}`);
+    refuse(`environment variable ${key} names no setting`, settingsLike(key.slice(prefix.length)));
   }
   const unquoted = /^(["'])(.*)\1$/s.exec(value)?.[2];
   if (unquoted !== undefined)
@@ -109,9 +109,18 @@ function applySetting(raw: Record<string, unknown>, setting: string): void {
   if (equals < 1) refuse(`--set ${setting}: wants path=value`, "for example --set options.leaseMs=2000");
   const path = setting.slice(0, equals);
   if (!settablePaths().includes(path)) {
-    refuse(`--set ${setting}: there is no setting ${path}`, `settings are ${settablePaths().join(", ")}`);
+    refuse(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
   }
   setPath(raw, path, setting.slice(equals + 1));
+}
+
+/** The next step after an unknown setting: those of its section. */
+function settingsLike(unknown: string): string {
+  const [section = ""] = unknown.toLowerCase().split(/[._[]/);
+  const like = settablePaths().filter((path) => path.startsWith(`${section}.`));
+  if (section === "options") return "docs/configuration.md lists the options";
+  if (like.length > 0) return `use one of ${like.join(", ")}, or the configuration file`;
+  return "set it in the configuration file; docs/configuration.md lists the fields";
 }
 
 function settablePaths(): string[] {
@@ -337,6 +346,24 @@ function describe(issues: readonly z.core.$ZodIssue[], raw: unknown): string {
   }
   let value: unknown = raw;
   for (const part of issue.path) value = (value as Record<PropertyKey, unknown> | undefined)?.[part];
-  const shown = value === undefined ? "missing" : `${JSON.stringify(value)}`;
-  return `configuration: ${path} is ${shown}: ${issue.message}${more}`;
+  const example = EXAMPLES.get(path.replaceAll(/\.\d+/g, ""));
+  const like = example === undefined || issue.code !== "invalid_type" ? "" : `, such as ${example}`;
+  if (value === undefined) return `configuration: ${path} is missing: it is required${like}${more}`;
+  const kind = issue.code === "invalid_type" ? KINDS[issue.expected] : undefined;
+  const why = kind === undefined ? issue.message : `it must be ${kind}${like}`;
+  return `configuration: ${path} is ${JSON.stringify(value)}: ${why}${more}`;
 }
+
+/** Zod's types in YAML's words. */
+const KINDS: Readonly<Record<string, string>> = { array: "a list", object: "a mapping", boolean: "true or false" };
+
+const MEMBER = '{ name: n1, raftId: 1, grpc: "10.77.0.1:7401", http: "10.77.0.1:7501" }';
+const EXAMPLES = new Map([
+  ["name", "n1"],
+  ["data", "/var/lib/holdfast"],
+  ["cluster", `{ id: prod, members: [${MEMBER}] }`],
+  ["cluster.members", `[${MEMBER}]`],
+  ["shares", "[{ name: demo, path: /srv/holdfast/demo }]"],
+  ["shares.users", "[user:anna, user:ben]"],
+  ["fence.command", '[/usr/local/bin/power-off, "{node}"]'],
+]);
