@@ -1,5 +1,6 @@
 import type { AskedCluster } from "../admin/ask.js";
 import type { ClientTls } from "../client/index.js";
+import { readContextFile } from "./context-file.js";
 import { readTls, type TlsFlags } from "./tls.js";
 import { usageError } from "./usage-error.js";
 
@@ -40,19 +41,29 @@ export const DEFAULT_ENDPOINTS = "127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403";
 
 const FORMATS: readonly string[] = ["table", "wide", "json", "yaml"] satisfies OutputFormat[];
 
-/** Checks the global options; flags win over the environment. */
-export function makeContext(options: GlobalOptions, env: NodeJS.ProcessEnv = process.env): CliContext {
+/** Checks the global options. Flags win over the environment, and that over the context file. */
+export function makeContext(
+  options: GlobalOptions,
+  env: NodeJS.ProcessEnv = process.env,
+  contextFile?: string,
+): CliContext {
   const output = options.output ?? "table";
   if (!FORMATS.includes(output)) {
     throw usageError(`-o ${output}: there is no such format`, `use one of ${FORMATS.join(", ")}`);
   }
+  const saved = contextFile === undefined ? undefined : readContextFile(contextFile);
+  const endpoints = parseEndpoints(
+    options.endpoints ?? env["HOLDFAST_ENDPOINTS"] ?? saved?.endpoints.join(",") ?? DEFAULT_ENDPOINTS,
+  );
+  // Its certificates are for its own cluster alone.
+  const savedTls = endpoints.some((each) => saved?.endpoints.includes(each)) ? saved?.tls : undefined;
   return {
-    endpoints: parseEndpoints(options.endpoints ?? env["HOLDFAST_ENDPOINTS"] ?? DEFAULT_ENDPOINTS),
+    endpoints,
     output: output as OutputFormat,
     timeoutMs: parseDuration(options.timeout ?? "10s", "--timeout"),
     fileTimeoutMs: parseDuration(options.timeout ?? "120s", "--timeout"),
     stale: options.stale ?? false,
-    tls: readTls(options, env),
+    tls: readTls(options, env) ?? (savedTls && readTls(savedTls, {})),
     width: Math.max(40, process.stdout.columns ?? (Number(env["COLUMNS"]) || USUAL_WIDTH)),
     out: (text) => void process.stdout.write(text.endsWith("\n") ? text : `${text}\n`),
     say: (text) => void process.stderr.write(text.endsWith("\n") ? text : `${text}\n`),

@@ -19,6 +19,12 @@ export interface LocalNode {
   readonly config: string;
 }
 
+/** A directory of this host under the name that clients use. */
+export interface LocalShare {
+  readonly name: string;
+  readonly path: string;
+}
+
 /** HTTP is this much above gRPC. */
 export const HTTP_OFFSET = 100;
 export const SMB_OFFSET = 200;
@@ -45,13 +51,13 @@ export function localNodes(data: string, basePort: number, count = 3): LocalNode
 }
 
 /**
- * The configuration file of one of them. `options` are timeouts and bounds other than the defaults, `users` the file of the
+ * The configuration file of one of them. A single path is the share `demo`. `options` are timeouts and bounds other than the defaults, `users` the file of the
  * people who may come over SMB and WebDAV, `operator` the one of them who may use the console.
  */
 export function localConfig(
   node: LocalNode,
   nodes: readonly LocalNode[],
-  share: string,
+  shares: string | readonly LocalShare[],
   options: Readonly<Record<string, number>> = {},
   users?: string,
   operator?: string,
@@ -64,8 +70,11 @@ export function localConfig(
         members: nodes.map(({ name, raftId, grpc, http }) => ({ name, raftId, grpc, http })),
       },
       data: node.data,
-      // No other cluster has this folder: it goes on with the files also when the nodes' own data were removed.
-      shares: [{ name: "demo", path: share, adopt: "always" }],
+      // `up` has checked that no other cluster has them. It goes on with the files also when the nodes' data were removed.
+      shares: (typeof shares === "string" ? [{ name: "demo", path: shares }] : shares).map((share) => ({
+        ...share,
+        adopt: "always",
+      })),
       ...(users === undefined ? {} : { users }),
       ...(users === undefined || node.smb === undefined ? {} : { smb: { listen: node.smb } }),
       ...(users === undefined || node.dav === undefined ? {} : { dav: { listen: node.dav } }),

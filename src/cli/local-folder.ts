@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join, relative } from "node:path";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, USERS_FILE } from "./demo-user.js";
-import { askHttp, localConfig, type LocalNode } from "./local-cluster.js";
+import { askHttp, localConfig, type LocalNode, type LocalShare } from "./local-cluster.js";
 import { usageError } from "./usage-error.js";
 
 /** Beside the folders of the nodes: the ports under which they served first. */
@@ -12,7 +12,12 @@ const SHARE = "share";
 const NAMED = 3;
 
 /** Makes the folder of `holdfast up` with a configuration for each node; throws where it is not ours to use. */
-export function prepareFolder(data: string, basePort: number, nodes: readonly LocalNode[]): void {
+export function prepareFolder(
+  data: string,
+  basePort: number,
+  nodes: readonly LocalNode[],
+  shares: readonly LocalShare[] = [],
+): void {
   refuseOtherPorts(data, basePort);
   refuseStrangers(data, nodes);
   try {
@@ -21,7 +26,14 @@ export function prepareFolder(data: string, basePort: number, nodes: readonly Lo
     if (!existsSync(join(data, ".gitignore"))) writeFileSync(join(data, ".gitignore"), "*\n");
     for (const node of nodes) {
       mkdirSync(node.data, { recursive: true });
-      const config = localConfig(node, nodes, join(data, SHARE), {}, join(data, USERS_FILE), DEMO_USER);
+      const config = localConfig(
+        node,
+        nodes,
+        shares.length > 0 ? shares : join(data, SHARE),
+        {},
+        join(data, USERS_FILE),
+        DEMO_USER,
+      );
       writeFileSync(node.config, config);
     }
   } catch (error) {

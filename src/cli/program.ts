@@ -5,6 +5,7 @@ import { printable } from "../wire/format.js";
 import { addMoves, addOperations, addSchedule } from "./program/changes.js";
 import { addCerts } from "./program/certs.js";
 import { addCheck, addDebug } from "./program/check.js";
+import { addDeploy } from "./program/deploy.js";
 import { addDisasters } from "./program/disasters.js";
 import { addFiles } from "./program/files.js";
 import { addCommand, HELP_LAYOUT } from "./program/help.js";
@@ -41,6 +42,7 @@ export function buildProgram(): Command {
     .helpOption("-h, --help", "show this help")
     .exitOverride();
   addProcesses(program);
+  addDeploy(program);
   addLists(program);
   addMembers(program);
   addFailovers(program);

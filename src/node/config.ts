@@ -355,7 +355,11 @@ function describe(issues: readonly z.core.$ZodIssue[], raw: unknown): string {
 }
 
 /** Zod's types in YAML's words. */
-const KINDS: Readonly<Record<string, string>> = { array: "a list", object: "a mapping", boolean: "true or false" };
+const KINDS: Readonly<Record<string, string>> = {
+  array: "a list",
+  object: "a mapping",
+  boolean: "true or false",
+};
 
 const MEMBER = '{ name: n1, raftId: 1, grpc: "10.77.0.1:7401", http: "10.77.0.1:7501" }';
 const EXAMPLES = new Map([

@@ -37,7 +37,9 @@ describe("certificates of one's own", () => {
       const cwd = mkdtempSync(join(folder, "ca-"));
       const openssl = (line: string) => spawnSync("openssl", line.split(" "), { cwd, encoding: "utf8" });
       const usage = "-addext keyUsage=critical,keyCertSign";
-      const made = openssl(`req -x509 -newkey ${key} -nodes -subj /O=Example/CN=CA ${usage} -keyout ca.key -out ca.crt`);
+      const made = openssl(
+        `req -x509 -newkey ${key} -nodes -subj /O=Example/CN=CA ${usage} -keyout ca.key -out ca.crt`,
+      );
       if (made.error) this.skip();
       new Authority(cwd).issue("n1", ["10.0.0.1"], 1);
       const { stdout, stderr } = openssl("verify -x509_strict -purpose sslserver -CAfile ca.crt n1.crt");

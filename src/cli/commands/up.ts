@@ -1,10 +1,13 @@
 import { join, resolve } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import { NODE_EXIT } from "../../runtime/exit-codes.js";
+import { findContextFile } from "../context-file.js";
 import { DEFAULT_ENDPOINTS, usageError, type CliContext } from "../context.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, demoPassword } from "../demo-user.js";
+import { mountCommands } from "../deploy/mount-commands.js";
+import { noteCluster, ownShares } from "../deploy/own-shares.js";
 import { EXIT } from "../exit-codes.js";
-import { CONSOLE_OFFSET, localNodes, type LocalNode } from "../local-cluster.js";
+import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../local-cluster.js";
 import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
 import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
@@ -17,6 +20,10 @@ export interface UpOptions {
   readonly basePort: number;
   readonly data: string;
   readonly restart: boolean;
+  /** `NAME=DIR` or `DIR`. Without any, the share `demo` in the data directory is served. */
+  readonly shares?: readonly string[];
+  /** Serves directories that another cluster has marked as its own. */
+  readonly adopt?: boolean;
 }
 
 const RESTART_AFTER_MS = 2_000;
@@ -39,7 +46,9 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
     context.say(`this cluster is already running (${names}), data in ${shown(data)}. Next: holdfast status`);
     return NODE_EXIT.addressInUse;
   }
-  prepareFolder(data, options.basePort, nodes);
+  const nodeData = nodes[0]?.data ?? data;
+  const shares = await ownShares(context, options.shares ?? [], { data, nodeData, adopt: options.adopt });
+  prepareFolder(data, options.basePort, nodes, shares);
   const password = await demoPassword(data);
   const started: NodeProcess[] = [];
   let stopping = false;
@@ -75,7 +84,8 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
       }
       noteBasePort(data, options.basePort);
       const local: CliContext = { ...context, endpoints: nodes.map((node) => node.grpc), output: "table" };
-      await welcome(local, nodes, userLine(data, password));
+      if (shares.length > 0) await noteCluster(local, nodeData);
+      await welcome(local, nodes, shares, userLine(data, password));
       watch(context, started, options, () => stopping);
       const last = await Promise.race([asked, options.restart ? asked : allEnded(started)]);
       if (last !== "stop") {
@@ -120,11 +130,36 @@ function smbLine({ smb = "" }: LocalNode): string {
   return `  smbclient -p ${port} -U ${DEMO_USER} //${host}/demo`;
 }
 
-async function welcome(context: CliContext, nodes: readonly LocalNode[], user: string): Promise<void> {
+function demoTour(first: LocalNode): string[] {
+  return [
+    "  npx holdfast files put README.md demo:/README.md",
+    "  npx holdfast status -o wide",
+    `  kill -9 $(cat ${shown(first.data)}/pid); npx holdfast files cat demo:/README.md`,
+    smbLine(first),
+    `  curl -u ${DEMO_USER} http://${first.dav}/demo/README.md`,
+  ];
+}
+
+function sharesTour({ smb = "", dav }: LocalNode, shares: readonly LocalShare[]): string[] {
+  return [
+    "  npx holdfast status",
+    ...mountCommands({ smb, dav: `http://${dav}`, user: DEMO_USER }, shares),
+    "",
+    "gRPC on loopback asks for no password: every user of this host can read and write these shares.",
+  ];
+}
+
+async function welcome(
+  context: CliContext,
+  nodes: readonly LocalNode[],
+  shares: readonly LocalShare[],
+  user: string,
+): Promise<void> {
   await status(context);
   const [first] = nodes;
   const elsewhere =
-    nodes.map((node) => node.grpc).join(",") === DEFAULT_ENDPOINTS
+    nodes.map((node) => node.grpc).join(",") === DEFAULT_ENDPOINTS &&
+    findContextFile(process.env) === undefined
       ? []
       : [`  export HOLDFAST_ENDPOINTS=${nodes.map((node) => node.grpc).join(",")}`];
   context.out(
@@ -132,11 +167,7 @@ async function welcome(context: CliContext, nodes: readonly LocalNode[], user: s
       "",
       "Try, in another terminal:",
       ...elsewhere,
-      "  npx holdfast files put README.md demo:/README.md",
-      "  npx holdfast status -o wide",
-      `  kill -9 $(cat ${shown(first?.data ?? "")}/pid); npx holdfast files cat demo:/README.md`,
-      ...(first === undefined ? [] : [smbLine(first)]),
-      `  curl -u ${DEMO_USER} http://${first?.dav}/demo/README.md`,
+      ...(first === undefined ? [] : shares.length === 0 ? demoTour(first) : sharesTour(first, shares)),
       "",
       user,
       `Console for the browser, for this user: http://${first?.console}/, and at the other nodes.`,

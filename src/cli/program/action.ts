@@ -1,6 +1,8 @@
 import type { Command } from "commander";
 import { useTls } from "../../admin/endpoint.js";
+import { findContextFile } from "../context-file.js";
 import { makeContext, usageError, type CliContext, type GlobalOptions } from "../context.js";
+import { usesEndpoints } from "./help.js";
 
 /**
  * Wraps a command: its context comes from the global options, and what it answers is the process's exit code. A new command loads
@@ -11,11 +13,15 @@ export function action<Args extends unknown[]>(
 ): (...args: unknown[]) => Promise<void> {
   return async (...args) => {
     const command = args.at(-1) as Command;
-    const context = makeContext(command.optsWithGlobals<GlobalOptions>());
+    const contextFile = usesEndpoints(command) ? findContextFile(process.env) : undefined;
+    const context = makeContext(command.optsWithGlobals<GlobalOptions>(), process.env, contextFile);
     useTls(context.tls);
     process.exitCode = await run(context, ...(args.slice(0, -1) as Args));
   };
 }
+
+/** For an option that may be repeated. */
+export const collect = (value: string, before: string[] = []): string[] => [...before, value];
 
 /** A flag's number. `example`: what the error proposes. */
 export function count(text: string, flag: string, example = 100): number {

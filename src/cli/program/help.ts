@@ -57,6 +57,9 @@ function globalsOf(command: Command | null): readonly string[] {
   return kind === undefined ? globalsOf(command.parent) : GLOBALS[kind];
 }
 
+/** Whether a command talks to the cluster that `--endpoints` or a context file names. */
+export const usesEndpoints = (command: Command): boolean => globalsOf(command).includes("--endpoints");
+
 const rootOf = (command: Command): Command => (command.parent === null ? command : rootOf(command.parent));
 
 /** Lays a page out as usage, commands by group, options, and the global options that apply. */

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { requireNodeParts } from "../node-parts.js";
-import { action, count } from "./action.js";
+import { action, collect, count } from "./action.js";
 import { addCommand } from "./help.js";
 
 const NODE_EXIT_TABLE = `Exit codes of a node: 0 stopped gracefully, 1 failed, 2 invalid flag or
@@ -13,7 +13,11 @@ export function addProcesses(program: Command): void {
   addCommand(program, "up", {
     group: "Try",
     does: "Start a three-node cluster on this host; Ctrl-C stops it",
-    examples: ["holdfast up", "holdfast up --base-port 8401 --data /tmp/holdfast"],
+    examples: [
+      "holdfast up",
+      "holdfast up --share photos=./photos",
+      "holdfast up --base-port 8401 --data /tmp/holdfast",
+    ],
   })
     .option(
       "--base-port <port>",
@@ -21,13 +25,27 @@ export function addProcesses(program: Command): void {
       "7401",
     )
     .option("--data <directory>", "directory for the nodes' data and the demo share", "data")
+    .option(
+      "--share <name=directory>",
+      "serve this directory in place of the demo share; may be repeated",
+      collect,
+    )
+    .option("--adopt", "take over directories from a cluster that is stopped for good")
     .option("--restart", "restart a node that dies")
     .action(
-      action<[{ basePort: string; data: string; restart?: boolean }]>(async (context, o) => {
-        const basePort = count(o.basePort, "--base-port", 7401);
-        const { up } = await import("../commands/up.js");
-        return up(context, { basePort, data: o.data, restart: o.restart ?? false });
-      }),
+      action<[{ basePort: string; data: string; restart?: boolean; share?: string[]; adopt?: boolean }]>(
+        async (context, o) => {
+          const basePort = count(o.basePort, "--base-port", 7401);
+          const { up } = await import("../commands/up.js");
+          return up(context, {
+            basePort,
+            data: o.data,
+            restart: o.restart ?? false,
+            shares: o.share ?? [],
+            adopt: o.adopt ?? false,
+          });
+        },
+      ),
     );
   addCommand(program, "console", {
     group: "Inspect",
@@ -70,8 +88,4 @@ export function addProcesses(program: Command): void {
       // Everything is stopped and flushed; a channel to a parent would keep the process.
       process.exit(code);
     });
-}
-
-function collect(value: string, before: string[] = []): string[] {
-  return [...before, value];
 }

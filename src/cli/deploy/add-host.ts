@@ -1,0 +1,89 @@
+import { existsSync, realpathSync } from "node:fs";
+import { dirname } from "node:path";
+import { askAny } from "../../admin/ask.js";
+import { collectStatus } from "../../admin/status.js";
+import { unknownName } from "../../wire/ambiguous.js";
+import { parseAddress } from "../../wire/address.js";
+import { addMember, removeMember } from "../commands/change-members.js";
+import { findContextFile } from "../context-file.js";
+import type { CliContext } from "../context.js";
+import { EXIT } from "../exit-codes.js";
+import { ClusterDirectory } from "./cluster-directory.js";
+import { installCommands } from "./init.js";
+import { checkPlan, endpoint, hostOf } from "./plan.js";
+import { unfit } from "./this-host.js";
+
+/** Options of `holdfast add-host`. */
+export interface AddHostOptions {
+  readonly dir?: string;
+  readonly replace?: string;
+}
+
+/** `holdfast add-host`: adds a learner and writes its bundle. Its `install` promotes it. May be repeated if it broke off. */
+export async function addHost(given: CliContext, word: string, options: AddHostOptions): Promise<number> {
+  const contextFile = findContextFile(process.env) ?? "";
+  const ofContext = existsSync(contextFile) ? dirname(realpathSync(contextFile)) : "holdfast-cluster";
+  const directory = new ClusterDirectory(options.dir ?? ofContext);
+  const before = directory.read();
+  const wanted = hostOf(word, 0);
+  const context = { ...directory.connect(given), out() {} };
+  const { members } = await askAny(context, "ListMembers", {});
+  const grpc = endpoint(wanted.address, before.ports.grpc);
+  const added = members.find(
+    (each) => each.name === wanted.name && each.grpcAddress === grpc && each.learner,
+  );
+  const old = members.find((each) => each !== added && each.name === options.replace);
+  const isKnown = old ?? added ?? before.hosts.find(({ name }) => name === options.replace);
+  if (options.replace !== undefined && isKnown === undefined)
+    throw unknownName(
+      "member",
+      options.replace,
+      members.map(({ name }) => name),
+    );
+  const staying = members.filter((each) => each !== old && each !== added);
+  const twin = staying.find((each) => each.name === wanted.name || each.grpcAddress === grpc);
+  if (twin !== undefined)
+    throw unfit(
+      `${twin.name} is a member already, at ${twin.grpcAddress}`,
+      `to replace it, add --replace ${twin.name}`,
+    );
+  if (old && (await collectStatus(context)).some((row) => row.node === old.name && row.error === null))
+    throw unfit(
+      `${old.name} is running`,
+      "stop it first, which moves its clients: systemctl disable --now holdfast",
+    );
+
+  const lastRaftId = Math.max(before.lastRaftId, ...members.map(({ raftId }) => raftId));
+  const host = { ...wanted, raftId: added?.raftId ?? lastRaftId + 1, join: true };
+  // The cluster knows who is a member; the plan may have missed `holdfast members`.
+  const others = staying.map(({ name, raftId, grpcAddress }) => ({
+    join: true,
+    ...before.hosts.filter((each) => each.raftId === raftId).map((each) => ({ join: false, ...each }))[0],
+    name,
+    raftId,
+    address: parseAddress(grpcAddress)?.host,
+  }));
+  const plan = checkPlan(
+    { ...before, hosts: [...others, host], lastRaftId: Math.max(lastRaftId, host.raftId) },
+    "holdfast add-host --help",
+  );
+  await directory.check(plan, host);
+  if (old) await removeMember(context, old.name);
+  if (!added)
+    await addMember(context, host.name, {
+      id: host.raftId,
+      grpc,
+      http: endpoint(host.address, plan.ports.http),
+    });
+  directory.save(plan);
+  directory.writeBundle(plan, host);
+  if (plan.hosts.length === 2)
+    given.say("warning: with two hosts, the failure of either stops the cluster. Add a third");
+  given.out(
+    [
+      `${old ? `${old.name} is removed, and ` : ""}${host.name} is a member without a vote. Copy its bundle to the host, and install it:`,
+      ...installCommands(directory, host),
+    ].join("\n"),
+  );
+  return EXIT.ok;
+}

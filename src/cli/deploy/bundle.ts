@@ -1,0 +1,76 @@
+import { readFileSync } from "node:fs";
+import { stringify } from "yaml";
+import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+
+/** Where `install` puts things. The templates in deploy/ say the same. */
+export const ETC = "/etc/holdfast";
+export const DATA = "/var/lib/holdfast";
+/** Relative to the configuration, so that it works in the bundle and in /etc. */
+export const TLS = { ca: "tls/ca.crt", cert: "tls/node.crt", key: "tls/node.key" } as const;
+export const FENCE_KEYRING = "fence.keyring";
+export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const;
+
+/** A host's configuration, not yet checked. */
+export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<string, unknown> {
+  const { ports } = plan;
+  const own = (port: number) => endpoint(host.address, port);
+  // The virtual IP comes and goes, so only the wildcard address covers it.
+  const forClients = (port: number) => (plan.virtualIp === undefined ? own(port) : `0.0.0.0:${port}`);
+  const members = plan.hosts.map(({ name, raftId, address }) => ({
+    name,
+    raftId,
+    grpc: endpoint(address, ports.grpc),
+    http: endpoint(address, ports.http),
+  }));
+  const sections: Record<string, object> = {
+    cluster: { id: plan.name, members, ...(host.join ? { join: true } : {}) },
+    tls: { ...TLS, operators: [ADMIN] },
+    smb: { listen: forClients(ports.smb) },
+    dav: { listen: forClients(ports.dav), certificate: TLS.cert, key: TLS.key },
+    console: { listen: own(ports.console), operators: [ADMIN] },
+  };
+  const config: Record<string, unknown> = { name: host.name, data, ...sections };
+  for (const [key, value] of Object.entries(plan.settings))
+    if (value === null) delete config[key];
+    else config[key] = key in sections && typeof value === "object" ? { ...sections[key], ...value } : value;
+  return config;
+}
+
+/** The files of a host's bundle by name, all but the certificates. */
+export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<string, string> {
+  const { storage, mount, uid, virtualIp } = plan;
+  const files = new Map([
+    [
+      "node.yaml",
+      `# Node ${host.name}. All fields: docs/configuration.md\n${stringify(configOf(plan, host, data))}`,
+    ],
+    ["site.yaml", `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp })}`],
+    [UNITS[0], withLine(template(UNITS[0]), "ReadWritePaths=", unitWord(mount))],
+    [UNITS[1], template(UNITS[1])],
+  ]);
+  if (virtualIp === undefined) return files;
+  // Two clusters in one network need different router ids.
+  const routerId = Number(virtualAddress(plan)?.split(".").at(-1)) || 255;
+  let keepalived = withLine(template("keepalived.conf"), "$HEALTH=", endpoint(host.address, plan.ports.http));
+  keepalived = withLine(keepalived, "$ADDRESS=", virtualIp);
+  return files.set("keepalived.conf", withLine(keepalived, "\tvirtual_router_id ", String(routerId)));
+}
+
+/** A file of deploy/, without its opening instructions for a manual installation. */
+function template(name: string): string {
+  const text = readFileSync(new URL(`../../../../deploy/${name}`, import.meta.url), "utf8");
+  return text.replace(/^(#.*\n)*/, "# Written by holdfast init.\n");
+}
+
+/** Replaces what follows `start` in each line that begins with it. */
+export function withLine(text: string, start: string, value: string): string {
+  return text
+    .split("\n")
+    .map((line) => (line.startsWith(start) ? start + value : line))
+    .join("\n");
+}
+
+/** A path as one word of a systemd setting. */
+export function unitWord(path: string): string {
+  return /^[\w@+:,./-]+$/.test(path) ? path : JSON.stringify(path).replaceAll("%", "%%");
+}

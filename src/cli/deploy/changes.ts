@@ -1,0 +1,110 @@
+import {
+  chmodSync,
+  chownSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname } from "node:path";
+import { attempt, run, unfit } from "./this-host.js";
+
+/** One thing that `install` does to a host. The functions here only look, and return what is left to do. */
+export interface Change {
+  readonly text: string;
+  /** The file that it writes. */
+  readonly path?: string;
+  /** That file exists with other content. */
+  readonly overwrites?: boolean;
+  apply(): void | Promise<void>;
+}
+
+export interface Account {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+}
+
+const ROOT: Account = { name: "root", uid: 0, gid: 0 };
+
+/** The service user, which owns the files in the shares and so has one uid on all hosts. */
+export function serviceAccount(name: string, uid: number): { account: Account; changes: Change[] } {
+  const entry = (database: string, key: string | number) => {
+    const { ok, stdout } = attempt(["getent", database, String(key)]);
+    return ok ? stdout.split(":") : undefined;
+  };
+  const user = entry("passwd", name);
+  if (user !== undefined) {
+    if (Number(user[2]) === uid) return { account: { name, uid, gid: Number(user[3]) }, changes: [] };
+    throw unfit(
+      `user ${name} has uid ${user[2]} here, and the cluster uses ${uid}`,
+      "give it the same uid on all hosts, or name another with --user",
+    );
+  }
+  const [holder] = entry("passwd", uid) ?? [];
+  if (holder !== undefined)
+    throw unfit(`uid ${uid} belongs to ${holder} here`, `to run the node as that user, add --user ${holder}`);
+  const group = entry("group", name) ?? entry("group", uid);
+  if (group !== undefined && group[0] !== name)
+    throw unfit(`gid ${uid} belongs to group ${group[0]} here`, `create a group ${name} with another gid`);
+  const gid = Number(group?.[2] ?? uid);
+  const apply = () => {
+    if (group === undefined) run(["groupadd", "--system", "--gid", String(gid), name]);
+    const ids = ["--uid", String(uid), "--gid", String(gid)];
+    const noLogin = ["--no-create-home", "--home-dir", "/nonexistent", "--shell", "/usr/sbin/nologin"];
+    run(["useradd", "--system", "--no-log-init", ...ids, ...noLogin, name]);
+  };
+  return { account: { name, uid, gid }, changes: [{ text: `create user ${name} (uid ${uid})`, apply }] };
+}
+
+/** A directory that exists keeps its owner and mode: it may hold the operator's files. */
+export function directory(path: string, mode: number, owner = ROOT): Change[] {
+  if (existsSync(path)) return [];
+  const apply = () => {
+    mkdirSync(path, { recursive: true });
+    chmodSync(path, mode);
+    chownSync(path, owner.uid, owner.gid);
+  };
+  return [{ text: `create directory ${path} for ${owner.name}`, apply }];
+}
+
+export function file(path: string, content: string, mode: number, owner = ROOT): Change[] {
+  const present = statSync(path, { throwIfNoEntry: false });
+  const overwrites = present !== undefined && readFileSync(path, "utf8") !== content;
+  if (present?.uid === owner.uid && (present.mode & 0o777) === mode && !overwrites) return [];
+  const text = overwrites ? `overwrite ${path}, keeping ${path}.old` : `write ${path}`;
+  const apply = () => {
+    if (overwrites) copyFileSync(path, `${path}.old`);
+    put(path, content, mode, owner);
+  };
+  return [{ text, path, overwrites, apply }];
+}
+
+/** Atomically: a running node may read the file at any time. */
+export function put(path: string, content: string, mode: number, { uid, gid }: Account): void {
+  const next = `${path}.new`;
+  mkdirSync(dirname(path), { recursive: true });
+  rmSync(next, { force: true });
+  writeFileSync(next, content, { mode, flush: true });
+  chownSync(next, uid, gid);
+  renameSync(next, path);
+}
+
+export const systemctl = (...words: string[]): Change => ({
+  text: `systemctl ${words.join(" ")}`,
+  apply: () => void run(["systemctl", ...words]),
+});
+
+export const isActive = (unit: string): boolean => attempt(["systemctl", "is-active", "--quiet", unit]).ok;
+
+/** Leaves a unit enabled and running. `isStale`: its files change. */
+export function service(unit: string, isStale: boolean): Change[] {
+  return [
+    ...(attempt(["systemctl", "is-enabled", "--quiet", unit]).ok ? [] : [systemctl("enable", unit)]),
+    ...(!isActive(unit) ? [systemctl("start", unit)] : isStale ? [systemctl("restart", unit)] : []),
+  ];
+}

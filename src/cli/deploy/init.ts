@@ -1,0 +1,165 @@
+import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
+import { dirname, join, posix } from "node:path";
+import { isWithin } from "../../runtime/is-within.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { userContext } from "../context-file.js";
+import { type CliContext, usageError } from "../context.js";
+import { EXIT } from "../exit-codes.js";
+import type { LocalShare } from "../local-cluster.js";
+import { shown } from "../local-folder.js";
+import { ETC, FENCE_KEYRING } from "./bundle.js";
+import { ClusterDirectory } from "./cluster-directory.js";
+import { mountCommands, quoted } from "./mount-commands.js";
+import { checkShares } from "./own-shares.js";
+import {
+  ADMIN,
+  checkPlan,
+  endpoint,
+  hostOf,
+  type Plan,
+  type PlannedHost,
+  STANDARD_PORTS,
+  virtualAddress,
+} from "./plan.js";
+
+/** Options of `holdfast init`. */
+export interface InitOptions {
+  readonly dir: string;
+  readonly name: string;
+  readonly host?: readonly string[];
+  readonly share?: readonly string[];
+  readonly storage?: string;
+  readonly mount: string;
+  readonly vip?: string;
+  readonly uid: number;
+  readonly glusterVolume?: string;
+  readonly fenceCommand?: string;
+  readonly refresh?: boolean;
+}
+
+const HELP = "holdfast init --help";
+
+/** `holdfast init`: writes a cluster directory. Contacts no host. */
+export async function init(context: CliContext, options: InitOptions): Promise<number> {
+  const directory = new ClusterDirectory(options.dir);
+  if (options.refresh && (options.host ?? options.share ?? options.storage ?? options.vip) !== undefined)
+    throw usageError(
+      "--refresh takes the cluster from its directory",
+      `make the change in ${directory.planFile}`,
+    );
+  if (!options.refresh && directory.exists)
+    throw new HoldfastError(
+      ErrorCode.PRECONDITION_FAILED,
+      `${shown(directory.path)} holds a cluster already`,
+      {
+        next: "edit its cluster.yaml and run holdfast init --refresh, or choose another directory with --dir",
+      },
+    );
+  const plan = options.refresh ? directory.read() : await planOf(options);
+  const configs = await Promise.all(plan.hosts.map((host) => directory.check(plan, host)));
+  const { shares = [], fence } = configs[0] ?? {};
+  const outside = shares.find(({ path }) => !isWithin(plan.mount, path));
+  if (outside !== undefined)
+    throw usageError(
+      `share ${outside.name} is not below ${plan.mount}`,
+      "name the storage's mount point with --mount",
+    );
+  if (!options.refresh) directory.create("--dir");
+  directory.save(plan);
+  for (const host of plan.hosts) directory.writeBundle(plan, host);
+
+  if (plan.hosts.length < 3)
+    context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
+  if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
+    context.say(
+      "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/fencing.md",
+    );
+  const address = virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
+  const reach = {
+    smb: endpoint(address, plan.ports.smb),
+    dav: `https://${endpoint(address, plan.ports.dav).replace(/:443$/, "")}`,
+    user: ADMIN,
+    ca: shown(join(directory.certs, "ca.crt")),
+  };
+  context.out(
+    [
+      `Wrote ${shown(directory.path)}. Keep it: it holds the key of the CA.`,
+      options.refresh
+        ? "Install each bundle again, one host at a time:"
+        : "Copy each bundle to its host, and install it:",
+      ...plan.hosts.flatMap((host) => installCommands(directory, host, options.refresh)),
+      "Then, here:",
+      ...(makeDefaultContext(directory)
+        ? []
+        : [`  export HOLDFAST_CONTEXT=${quoted(directory.contextFile)}`]),
+      "  holdfast status",
+      ...(options.refresh
+        ? []
+        : [`  holdfast users passwd ${ADMIN}`, "On a client:", ...mountCommands(reach, shares)]),
+    ].join("\n"),
+  );
+  return EXIT.ok;
+}
+
+/** The two commands that bring a bundle to its host. */
+export function installCommands(directory: ClusterDirectory, host: PlannedHost, overwrite = false): string[] {
+  const { name, address } = host;
+  return [
+    `  scp -r ${quoted(shown(directory.bundleOf(host)))} root@${address.includes(":") ? `[${address}]` : address}:`,
+    `  ssh root@${address} holdfast install ${name}${overwrite ? " --overwrite" : ""}`,
+  ];
+}
+
+async function planOf(options: InitOptions): Promise<Plan> {
+  for (const flag of ["host", "share", "storage"] as const)
+    if (options[flag] === undefined) throw usageError(`--${flag} is required`, HELP);
+  const hosts = (options.host ?? []).map((word, i) => hostOf(word, i + 1));
+  const mount = posix.normalize(options.mount).replace(/(?<=.)\/$/, "");
+  const shares = (options.share ?? []).map((word): LocalShare => {
+    const [, name = word, path = word] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
+    return { name, path: posix.resolve(mount, path) };
+  });
+  await checkShares(shares);
+  const fence = fenceOf(options);
+  const { name, storage, uid, vip: virtualIp } = options;
+  const settings = { shares, ...(fence && { fence }) };
+  return checkPlan(
+    {
+      name,
+      hosts,
+      lastRaftId: hosts.length,
+      storage,
+      mount,
+      uid,
+      virtualIp,
+      ports: STANDARD_PORTS,
+      settings,
+    },
+    HELP,
+  );
+}
+
+function fenceOf({ storage, glusterVolume, fenceCommand }: InitOptions): object | undefined {
+  if (fenceCommand !== undefined) return { command: fenceCommand.trim().split(/\s+/) };
+  if (storage === "ceph") return { ceph: { keyring: `${ETC}/${FENCE_KEYRING}` } };
+  if (storage !== "gluster") return undefined;
+  if (glusterVolume === undefined)
+    throw usageError("the fence needs the name of the volume", "add --gluster-volume NAME");
+  return { gluster: { volume: glusterVolume } };
+}
+
+/** False if the user has a context for another cluster, or no place for one. */
+function makeDefaultContext({ contextFile }: ClusterDirectory): boolean {
+  try {
+    const link = userContext(process.env);
+    if (!existsSync(link)) {
+      mkdirSync(dirname(link), { recursive: true });
+      // A link to a directory that was removed.
+      rmSync(link, { force: true });
+      symlinkSync(contextFile, link);
+    }
+    return realpathSync(process.env["HOLDFAST_CONTEXT"] ?? link) === realpathSync(contextFile);
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,36 @@
+import { parseAddress } from "../../wire/address.js";
+
+/** How clients reach a cluster. */
+export interface Reach {
+  /** `host:port`. */
+  readonly smb: string;
+  /** The base URL. */
+  readonly dav: string;
+  readonly user: string;
+  /** The CA that signed WebDAV's certificate. */
+  readonly ca?: string;
+}
+
+/** As in docs/smb.md. */
+const CIFS_OPTIONS = "vers=3.1.1,persistenthandles,hard,echo_interval=5";
+
+/** A word for a POSIX shell. */
+export function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+/** Indented lines with the commands that mount or list each share. */
+export function mountCommands(reach: Reach, shares: readonly { readonly name: string }[]): string[] {
+  const { host, port } = parseAddress(reach.smb) ?? { host: "", port: 0 };
+  const { user, dav, ca } = reach;
+  const options = `username=${user},${CIFS_OPTIONS}${port === 445 ? "" : `,port=${port}`}`;
+  return shares.flatMap(({ name }) => {
+    const unc = quoted(`//${host}/${name}`);
+    const url = quoted(`${dav}/${encodeURIComponent(name)}/`);
+    return [
+      `  sudo mount -t cifs ${unc} /mnt -o ${options}`,
+      `  smbclient ${port === 445 ? "" : `-p ${port} `}-U ${user} ${unc}`,
+      `  curl ${ca === undefined ? "" : `--cacert ${quoted(ca)} `}-u ${user} -X PROPFIND -H 'Depth: 1' ${url}`,
+    ];
+  });
+}

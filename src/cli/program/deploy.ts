@@ -1,0 +1,114 @@
+import type { Command } from "commander";
+import { parseDuration } from "../context.js";
+import type { AddHostOptions } from "../deploy/add-host.js";
+import type { InitOptions } from "../deploy/init.js";
+import type { InstallOptions } from "../deploy/install.js";
+import type { ServeOptions } from "../deploy/serve.js";
+import type { UpgradeOptions } from "../deploy/upgrade.js";
+import { requireNodeParts } from "../node-parts.js";
+import { action, collect, count } from "./action.js";
+import { addCommand } from "./help.js";
+
+/** `serve`, `init`, `install`, `add-host`, `upgrade`. */
+export function addDeploy(program: Command): void {
+  addCommand(program, "serve <directory>", {
+    group: "Try",
+    does: "Serve a directory to the network from one node, with TLS and a first user",
+    examples: ["holdfast serve ./photos", "holdfast serve pictures=/srv/photos --address 10.77.0.1"],
+    notes: "As root it uses port 445 for SMB and 443 for WebDAV. holdfast add-host grows it into a cluster.",
+  })
+    .option("--address <ip>", "address to listen on (default: the first IPv4 address beyond loopback)")
+    .option(
+      "--base-port <port>",
+      "gRPC port; HTTP, SMB, WebDAV and the console use the ports 100 to 400 above",
+    )
+    .option("--data <directory>", "for state and certificates (default: ~/.local/state/holdfast/NAME)")
+    .option("--adopt", "take over a directory from a cluster that is stopped for good")
+    .action(
+      action<[string, Omit<ServeOptions, "basePort"> & { basePort?: string }]>(
+        async (context, word, flags) => {
+          requireNodeParts();
+          const { basePort, ...rest } = flags;
+          const ports = basePort === undefined ? {} : { basePort: count(basePort, "--base-port", 7401) };
+          return (await import("../deploy/serve.js")).serve(context, word, { ...rest, ...ports });
+        },
+      ),
+    );
+  addCommand(program, "init", {
+    group: "Maintain",
+    does: "Write a bundle for each host of a new cluster: configuration, certificates, units",
+    examples: [
+      "holdfast init --host n1=10.77.0.1 --host n2=10.77.0.2 --host n3=10.77.0.3 --storage ceph --share demo --vip 10.77.0.10",
+      "holdfast init --refresh",
+    ],
+  })
+    .option("--host <name=ip>", "a host; repeat for each", collect)
+    .option("--storage <kind>", "ceph, gluster, nfs, other, or for one host local")
+    .option("--mount <directory>", "where every host mounts the storage", "/srv/holdfast")
+    .option(
+      "--share <name[=path]>",
+      "a share, by default the directory of its name below the mount; repeat for each",
+      collect,
+    )
+    .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived")
+    .option("--name <name>", "name of the cluster", "holdfast")
+    .option("--uid <uid>", "uid of the service user, which owns new files", "10077")
+    .option("--gluster-volume <name>", "the volume, for the fence of --storage gluster")
+    .option("--fence-command <command>", "fence with this program; {node} is replaced")
+    .option("--dir <directory>", "where to write", "holdfast-cluster")
+    .option("--refresh", "write the bundles again from cluster.yaml, with renewed certificates")
+    .action(
+      action<[Omit<InitOptions, "uid"> & { uid: string }]>(async (context, flags) => {
+        requireNodeParts();
+        return (await import("../deploy/init.js")).init(context, {
+          ...flags,
+          uid: count(flags.uid, "--uid", 10_077),
+        });
+      }),
+    );
+  addCommand(program, "install <bundle>", {
+    group: "Maintain",
+    does: "Install a bundle on this host, and start its node, watchdog and keepalived",
+    examples: ["holdfast install n1 --dry-run", "holdfast install n1"],
+  })
+    .option("--dry-run", "only show the changes")
+    .option("--overwrite", "replace files that differ, keeping each as FILE.old")
+    .option("--user <name>", "the service user; created if it does not exist", "holdfast")
+    .action(
+      action<[string, InstallOptions]>(async (context, bundle, flags) => {
+        requireNodeParts();
+        return (await import("../deploy/install.js")).install(context, bundle, flags);
+      }),
+    );
+  addCommand(program, "add-host <name=ip>", {
+    group: "Maintain",
+    does: "Add a host to the cluster, or replace one, and write its bundle",
+    examples: ["holdfast add-host n4=10.77.0.4", "holdfast add-host n3=10.77.0.3 --replace n3"],
+  })
+    .option("--replace <name>", "first remove this member, which must be stopped")
+    .option("--dir <directory>", "what init or serve wrote (default: that of the context file)")
+    .action(
+      action<[string, AddHostOptions]>(async (context, host, flags) => {
+        requireNodeParts();
+        return (await import("../deploy/add-host.js")).addHost(context, host, flags);
+      }),
+    );
+  addCommand(program, "upgrade", {
+    group: "Maintain",
+    does: "Upgrade the cluster to this program's version, host by host; stops at any trouble",
+    examples: ["holdfast upgrade", "holdfast upgrade --run 'ssh root@{address} ./upgrade-holdfast'"],
+    globals: "cluster",
+  })
+    .option("--run <command>", "shell command that upgrades one host; {node} and {address} are replaced")
+    .option("--to <build>", "the target, as VERSION in status -o wide (default: this program's)")
+    .option("--wait <duration>", "how long to wait for each host", "15m")
+    .option("--yes", "do not ask")
+    .action(
+      action<[Omit<UpgradeOptions, "waitMs"> & { wait: string }]>(async (context, flags) =>
+        (await import("../deploy/upgrade.js")).upgrade(context, {
+          ...flags,
+          waitMs: parseDuration(flags.wait, "--wait"),
+        }),
+      ),
+    );
+}

@@ -1,0 +1,147 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { get } from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { makeContext } from "../../src/cli/context.js";
+import { isFree } from "../../src/cli/free-port.js";
+import { connect } from "../../src/client/index.js";
+import { bin, ended, type Ended, freePorts } from "../integration/cluster.js";
+import { giveToService, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
+import { until } from "../until.js";
+
+const WITHIN_MS = 120_000;
+
+describe("a user's own directory", function () {
+  this.timeout(4 * WITHIN_MS);
+  let home: string;
+  let base: string;
+  let started: { child: ChildProcess; end: Promise<Ended> }[];
+  const at = (...names: string[]) => join(home, ...names);
+
+  beforeEach(async () => {
+    home = serviceDirectory("holdfast-own-");
+    started = [];
+    for (const name of ["photos", "music"]) mkdirSync(at(name));
+    writeFileSync(at("photos", "old.txt"), "was here before");
+    giveToService(home);
+    const offsets = [0, 100, 200, 300, 400].flatMap((offset) => [offset, offset + 1, offset + 2]);
+    base = await until("ports are free", WITHIN_MS, async () => {
+      const [port = 0] = await freePorts(1);
+      return (await Promise.all(offsets.map((offset) => isFree(port + offset)))).every(Boolean)
+        ? String(port)
+        : "";
+    });
+  });
+  afterEach(async () => {
+    for (const { child } of started) child.kill("SIGTERM");
+    await Promise.all(started.map(({ end }) => end));
+    rmSync(home, { recursive: true });
+  });
+
+  /** Without a PATH, so without openssl. */
+  function start(...args: string[]) {
+    const child = spawn(...serviceNode([bin, ...args]), {
+      ...serviceUser,
+      cwd: home,
+      env: { HOME: home, PATH: "" },
+    });
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (more) => (output += String(more)));
+    const process = { child, end: ended(child), output: () => output };
+    started.push(process);
+    return process;
+  }
+
+  const run = (...args: string[]) => start(...args).end;
+
+  async function serving(...args: string[]) {
+    const { child, end, output } = start(...args);
+    await until(
+      "it serves or ends",
+      WITHIN_MS,
+      () => output().includes("Ctrl-C stops") || child.exitCode !== null,
+    );
+    assert.equal(child.exitCode, null, output());
+    return { output: output(), stop: () => (child.kill("SIGTERM"), end) };
+  }
+
+  it("is served by up, also a second time, and by another cluster only with --adopt", async () => {
+    const up = ["up", "--base-port", base, "--share", "pictures=./photos"];
+    const cat = async () =>
+      (await run("--endpoints", `127.0.0.1:${base}`, "files", "cat", "pictures:/old.txt")).stdout;
+    const first = await serving(...up, "--share", "music");
+    assert.match(
+      first.output,
+      /^share pictures: .*photos\n.*adds hidden[^]*mount -t cifs \/\/127.0.0.1\/music /,
+    );
+    assert.equal(await cat(), "was here before");
+    await until("the cluster has marked it", WITHIN_MS, () =>
+      readdirSync(at("photos", ".holdfast")).some((name) => name.startsWith("share-")),
+    );
+    await first.stop();
+
+    const other = await run(...up, "--data", "other");
+    assert.match(other.stderr, /^holdfast: .*share of another cluster.* add --adopt\n$/);
+    for (const more of [[], ["--data", "other", "--adopt"]]) {
+      const again = await serving(...up, ...more);
+      assert.equal(await cat(), "was here before");
+      await again.stop();
+    }
+  });
+
+  it("is served with TLS and a first user, and keeps a handle and its lock while that grows into a cluster", async () => {
+    const serve = ["serve", "photos", "--address", "127.0.0.1", "--base-port", base, "--data", "state"];
+    await (await serving(...serve)).stop();
+    const first = await serving(...serve);
+    assert.match((await run(...serve)).stderr, /is being served already/);
+    const password = readFileSync(at("state", "first-password"), "utf8").trim();
+    const ca = readFileSync(at("state", "certs", "ca.crt"));
+    const url = `https://127.0.0.1:${Number(base) + 300}/photos/old.txt`;
+    const [response] = (await once(get(url, { ca, auth: `admin:${password}` }), "response")) as [
+      IncomingMessage,
+    ];
+    assert.equal(await text(response), "was here before");
+
+    const { tls } = makeContext({}, {}, at("state", "context.yaml"));
+    assert.ok(tls);
+    const nodes = [1, 2, 3].map((i) => `127.0.0.${i}:${base}`);
+    const session = await connect({ nodes, tls, deadlineMs: WITHIN_MS });
+    try {
+      const handle = await session.open("photos:/new.txt", { disposition: "create", access: "all" });
+      await handle.lock({ offset: 0, length: 3 });
+      await handle.write(0, Buffer.from("one"));
+      const files = [
+        "--tls-ca=state/certs/ca.crt",
+        "--tls-cert=state/certs/admin.crt",
+        "--tls-key=state/certs/admin.key",
+      ];
+      for (const i of [2, 3]) {
+        const added = await run("add-host", `n${i}=127.0.0.${i}`, "--dir", "state");
+        assert.equal(added.code, 0, added.stderr);
+        // In place of install, which only the lab may run.
+        start("node", "--config", `state/n${i}/node.yaml`, "--set", `data=${at(`n${i}`)}`);
+        await until(
+          `n${i} is ready`,
+          WITHIN_MS,
+          async () => (await fetch(`http://127.0.0.${i}:${Number(base) + 100}/readyz`)).ok,
+        );
+        await until(`n${i} votes`, WITHIN_MS, async () => {
+          const { code } = await run("--endpoints", nodes.join(","), ...files, "members", "promote", `n${i}`);
+          return code === 0 || code === 6;
+        });
+      }
+      await first.stop();
+      await handle.write(3, Buffer.from("two"));
+      assert.notEqual(session.owner, "n1");
+      await handle.unlock({ offset: 0, length: 3 });
+      await handle.close();
+      assert.equal(readFileSync(at("photos", "new.txt"), "utf8"), "onetwo");
+    } finally {
+      session.abandon();
+    }
+  });
+});
