@@ -1,6 +1,6 @@
 import { connect } from "node:net";
-import { Framer, frameOf } from "../../src/protocols/smb/frames.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { frameOf, Framer } from "../../src/protocols/smb/wire/frames.js";
+import { SMB2_CLOSE } from "../../src/protocols/smb/wire/header.js";
 import { context, fixed, leaseOf, SmbTalker } from "../../src/testing/smb/talker.js";
 import type { Run } from "./run.js";
 
@@ -60,5 +60,5 @@ async function openAndClose(talker: SmbTalker, number: number): Promise<void> {
   const outlives = status === 0 && context.read(body.subarray(88)).has("DH2Q");
   if (!outlives)
     throw new Error(`an open answered 0x${status.toString(16)}, or a handle that ends with its client`);
-  await talker.must(Command.CLOSE, fixed(24, { b_8: file }));
+  await talker.must(SMB2_CLOSE, fixed(24, { b_8: file }));
 }

@@ -7,7 +7,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { CONSOLE_ROUTES } from "../../src/access/table.js";
 import { GOOD_FOR_MS, passFor, SESSION_PASS } from "../../src/node/console-pass.js";
 import { ON_BEHALF_OF } from "../../src/protocols/grpc/pass-on.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { SMB2_SET_INFO } from "../../src/protocols/smb/wire/header.js";
 import { byPassword } from "../../src/auth/users/logins.js";
 import { hashPassword } from "../../src/auth/users/passwords.js";
 import { fixed, PASSWORD } from "../../src/testing/smb/talker.js";
@@ -134,7 +134,7 @@ describe("a node without TLS", function () {
         await send(reader, writeRequest(read.file, "text"));
         await must(reader, closeRequest(read.file));
         const marking = fixed(33, { u8_2: 1, u8_3: 13, u32_4: 1, u16_8: 96, b_16: file });
-        await writer.must(Command.SET_INFO, Buffer.concat([marking, Buffer.of(1)]));
+        await writer.must(SMB2_SET_INFO, Buffer.concat([marking, Buffer.of(1)]));
         await must(writer, closeRequest(file));
         await (await at.smb(null)).logon("nobody");
       }, "smb");

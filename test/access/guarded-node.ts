@@ -12,7 +12,7 @@ import { Authority } from "../../src/cli/certs/authority.js";
 import { loadConfig } from "../../src/node/config.js";
 import { type RunningNode, startNode } from "../../src/node/node.js";
 import { ASK_AGAIN } from "../../src/protocols/caller.js";
-import { Framer, frameOf } from "../../src/protocols/smb/frames.js";
+import { frameOf, Framer } from "../../src/protocols/smb/wire/frames.js";
 import { hashPassword, ntHash, tokenDigest } from "../../src/auth/users/passwords.js";
 import { withAccount, withToken } from "../../src/auth/users/users-file.js";
 import type { AuditEntry } from "../../src/runtime/audit.js";

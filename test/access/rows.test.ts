@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { COMMAND_NAMES } from "../../src/protocols/smb/wire/header.js";
 import {
   COMMANDS,
   FILE_REQUESTS,
@@ -9,7 +10,6 @@ import {
   WEBDAV_METHODS,
 } from "../../src/access/table.js";
 import { RpcGuard } from "../../src/rpc/server/guard.js";
-import { Command } from "../../src/protocols/smb/header.js";
 import { nullLog } from "../../src/runtime/null.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
@@ -33,7 +33,7 @@ describe("the authorization table", () => {
     same(QUERIES, fieldsOf("StateQuery"), ["stale"]);
     same(FILE_REQUESTS, fieldsOf("FileRequest"), ["id", "context", "deadlineMs"]);
     same(OPEN_FIELDS, fieldsOf("OpenRequest"));
-    same(SMB_COMMANDS, Object.keys(Command));
+    same(SMB_COMMANDS, [...COMMAND_NAMES.values()]);
   });
 
   it("lets only writers, operators and members change anything", () => {

@@ -13,8 +13,12 @@ import {
   WEBDAV_METHODS,
   type Who,
 } from "../../src/access/table.js";
-import { Status } from "../../src/protocols/smb/errors.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { COMMAND_NAMES } from "../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_ACCESS_DENIED,
+  STATUS_NETWORK_NAME_DELETED,
+  STATUS_USER_SESSION_DELETED,
+} from "../../src/protocols/smb/wire/status.js";
 import { createBody, fixed } from "../../src/testing/smb/talker.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
@@ -322,9 +326,9 @@ describe("each row of the authorization table", function () {
     );
     const unknown = await at.smb(null);
     for (const [row, who] of rows) {
-      const command = Command[row as keyof typeof Command];
+      const [command] = [...COMMAND_NAMES].find(([, name]) => name === row) ?? assert.fail(row);
       const { status } = await unknown.one(command, bodyOf(row));
-      assert.equal(status === Status.USER_SESSION_DELETED, who !== "anybody", row);
+      assert.equal(status === STATUS_USER_SESSION_DELETED, who !== "anybody", row);
       await check(row, who, ROLES, async (name) => {
         const client = await at.smb(name);
         const hasTree = (await client.connectTree("plans")).status === 0;
@@ -332,7 +336,7 @@ describe("each row of the authorization table", function () {
         if (!hasTree && who === "client") await client.connectTree("open");
         const answer = await client.one(command, bodyOf(row));
         assert.equal(client.closed, false, row);
-        return answer.status !== Status.ACCESS_DENIED && answer.status !== Status.NETWORK_NAME_DELETED;
+        return answer.status !== STATUS_ACCESS_DENIED && answer.status !== STATUS_NETWORK_NAME_DELETED;
       });
     }
   });

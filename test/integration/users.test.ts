@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { askAny, askOne } from "../../src/admin/ask.js";
 import { useTls } from "../../src/admin/endpoint.js";
 import { connect } from "../../src/client/index.js";
-import { Status } from "../../src/protocols/smb/errors.js";
-import { Framer, frameOf } from "../../src/protocols/smb/frames.js";
+import { frameOf, Framer } from "../../src/protocols/smb/wire/frames.js";
+import { STATUS_USER_SESSION_DELETED } from "../../src/protocols/smb/wire/status.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../../src/auth/users/passwords.js";
 import { SmbTalker } from "../../src/testing/smb/talker.js";
 import { ask, lock } from "../protocols/webdav/ask.js";
@@ -151,7 +151,7 @@ describe("users and rights of a cluster with TLS and no users file", function ()
 
     await holdfast(["users", "passwd", "anna"], "another\n");
     for (const name of ["desk.txt", "mounted.txt"]) await answers(204, "PUT", dav(0, name), BEN);
-    assert.equal((await smb.connectTree()).status, Status.USER_SESSION_DELETED);
+    assert.equal((await smb.connectTree()).status, STATUS_USER_SESSION_DELETED);
     assert.equal((await ask("HEAD", dav(1))).status, 401);
   });
 

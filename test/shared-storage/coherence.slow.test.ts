@@ -9,7 +9,7 @@ import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { SMB2_LOGOFF, SMB2_QUERY_INFO } from "../../src/protocols/smb/wire/header.js";
 import { fixed } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
@@ -73,11 +73,8 @@ function onAnyStorage(lab: () => Lab): void {
     const smb = await (await TcpSmbClient.connect(n1.address)).ready();
     const { file } = await smb.create("numbered");
     // MS-FSCC 2.4.22, FileInternalInformation.
-    const { body } = await smb.must(
-      Command.QUERY_INFO,
-      fixed(41, { u8_2: 1, u8_3: 6, u32_4: 8, b_24: file }),
-    );
-    await smb.must(Command.LOGOFF, fixed(4));
+    const { body } = await smb.must(SMB2_QUERY_INFO, fixed(41, { u8_2: 1, u8_3: 6, u32_4: 8, b_24: file }));
+    await smb.must(SMB2_LOGOFF, fixed(4));
     smb.socket.destroy();
     const inode = await n1.host.must(["stat", "--format=%i", `${lab().mountPoint}/demo/numbered`]);
     assert.equal(body.readBigUInt64LE(8), BigInt(inode.trim()));

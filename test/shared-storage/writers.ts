@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { Agent, request } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/index.js";
-import { Status } from "../../src/protocols/smb/errors.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { type Command, SMB2_CLOSE, SMB2_LOGOFF, SMB2_WRITE } from "../../src/protocols/smb/wire/header.js";
+import { STATUS_OBJECT_NAME_NOT_FOUND } from "../../src/protocols/smb/wire/status.js";
 import { context, fixed } from "../../src/testing/smb/talker.js";
 import { PORTS, VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
@@ -65,7 +65,7 @@ export async function smbClient(name: string): Promise<Client> {
         : ["DH2C", Buffer.concat([file, createGuid, flags])],
     );
     const opened = isIn ? await next.create(name, { contexts }) : null;
-    assert.notEqual(opened?.status, Status.OBJECT_NAME_NOT_FOUND, "the SMB client has lost its handle");
+    assert.notEqual(opened?.status, STATUS_OBJECT_NAME_NOT_FOUND, "the SMB client has lost its handle");
     if (opened?.status === 0) file = opened.file;
     else {
       next.socket.destroy();
@@ -92,13 +92,13 @@ export async function smbClient(name: string): Promise<Client> {
   return {
     name,
     write: (offset, data) =>
-      call(Command.WRITE, (id) =>
+      call(SMB2_WRITE, (id) =>
         Buffer.concat([fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: id }), data]),
       ),
     async close() {
       clearInterval(watch);
-      await call(Command.CLOSE, (id) => fixed(24, { b_8: id }));
-      await talker?.one(Command.LOGOFF, fixed(4));
+      await call(SMB2_CLOSE, (id) => fixed(24, { b_8: id }));
+      await talker?.one(SMB2_LOGOFF, fixed(4));
       talker?.socket.destroy();
     },
   };

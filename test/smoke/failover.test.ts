@@ -5,9 +5,9 @@ import { writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { localConfig } from "../../src/cli/local-cluster.js";
-import { Status } from "../../src/protocols/smb/errors.js";
-import { Framer, frameOf } from "../../src/protocols/smb/frames.js";
-import { Command } from "../../src/protocols/smb/header.js";
+import { frameOf, Framer } from "../../src/protocols/smb/wire/frames.js";
+import { SMB2_READ } from "../../src/protocols/smb/wire/header.js";
+import { STATUS_SHARING_VIOLATION } from "../../src/protocols/smb/wire/status.js";
 import { context, fixed, PASSWORD, SmbTalker } from "../../src/testing/smb/talker.js";
 import { bin, freePorts, TestCluster, until } from "../integration/cluster.js";
 import { uidsOf } from "../service-user.js";
@@ -108,15 +108,13 @@ describe("a cluster of three processes", function () {
       const resumed = await client.create("report.txt", { contexts: durableReconnect(opened.file) });
       assert.equal(resumed.status, 0);
       assert.deepEqual(resumed.file.subarray(0, 8), opened.file.subarray(0, 8));
-      return (await client.must(Command.READ, fixed(49, { u32_4: 100, b_16: resumed.file }))).body.subarray(
-        16,
-      );
+      return (await client.must(SMB2_READ, fixed(49, { u32_4: 100, b_16: resumed.file }))).body.subarray(16);
     });
     assert.equal(text.toString(), TEXT);
 
     await retried("n3 enforces the handle's share mode", async () => {
       const { status } = await (await smbClient(2, 2)).create("report.txt", exclusive);
-      assert.equal(status, Status.SHARING_VIOLATION);
+      assert.equal(status, STATUS_SHARING_VIOLATION);
       return true;
     });
   });

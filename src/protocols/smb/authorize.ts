@@ -1,16 +1,15 @@
 import { SMB_COMMANDS, type Who, whoMay } from "../../access/table.js";
-import { Command } from "./header.js";
-import type { Session } from "./session.js";
-import type { Tree } from "./trees.js";
-
-const NAMES = new Map<number, string>(Object.entries(Command).map(([name, number]) => [number, name]));
+import type { ShareRight } from "../../filenode/api.js";
+import type { v1 } from "../../wire/index.js";
+import type { Session, Tree } from "./model.js";
+import { COMMAND_NAMES } from "./wire/header.js";
 
 /** The row of a command in the authorization table. */
 export function whoMaySend(command: number): Who {
-  return whoMay(SMB_COMMANDS, NAMES.get(command) ?? "");
+  return whoMay(SMB_COMMANDS, COMMAND_NAMES.get(command) ?? "");
 }
 
-/** Whether the session's user may send the command on this tree, by the rights of this moment. */
+/** Whether the session's user may send the command on this tree, by the current permissions. */
 export function maySend(session: Session, tree: Tree | null, command: number): boolean {
   const who = whoMaySend(command);
   if (who !== "reader" && who !== "writer") return who === "client";
@@ -23,10 +22,10 @@ export function maySend(session: Session, tree: Tree | null, command: number): b
   return false;
 }
 
-/** For the audit log: what is refused before the file node is asked. */
+/** For the audit log: a request that is denied before it reaches the file node. */
 export function noteRefusal({ connection, user }: Session, share: string, command: number): void {
   const { server, address } = connection;
-  const action = NAMES.get(command)?.toLowerCase().replace("_", "-") ?? "";
+  const action = COMMAND_NAMES.get(command)?.toLowerCase().replace("_", "-") ?? "";
   server.runtime.audit?.note({
     protocol: "smb",
     user: user?.principal ?? "",
@@ -35,4 +34,9 @@ export function noteRefusal({ connection, user }: Session, share: string, comman
     share,
     result: "refused",
   });
+}
+
+/** What the session's user may do with a share. */
+export function rightOf({ connection, user }: Session, share: v1.IShareRecord): ShareRight {
+  return connection.server.node.rightOf(user?.principal ?? "", share.name ?? "");
 }

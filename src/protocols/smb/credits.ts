@@ -1,6 +1,6 @@
 import { limits } from "../../wire/limits.js";
 
-/** The ids that a client may give to its messages: each is granted, and used once, in any order. */
+/** The command sequence window (MS-SMB2 3.3.1.1). Each credit grants a MessageId, which is used once, in any order. */
 export class Credits {
   /** All below are used up. */
   private low = 0;
@@ -8,7 +8,7 @@ export class Credits {
   private high = 1;
   private readonly used = new Set<number>();
 
-  /** Takes as many ids as a message costs; false when one of them was not granted, or was used before. */
+  /** Consumes CreditCharge ids; false if one of them was not granted, or was used before. */
   take(first: number, charge: number): boolean {
     const end = first + Math.max(1, charge);
     if (first < this.low || end > this.high) return false;
@@ -18,16 +18,16 @@ export class Credits {
     return true;
   }
 
-  /** Grants what is asked for, within limits; never leaves the client without any. */
-  grant(asked: number): number {
-    const room = limits.smbCreditsMax - (this.high - this.low);
-    const granted = Math.max(Math.min(asked, room), this.high === this.low ? 1 : 0);
+  /** Grants the CreditRequest, within the limit. A client is never left without a credit (MS-SMB2 3.3.1.2). */
+  grant(requested: number): number {
+    const available = limits.smbCreditsMax - (this.high - this.low);
+    const granted = Math.max(Math.min(requested, available), this.high === this.low ? 1 : 0);
     this.high += granted;
     return granted;
   }
 }
 
-/** What a message with this payload costs. */
-export function costOf(payload: number): number {
+/** MS-SMB2 3.1.5.2 */
+export function creditChargeOf(payload: number): number {
   return Math.floor((Math.max(1, payload) - 1) / 65_536) + 1;
 }

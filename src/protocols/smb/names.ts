@@ -1,4 +1,9 @@
-import { SmbError, Status } from "./errors.js";
+import { SmbError } from "./wire/errors.js";
+import {
+  STATUS_INVALID_PARAMETER,
+  STATUS_OBJECT_NAME_INVALID,
+  STATUS_OBJECT_PATH_SYNTAX_BAD,
+} from "./wire/status.js";
 
 /**
  * Characters that a name on the storage may have and a name in SMB may not (MS-FSCC 2.1.5.2) go over the wire as the private-use
@@ -51,7 +56,7 @@ export function wireName(name: string): string {
 }
 
 /** The same for a path. */
-export function nameOf(path: string): string {
+export function wirePath(path: string): string {
   return path.split("/").map(wireName).join("\\");
 }
 
@@ -65,12 +70,12 @@ const DEFAULT_STREAM = /::\$DATA$/i;
 export function componentsOf(name: string): string[] {
   const file = name.replace(DEFAULT_STREAM, "");
   // MS-SMB2 3.3.5.9.
-  if (file.startsWith("\\")) throw new SmbError(Status.INVALID_PARAMETER);
-  if (ILLEGAL.test(file)) throw new SmbError(Status.OBJECT_NAME_INVALID);
+  if (file.startsWith("\\")) throw new SmbError(STATUS_INVALID_PARAMETER);
+  if (ILLEGAL.test(file)) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   const components: string[] = [];
   for (const component of file.split(/[\\/]/)) {
     if (component === "." || (component === ".." && components.pop() === undefined))
-      throw new SmbError(Status.OBJECT_PATH_SYNTAX_BAD);
+      throw new SmbError(STATUS_OBJECT_PATH_SYNTAX_BAD);
     if (component !== "" && component !== "..") components.push(component);
   }
   return components;

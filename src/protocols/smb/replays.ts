@@ -1,22 +1,22 @@
-import { access } from "../../wire/access.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
-import type { Request } from "./request.js";
-
 // Linux sends mkdir, rename, link, unlink and rmdir as compounds on handles without a create guid. Their replay (MS-SMB2 2.2.1.2,
 // SMB2_FLAGS_REPLAY_OPERATION) runs like a new request, and fails if the first run was done. Only then is the cluster asked
 // whether this client has caused that failure itself (semantics.md B7).
 
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { Request } from "./request.js";
+import { DELETE } from "./wire/create.js";
+
 const { EFFECT_CREATE, EFFECT_DELETE, EFFECT_LINK, EFFECT_RENAME } = v1.EffectKind;
 
-/** What a create is answered with. */
+/** The result of a create. */
 export interface Created {
   readonly reply: v1.IOpenReply;
   /** As in `Open`. */
   readonly gone: v1.INameChangeRecord | null;
 }
 
-/** Answers a create that has failed as its first run was answered, or throws its error again. */
+/** Gives a failed replay the result of its first run, or rethrows its error. */
 export async function replayedCreate(
   request: Request,
   open: v1.IOpenRequest,
@@ -29,15 +29,15 @@ export async function replayedCreate(
   if (code === ErrorCode.OBJECT_NAME_COLLISION) {
     if ((await lastChange(request, path))?.kind !== EFFECT_CREATE) throw error;
     const again = { ...open, disposition: v1.Disposition.OPEN };
-    // Refused, as by the share mode of a first handle that is still open, it stays the collision that it was.
+    // If this fails, as on the share mode of a first handle that is still open, the collision stands.
     const { open: reply } = await request
-      .ask({ open: again }, { once: true, waits: true, replay: false })
+      .call({ open: again }, { once: true, waits: true, replay: false })
       .catch(() => Promise.reject(error));
     return { reply: { ...reply, createAction: v1.CreateAction.CREATED }, gone: null };
   }
   // The rest of its compound says what the file was opened for.
-  if (request.header.next === 0 || ((open.desiredAccess ?? 0) & access.delete) === 0) throw error;
-  // A file that others have open goes when they close it.
+  if (request.header.NextCommand === 0 || ((open.desiredAccess ?? 0) & DELETE) === 0) throw error;
+  // A file that other clients have open is deleted when they close it.
   if (code === ErrorCode.DELETE_PENDING) return withoutHandle(open, { kind: EFFECT_DELETE });
   const done = code === ErrorCode.OBJECT_NAME_NOT_FOUND ? await lastChange(request, path) : null;
   if (done?.kind === EFFECT_DELETE || (done?.kind === EFFECT_RENAME && !open.deleteOnClose))
@@ -53,11 +53,11 @@ export async function replayedLink(request: Request, targetPath: string, error: 
 
 async function lastChange(request: Request, path: string): Promise<v1.INameChangeRecord | null> {
   if (path === "") return null;
-  const { resolve } = await request.ask({ resolve: { share: request.tree.share?.name ?? "", path } });
+  const { resolve } = await request.call({ resolve: { share: request.tree.share?.name ?? "", path } });
   return resolve?.change ?? null;
 }
 
 function withoutHandle(open: v1.IOpenRequest, gone: v1.INameChangeRecord): Created {
   const handle = { persistent: open.handleId ?? null, volatile: 0 };
-  return { reply: { handle, kind: v1.HandleKind.PLAIN, grantedAccess: access.delete }, gone };
+  return { reply: { handle, kind: v1.HandleKind.PLAIN, grantedAccess: DELETE }, gone };
 }

@@ -1,45 +1,60 @@
 import type { v1 } from "../../wire/index.js";
 import type { CallOptions, Cancellation } from "../caller.js";
-import type { Connection } from "./connection.js";
-import { ALL_ONES, Command, Flag, type Header, HEADER, type Part } from "./header.js";
-import { costOf } from "./credits.js";
-import { Dialect } from "./dialects.js";
-import type { Open } from "./opens.js";
-import type { Session } from "./session.js";
-import { SmbError, Status } from "./errors.js";
-import type { Tree } from "./trees.js";
+import { creditChargeOf } from "./credits.js";
+import { fileInformation } from "./file-information.js";
+import type { Connection, Open, Session, Tree } from "./model.js";
+import { Dialect } from "./wire/dialects.js";
+import { SmbError } from "./wire/errors.js";
+import {
+  ALL_ONES,
+  type Header,
+  HEADER,
+  type Packet,
+  SMB2_FLAGS_RELATED_OPERATIONS,
+  SMB2_FLAGS_REPLAY_OPERATION,
+  SMB2_FLAGS_SIGNED,
+} from "./wire/header.js";
+import {
+  STATUS_FILE_CLOSED,
+  STATUS_INTERNAL_ERROR,
+  STATUS_INVALID_DEVICE_REQUEST,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NETWORK_NAME_DELETED,
+  STATUS_SUCCESS,
+  STATUS_USER_SESSION_DELETED,
+} from "./wire/status.js";
+import { fileTime } from "./wire/times.js";
 
-/** What the requests of one message hand on, each to the next. */
-export interface Chain {
+/** What each request of a related compound inherits from the previous one (MS-SMB2 3.3.5.2.7.2). */
+export interface CompoundState {
   session: Session | null;
   tree: Tree | null;
-  /** The file that a request has named or opened. */
-  file: Buffer | null;
-  /** Why there is none, after a create that was refused. */
-  refused: number;
+  fileId: Buffer | null;
+  /** The status of a CREATE that has failed, which is why there is no `fileId`. */
+  createStatus: number;
 }
 
-/** The body of an answer, in pieces so that file data need not be copied. */
+/** The body of a response, in pieces so that file data is not copied. */
 export type Body = Buffer | readonly [Buffer, ...Uint8Array[]];
 
-/** A command: answers the body, or throws what it is refused with. */
+/** Returns the body of the response, or throws an SmbError or the file node's HoldfastError. */
 export type Handler = (request: Request) => Promise<Body> | Body;
 
-/** One request, after the checks that hold for all. */
+/** A request in flight (MS-SMB2 3.3.1.13). */
 export class Request implements Cancellation {
   readonly header: Header;
-  /** From the header on: offsets in bodies count from there. */
+  /** Begins with the header: offsets in the body count from there. */
   readonly message: Buffer;
   readonly body: Buffer;
-  /** What the answer says where it is neither success nor an error. */
-  status: number = Status.SUCCESS;
-  /** The answer is signed: the request was, or it ends a logon. */
+  /** A handler sets it for a response that has a body although it is no success. */
+  status: number = STATUS_SUCCESS;
+  /** The response is signed: the request was, or it completes an authentication. */
   signed: boolean;
-  /** Runs when the answer has gone out, with its bytes. */
-  onAnswer: ((answer: readonly Uint8Array[]) => void) | null = null;
-  /** Sends the interim response at once, for a wait without end. Only the last request of a compound may (MS-SMB2 3.3.5.2.7). */
-  pending: () => void = () => {
-    throw new SmbError(Status.INTERNAL_ERROR);
+  /** Called when the response has been sent, with its bytes. */
+  onResponse: ((response: readonly Uint8Array[]) => void) | null = null;
+  /** Sends the interim response now, before an unbounded wait. Only the last request of a compound may (MS-SMB2 3.3.5.2.7). */
+  goAsync: () => void = () => {
+    throw new SmbError(STATUS_INTERNAL_ERROR);
   };
   /** It has had an interim response. */
   isAsync = false;
@@ -48,43 +63,42 @@ export class Request implements Cancellation {
 
   constructor(
     readonly connection: Connection,
-    part: Part,
-    readonly chain: Chain,
+    packet: Packet,
+    readonly compound: CompoundState,
   ) {
-    this.header = part.header;
-    this.message = part.bytes;
-    this.body = part.bytes.subarray(HEADER);
-    this.signed = (part.header.flags & Flag.SIGNED) !== 0;
+    this.header = packet.header;
+    this.message = packet.bytes;
+    this.body = packet.bytes.subarray(HEADER);
+    this.signed = (packet.header.Flags & SMB2_FLAGS_SIGNED) !== 0;
   }
 
   get session(): Session {
-    if (this.chain.session === null) throw new SmbError(Status.USER_SESSION_DELETED);
-    return this.chain.session;
+    if (this.compound.session === null) throw new SmbError(STATUS_USER_SESSION_DELETED);
+    return this.compound.session;
   }
 
   get tree(): Tree {
-    if (this.chain.tree === null) throw new SmbError(Status.NETWORK_NAME_DELETED);
-    return this.chain.tree;
+    if (this.compound.tree === null) throw new SmbError(STATUS_NETWORK_NAME_DELETED);
+    return this.compound.tree;
   }
 
   get replay(): boolean {
-    return this.isSmb3 && (this.header.flags & Flag.REPLAY) !== 0;
+    return this.isSmb3 && (this.header.Flags & SMB2_FLAGS_REPLAY_OPERATION) !== 0;
   }
 
   /** Replays, channel sequences and session binding are not part of SMB 2.x. */
   get isSmb3(): boolean {
-    return this.connection.terms.dialect >= Dialect.SMB_3_0;
+    return this.connection.negotiated.dialect >= Dialect.SMB_3_0;
   }
 
-  /** Ends what waits for others when the client gives the request up. */
   cancel(): void {
     if (this.cancelled) return;
     this.cancelled = true;
     this.onCancel?.();
   }
 
-  /** Asks the file node, as this client; rejects with its HoldfastError. A call that waits ends when the client gives up. */
-  ask(
+  /** Calls the file node as this session; rejects with its HoldfastError. SMB2_CANCEL ends a call that `waits`. */
+  call(
     body: v1.IFileRequest,
     {
       once = false,
@@ -93,7 +107,7 @@ export class Request implements Cancellation {
     }: Pick<CallOptions, "once" | "waits" | "replay"> = {},
   ): Promise<v1.IFileResponse> {
     return this.session.caller.call(body, {
-      channelSequence: this.isSmb3 ? this.header.channelSequence : 0,
+      channelSequence: this.isSmb3 ? this.header.ChannelSequence : 0,
       replay,
       once,
       waits,
@@ -101,39 +115,41 @@ export class Request implements Cancellation {
     });
   }
 
-  /** Refuses a request whose credits do not pay for this many bytes. */
-  pays(payload: number): void {
-    const isSingleCredit = this.connection.terms.dialect === Dialect.SMB_2_0_2;
-    if (costOf(payload) > (isSingleCredit ? 1 : Math.max(1, this.header.creditCharge)))
-      throw new SmbError(Status.INVALID_PARAMETER);
+  /** Runs what changes a file's data or size, and restores LastWriteTime if the client has set it on this open. */
+  changeData<T>({ stickyWriteTime, handle }: Open, change: () => Promise<T>): Promise<T> {
+    if (stickyWriteTime === null) return change();
+    return stickyWriteTime.across(change, {
+      get: async () =>
+        fileTime(fileInformation((await this.call({ stat: { handle } })).stat?.info).LastWriteTime),
+      set: (modified) => this.call({ setInfo: { handle, basic: { modified } } }, { once: true }),
+      onError: (error) =>
+        this.connection.server.runtime.log.debug({ error: String(error) }, "SMB write time not kept"),
+    });
   }
 
-  /** What the client means by a file id: all ones stand for that of the request before. */
-  open(id: Buffer): Open {
-    const { chain } = this;
-    const related = (this.header.flags & Flag.RELATED) !== 0 && id.readBigUInt64LE() === ALL_ONES;
-    if (related && chain.refused !== 0) throw new SmbError(chain.refused);
-    const named = related && chain.file !== null ? chain.file : id;
-    const open = this.session.opens.get(named);
-    if (open === undefined || open.tree !== this.tree) throw new SmbError(Status.FILE_CLOSED);
-    chain.file = open.id;
+  /** MS-SMB2 3.3.5.2.5 */
+  verifyCreditCharge(payloadBytes: number): void {
+    const isSingleCredit = this.connection.negotiated.dialect === Dialect.SMB_2_0_2;
+    if (creditChargeOf(payloadBytes) > (isSingleCredit ? 1 : Math.max(1, this.header.CreditCharge)))
+      throw new SmbError(STATUS_INVALID_PARAMETER);
+  }
+
+  /** The open that a FileId names. In a related compound, all ones name that of the previous request. */
+  open(fileId: Buffer): Open {
+    const { compound } = this;
+    const related =
+      (this.header.Flags & SMB2_FLAGS_RELATED_OPERATIONS) !== 0 && fileId.readBigUInt64LE() === ALL_ONES;
+    if (related && compound.createStatus !== STATUS_SUCCESS) throw new SmbError(compound.createStatus);
+    const open = this.session.opens.get(related && compound.fileId !== null ? compound.fileId : fileId);
+    if (open === undefined || open.tree !== this.tree) throw new SmbError(STATUS_FILE_CLOSED);
+    compound.fileId = open.id;
     return open;
   }
 
-  /** The same for what works on files and folders alone. */
-  file(id: Buffer): Open {
-    const open = this.open(id);
-    if (open.pipe !== null) throw new SmbError(Status.INVALID_DEVICE_REQUEST);
+  /** The same, for a request that a named pipe does not support. */
+  file(fileId: Buffer): Open {
+    const open = this.open(fileId);
+    if (open.pipe !== null) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
     return open;
   }
 }
-
-/** Commands that need no tree; of the others a lease's acknowledgement needs none either. */
-export const NEEDS_NO_TREE: ReadonlySet<number> = new Set([
-  Command.NEGOTIATE,
-  Command.SESSION_SETUP,
-  Command.LOGOFF,
-  Command.TREE_CONNECT,
-  Command.ECHO,
-  Command.OPLOCK_BREAK,
-]);

@@ -2,9 +2,10 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { baseName } from "../../wire/paths.js";
-import { SmbError, Status } from "./errors.js";
 import { componentsOf, decodeName, encodeName, wireName } from "./names.js";
 import type { Request } from "./request.js";
+import { SmbError } from "./wire/errors.js";
+import { STATUS_OBJECT_NAME_INVALID } from "./wire/status.js";
 
 /**
  * The path in the share that a client means. A component with substitute characters means the name that it decodes to, unless only
@@ -12,15 +13,15 @@ import type { Request } from "./request.js";
  */
 export async function resolvePath(request: Request, name: string): Promise<string> {
   // No character takes less than a byte on the storage; an escaped one takes two here and three there.
-  if (name.length > 2 * limits.pathBytesMax) throw new SmbError(Status.OBJECT_NAME_INVALID);
+  if (name.length > 2 * limits.pathBytesMax) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   const components = componentsOf(name);
-  if (components.length > limits.pathDepthMax) throw new SmbError(Status.OBJECT_NAME_INVALID);
+  if (components.length > limits.pathDepthMax) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   let path = "";
   let spelled = "";
   for (const component of components) {
     let child = component;
     if (decodeName(component) !== component) {
-      // In the letters that it has, or each lookup below would match all of it again.
+      // In its stored case, or each lookup below would match all of it again.
       if (spelled !== "") spelled = (await statPath(request, spelled))?.path ?? spelled;
       child = baseName(await resolveChild(request, spelled, component));
     }
@@ -49,7 +50,7 @@ export async function listedName(request: Request, directory: string, name: stri
 export async function statPath(request: Request, path: string): Promise<v1.IFileInfo | null> {
   try {
     const share = request.tree.share?.name ?? "";
-    const { stat } = await request.ask({ stat: { share, path, ignoreCase: true } });
+    const { stat } = await request.call({ stat: { share, path, ignoreCase: true } });
     return stat?.info ?? null;
   } catch (thrown) {
     if (ABSENT.has(HoldfastError.from(thrown).code)) return null;

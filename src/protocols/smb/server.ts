@@ -1,108 +1,76 @@
 import type { Socket } from "node:net";
-import type { FileNode } from "../../filenode/api.js";
+import { RefusalLog } from "../../auth/users/refusal-log.js";
 import type { Runtime } from "../../runtime/api.js";
-import type { v1 } from "../../wire/index.js";
+import { sleep } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import type { Door, Protocol } from "../api.js";
 import { Turns } from "../turns.js";
-import type { GuessGuard } from "../../auth/users/guess-guard.js";
-import { RefusalLog } from "../../auth/users/refusal-log.js";
-import type { Users } from "../../auth/users/users.js";
-import { Clients } from "./clients.js";
-import { Connection, type Wire } from "./connection.js";
-import { LeftOpens } from "./opens.js";
-import { SteppingAside } from "./stepping-aside.js";
-import { Framer, frameOf } from "./frames.js";
+import { ServerConnection } from "./connection.js";
+import { Clients, DisconnectedOpens, type SmbServer, type Transport } from "./model.js";
+import { frameOf, Framer } from "./wire/frames.js";
 
-/** What the connections of a node share. */
-export interface SmbServer {
-  /** Of the node, as clients see it. */
-  readonly name: string;
-  readonly runtime: Runtime;
-  readonly node: FileNode;
-  readonly users: Pick<Users, "find">;
-  readonly guard: GuessGuard;
-  readonly shares: () => readonly v1.IShareRecord[];
-  /** Refuses clients that do not encrypt. */
-  readonly encrypt: boolean;
-  /** The oldest dialect that is accepted; by default SMB 2.0.2. */
-  readonly minDialect?: number;
-  /** False: SMB2_GLOBAL_CAP_MULTI_CHANNEL is not announced. */
-  readonly multichannel?: boolean;
-  readonly refusals: RefusalLog;
-  readonly guid: Buffer;
-  readonly clients: Clients;
-  readonly leftOpens: LeftOpens;
-  /** The node stops: it takes no new connections, and closes the others gracefully. */
-  draining: boolean;
-  /** An operator has drained the node, so the virtual IP is about to leave it, or has. */
-  readonly isDrained?: () => boolean;
-  /** Told when the graceful close of a connection has begun. */
-  onClosing?: () => void;
-}
-
-/** A client whose machine is gone is noticed after this and a few questions more. */
+/** TCP keepalive probes begin after this much silence. */
 const KEEP_ALIVE_MS = 10_000;
 
-const GOODBYE_MS = 1_000;
+const LINGER_MS = 1_000;
 const COPIED_MAX = 16 * 1024;
 
 /** SMB 2 and 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
-  parts: Omit<SmbServer, "guid" | "clients" | "leftOpens" | "refusals" | "draining">,
-  door: Door,
+  parts: Omit<SmbServer, "guid" | "clients" | "disconnectedOpens" | "refusals" | "draining">,
+  listener: Door,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
   const server: SmbServer = {
     ...parts,
     guid,
     clients: new Clients(),
-    leftOpens: new LeftOpens(),
+    disconnectedOpens: new DisconnectedOpens(),
     refusals: new RefusalLog(parts.runtime),
     draining: false,
   };
-  const links = new Map<Connection, Socket>();
+  const sockets = new Map<ServerConnection, Socket>();
   const closeAll = async () => {
-    door.close();
-    await Promise.all([...links.keys()].map((connection) => connection.closeGracefully()));
+    listener.close();
+    await Promise.all([...sockets.keys()].map((connection) => connection.closeGracefully()));
   };
   const drain = () => {
     server.draining = true;
     return closeAll();
   };
   const start = () =>
-    door.listen((socket) => {
-      if (server.draining || links.size >= limits.smbConnectionsMax) return void socket.destroy();
+    listener.listen((socket) => {
+      if (server.draining || sockets.size >= limits.smbConnectionsMax) return void socket.destroy();
       const connection = serve(server, socket);
-      links.set(connection, socket);
+      sockets.set(connection, socket);
       socket.once("close", () => {
-        links.delete(connection);
+        sockets.delete(connection);
         connection.end();
       });
     });
-  const aside = new SteppingAside(parts.runtime, {
+  const pause = new ListenPause(parts.runtime, {
     shut: closeAll,
     open: async () => (server.draining ? undefined : start()),
   });
   server.onClosing = () => {
-    if (!server.draining && parts.isDrained?.()) aside.begin();
+    if (!server.draining && parts.isDrained?.()) pause.begin();
   };
   return {
     name: "smb",
     start,
-    needsAddress: () => [...links.keys()].some(({ isClosing, isEnded }) => isClosing && !isEnded),
+    needsAddress: () => [...sockets.keys()].some(({ isClosing, isEnded }) => isClosing && !isEnded),
     prepareStop: () => void drain(),
     drain,
     close() {
-      for (const connection of links.keys()) connection.end();
+      for (const connection of sockets.keys()) connection.end();
     },
   };
 }
 
 /** Serves one client until its socket closes. */
-function serve(server: SmbServer, socket: Socket): Connection {
-  const wire: Wire = {
-    here: socket.localAddress ?? "",
+function serve(server: SmbServer, socket: Socket): ServerConnection {
+  const transport: Transport = {
+    localAddress: socket.localAddress ?? "",
     unsent: () => socket.writableLength,
     send(message: readonly Uint8Array[]) {
       const head = frameOf(message);
@@ -116,10 +84,10 @@ function serve(server: SmbServer, socket: Socket): Connection {
     // that meets a closed socket resets the connection, and that discards responses in transit.
     close() {
       socket.end(() => (connection.isClosing ? socket.resume() : socket.destroy()));
-      server.runtime.scheduler.after(GOODBYE_MS, () => socket.destroy());
+      server.runtime.scheduler.after(LINGER_MS, () => socket.destroy());
     },
   };
-  const connection = new Connection(server, wire, socket.remoteAddress ?? "");
+  const connection = new ServerConnection(server, transport, socket.remoteAddress ?? "");
   // A client that sends faster than it is served, or does not read, waits.
   const flow = () => {
     if (connection.isEnded) return;
@@ -128,15 +96,15 @@ function serve(server: SmbServer, socket: Socket): Connection {
     else socket.resume();
   };
   const turns = new Turns<Buffer>(server.runtime.scheduler, flow, (message) => {
-    const before = connection.requests;
+    const before = connection.requestCount;
     void connection.receive(message).then(flow);
-    return connection.requests - before;
+    return connection.requestCount - before;
   });
   const framer = new Framer((message) => turns.take(message));
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEP_ALIVE_MS);
   socket.on("drain", () => {
-    connection.room.next();
+    connection.backpressure.next();
     flow();
   });
   socket.on("error", () => {});
@@ -150,4 +118,49 @@ function serve(server: SmbServer, socket: Socket): Connection {
     flow();
   });
   return connection;
+}
+
+/** With deploy/keepalived.conf the virtual IP leaves within 1.4 s of a failed /readyz. */
+export const ADDRESS_LEAVES_WITHIN_MS = 2_500;
+
+interface Steps {
+  /** Refuses new connections, and closes the others gracefully. */
+  shut(): Promise<void>;
+  open(): Promise<void>;
+}
+
+/**
+ * A client that a drained node has disconnected comes back at once, to the same address. Were it served, it would lose its
+ * requests in flight a moment later, when the virtual IP leaves. So connections are refused until then, and accepted again
+ * afterwards, for clients that know no other address.
+ */
+class ListenPause {
+  private isPaused = false;
+
+  constructor(
+    private readonly runtime: Runtime,
+    private readonly steps: Steps,
+  ) {}
+
+  begin(): void {
+    if (this.isPaused) return;
+    this.isPaused = true;
+    void this.run();
+  }
+
+  private async run(): Promise<void> {
+    await this.steps.shut();
+    while (this.isPaused) {
+      await sleep(this.runtime.scheduler, ADDRESS_LEAVES_WITHIN_MS);
+      try {
+        await this.steps.open();
+        this.isPaused = false;
+      } catch (error) {
+        this.runtime.log.error(
+          { error: (error as Error).message },
+          "SMB cannot listen again after the drain",
+        );
+      }
+    }
+  }
 }

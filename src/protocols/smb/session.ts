@@ -1,38 +1,32 @@
+import { type LoggedIn, sealLogin } from "../../auth/users/logins.js";
+import type { User } from "../../auth/users/users.js";
 import type { FileChannel } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
-import { type LoggedIn, sealLogin } from "../../auth/users/logins.js";
-import type { User } from "../../auth/users/users.js";
-import { onLeaseBreak } from "./breaks.js";
-import type { Client } from "./clients.js";
-import type { Connection } from "./connection.js";
-import { Opens, persistentOf } from "./opens.js";
-import type { Seals } from "./sealing.js";
-import type { Sign } from "./signing.js";
-import type { Tree } from "./trees.js";
+import type { Encryption } from "./crypto/encryption.js";
+import type { Signer } from "./crypto/signing.js";
+import { onLeaseBreak } from "./leases.js";
+import { type Client, type Connection, Opens, persistentOf, type Session, type Tree } from "./model.js";
 
-/** A client's session: who it is, its keys, and what it has open. It has one connection, or several to this node. */
-export class Session {
+/** Ties an SMB session to a session at the file node, and acts on the notices that come from there. */
+export class ServerSession implements Session {
   readonly trees = new Map<number, Tree>();
   readonly opens: Opens;
-  lastTree = 0;
-  /** Null until the logon, like the seals. */
+  lastTreeId = 0;
   user: User | null = null;
-  seals: Seals | null = null;
+  encryption: Encryption | null = null;
   /** The oldest first. */
   private connections: readonly Connection[];
-  /** Each connection has its own key. */
-  private readonly signs = new WeakMap<Connection, Sign>();
-  private firstSign: Sign | null = null;
+  private readonly signers = new WeakMap<Connection, Signer>();
+  private firstSigner: Signer | null = null;
   private closed = false;
-  /** It has taken the place of a previous session. */
-  private hasReturned = false;
+  /** It has named a PreviousSessionId. */
+  private hasReconnected = false;
   private channel: FileChannel | null = null;
-  private patient: Caller | null = null;
+  private openCaller: Caller | null = null;
 
   constructor(
-    /** The one that notices go to: the oldest that lives. */
     public connection: Connection,
     readonly id: bigint,
   ) {
@@ -40,20 +34,18 @@ export class Session {
     this.opens = new Opens(this.client.leases);
   }
 
-  /** How what goes over a connection is signed. One that is about to join uses the key of the first. */
-  signOf(connection: Connection): Sign | null {
-    return this.signs.get(connection) ?? this.firstSign;
+  signerOf(connection: Connection): Signer | null {
+    return this.signers.get(connection) ?? this.firstSigner;
   }
 
-  /** The user has proved on this connection who it is. */
-  join(connection: Connection, sign: Sign): void {
-    this.firstSign ??= sign;
-    this.signs.set(connection, sign);
+  addChannel(connection: Connection, signer: Signer): void {
+    this.firstSigner ??= signer;
+    this.signers.set(connection, signer);
     if (!this.connections.includes(connection)) this.connections = [...this.connections, connection];
     connection.sessions.set(this.id, this);
   }
 
-  get isFull(): boolean {
+  get hasMaxChannels(): boolean {
     return this.connections.length >= limits.smbChannelsMax;
   }
 
@@ -63,32 +55,30 @@ export class Session {
     return client;
   }
 
-  /** Asks the file node. */
   get caller(): Caller {
-    if (this.patient === null) throw new Error("nobody has logged on");
-    return this.patient;
+    if (this.openCaller === null) throw new Error("the session is not authenticated");
+    return this.openCaller;
   }
 
-  /** Opens this user's session at the file node. Rejects with its HoldfastError. */
   async open(user: LoggedIn, workstation: string, previousSessionId: number): Promise<void> {
-    const { server, address, terms } = this.connection;
+    const { server, address, negotiated } = this.connection;
     const login = (resumeToken: Uint8Array) => sealLogin(user, resumeToken);
-    // After its logon a client may name any session of its own.
+    // An authenticated client may name any session of the same user as its previous one.
     const peer = { principal: user.principal, address, protocol: "smb", previousOfPrincipal: true, login };
     this.channel = server.node.connect(peer, ({ notice }) => {
       if (notice) this.onNotice(notice);
     });
-    this.patient = new Caller(this.channel, server.runtime, (error) => {
+    this.openCaller = new Caller(this.channel, server.runtime, (error) => {
       server.runtime.log.info(
         { address, user: user.name, error: error.message },
         "SMB client has to come back",
       );
-      this.hangUp();
+      this.disconnect();
     });
     const open: v1.IOpenSessionRequest = {
-      clientGuid: terms.clientGuid,
+      clientGuid: negotiated.clientGuid,
       clientName: workstation === "" ? address : `${workstation} (${address})`,
-      // It is never resumed: clients open another one, and take up its handles there.
+      // SMB sessions are not resumed: clients open a new one, and reconnect their handles in it.
       timeoutMs: 1,
       protocolVersion: 1,
       sessionId: Number(this.id),
@@ -96,14 +86,14 @@ export class Session {
       oneAddress: true,
       closesOrphans: true,
     };
-    await this.patient.call({ attach: { open } });
-    this.hasReturned = previousSessionId !== 0;
+    await this.openCaller.call({ attach: { open } });
+    this.hasReconnected = previousSessionId !== 0;
     this.user = user;
   }
 
-  /** An echo is all that an idle client sends: the file node learns from it which handles of before are forgotten. */
+  /** An idle client sends only echoes. From them the file node learns that it will not reconnect its remaining handles. */
   noteEcho(): void {
-    if (this.hasReturned) void this.channel?.call({ ping: {} });
+    if (this.hasReconnected) void this.channel?.call({ ping: {} });
   }
 
   private onNotice(notice: v1.INotice): void {
@@ -113,11 +103,10 @@ export class Session {
     // Requests that arrive once the session is frozen could not be answered here.
     if (notice.moveSoon) for (const connection of this.connections) void connection.closeGracefully();
     // The client knows one address: it reconnects there, and reclaims its handles from wherever they have gone.
-    if (notice.moveTo || notice.handleMoved) this.hangUp();
+    if (notice.moveTo || notice.handleMoved) this.disconnect();
   }
 
-  // Another one has taken its place, or its login was revoked: the client is told at its next request. Where the node
-  // cannot serve anybody it has to go elsewhere.
+  // The session was replaced or its login revoked, which the client learns from its next request; or the node cannot serve at all.
   private async closing(): Promise<void> {
     const { server, address } = this.connection;
     if (server.draining) return;
@@ -125,10 +114,10 @@ export class Session {
     const probe = server.node.connect({ principal: this.user?.principal ?? "", address }, () => {});
     const { error } = await probe.call({ ping: {} });
     probe.close();
-    if (error) this.hangUp();
+    if (error) this.disconnect();
   }
 
-  private hangUp(): void {
+  private disconnect(): void {
     for (const connection of this.connections) connection.end();
   }
 
@@ -136,28 +125,26 @@ export class Session {
     for (const open of this.opens) if (persistentOf(open.id).equals(persistent)) this.opens.remove(open);
   }
 
-  /** A connection is gone. The session goes with the last one. */
-  leave(connection: Connection): void {
+  removeChannel(connection: Connection): void {
     const left = this.connections.filter((each) => each !== connection);
     const [oldest] = left;
     if (oldest === undefined) return this.end();
-    // What was asked for on it goes on: the client asks for its answer on another one.
+    // Its requests in flight continue: the client replays them on another channel.
     this.connections = left;
     this.connection = oldest;
   }
 
-  /** The session is over; its connections stay. */
   end(): void {
     this.close();
     for (const connection of this.connections) connection.forget(this);
   }
 
-  // Plain handles close; what outlives a connection waits for its client.
+  // Non-durable handles close; the others wait for a reconnect.
   private close(): void {
     if (this.closed) return;
     this.closed = true;
     for (const open of this.opens) {
-      this.connection.server.leftOpens.keep(open);
+      this.connection.server.disconnectedOpens.keep(open);
       this.opens.remove(open);
     }
     this.channel?.close();

@@ -1,4 +1,5 @@
-import { smbProtocol, type SmbServer } from "../../protocols/smb/server.js";
+import type { SmbServer } from "../../protocols/smb/model.js";
+import { smbProtocol } from "../../protocols/smb/server.js";
 import { GuessGuard } from "../../auth/users/guess-guard.js";
 import { ntHash } from "../../auth/users/passwords.js";
 import type { User } from "../../auth/users/users.js";

@@ -1,6 +1,25 @@
-import { Framer, frameOf } from "../../protocols/smb/frames.js";
-import { Command, Flag } from "../../protocols/smb/header.js";
-import { Status } from "../../protocols/smb/errors.js";
+import { frameOf, Framer } from "../../protocols/smb/wire/frames.js";
+import {
+  type Command,
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_REPLAY_OPERATION,
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
+  SMB2_READ,
+  SMB2_WRITE,
+} from "../../protocols/smb/wire/header.js";
+import {
+  STATUS_DISK_FULL,
+  STATUS_END_OF_FILE,
+  STATUS_FILE_CLOSED,
+  STATUS_FILE_LOCK_CONFLICT,
+  STATUS_FILE_NOT_AVAILABLE,
+  STATUS_LOCK_NOT_GRANTED,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+  STATUS_REQUEST_NOT_ACCEPTED,
+  STATUS_USER_SESSION_DELETED,
+} from "../../protocols/smb/wire/status.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { ByteRange } from "../../client/index.js";
 import type { Prng } from "../sim/prng.js";
@@ -26,9 +45,9 @@ const ACKNOWLEDGE = 1;
 const Lock = { SHARED: 0x11, EXCLUSIVE: 0x12, UNLOCK: 4 } as const;
 const GONE = -1;
 /** The connection is gone, or the session on it: the client comes anew. */
-const OVER: ReadonlySet<number> = new Set([GONE, Status.USER_SESSION_DELETED]);
+const OVER: ReadonlySet<number> = new Set([GONE, STATUS_USER_SESSION_DELETED]);
 /** Besides, the node may be busy with a failover, or somebody has to give something up first. */
-const LATER: ReadonlySet<number> = new Set([...OVER, Status.FILE_NOT_AVAILABLE, Status.REQUEST_NOT_ACCEPTED]);
+const LATER: ReadonlySet<number> = new Set([...OVER, STATUS_FILE_NOT_AVAILABLE, STATUS_REQUEST_NOT_ACCEPTED]);
 
 /**
  * A file that a client of SMB holds for good and caches, as Windows does: when its connection breaks it comes back for its handle at any
@@ -78,14 +97,14 @@ export class SmbFile implements LockedFile, WayIn {
 
   async tryLock({ offset, length }: ByteRange, options?: { exclusive?: boolean }): Promise<boolean> {
     const flags = options?.exclusive === false ? Lock.SHARED : Lock.EXCLUSIVE;
-    const { status } = await this.ask(Command.LOCK, this.lockBody(offset, length, flags));
-    if (status === Status.LOCK_NOT_GRANTED) return false;
+    const { status } = await this.ask(SMB2_LOCK, this.lockBody(offset, length, flags));
+    if (status === STATUS_LOCK_NOT_GRANTED) return false;
     check(status);
     return true;
   }
 
   async unlock({ offset, length }: ByteRange): Promise<void> {
-    check((await this.ask(Command.LOCK, this.lockBody(offset, length, Lock.UNLOCK))).status);
+    check((await this.ask(SMB2_LOCK, this.lockBody(offset, length, Lock.UNLOCK))).status);
   }
 
   /** With a number by which the cluster knows a repeat. */
@@ -100,16 +119,16 @@ export class SmbFile implements LockedFile, WayIn {
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {
-    const { status, body } = await this.ask(Command.READ, (file) =>
+    const { status, body } = await this.ask(SMB2_READ, (file) =>
       fixed(49, { u32_4: length, u64_8: offset, b_16: file }),
     );
-    if (status === Status.END_OF_FILE) return new Uint8Array();
+    if (status === STATUS_END_OF_FILE) return new Uint8Array();
     check(status);
     return body.subarray(16);
   }
 
   async write(offset: number, data: Uint8Array): Promise<void> {
-    const { status } = await this.ask(Command.WRITE, (file) =>
+    const { status } = await this.ask(SMB2_WRITE, (file) =>
       Buffer.concat([fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: file }), data]),
     );
     check(status);
@@ -118,7 +137,7 @@ export class SmbFile implements LockedFile, WayIn {
   async close(): Promise<Record<string, never>> {
     this.closing = true;
     try {
-      check((await this.ask(Command.CLOSE, (file) => fixed(24, { b_8: file }))).status);
+      check((await this.ask(SMB2_CLOSE, (file) => fixed(24, { b_8: file }))).status);
     } catch (error) {
       // It was closed by a request whose answer was lost.
       if (HoldfastError.from(error).code !== ErrorCode.FILE_CLOSED) throw error;
@@ -169,11 +188,11 @@ export class SmbFile implements LockedFile, WayIn {
     if (talker === null) return null;
     const lease = ["RqLs", leaseOf(this.key, EVERYTHING)] as const;
     const contexts = context.list(this.file === null ? this.wish() : this.wishBack(this.file), lease);
-    const flags = this.file === null && this.asked ? Flag.REPLAY : 0;
+    const flags = this.file === null && this.asked ? SMB2_FLAGS_REPLAY_OPERATION : 0;
     this.asked = true;
     const wanted = createBody(this.name, { oplock: LEASE, contexts });
     const askedUs = this.world.sim.nowUs;
-    const answer = await this.answerOf(talker, Command.CREATE, wanted, flags);
+    const answer = await this.answerOf(talker, SMB2_CREATE, wanted, flags);
     if (answer === null) return null;
     if (answer.status !== 0) this.refused(answer.status);
     const { tally } = this.world.sim;
@@ -187,14 +206,14 @@ export class SmbFile implements LockedFile, WayIn {
   private refused(status: number): void {
     const { sim } = this.world;
     const keptUs = KEPT_MS * 1_000 * (1 - CLOCK_SLACK);
-    const isGone = status === Status.OBJECT_NAME_NOT_FOUND && this.file !== null;
+    const isGone = status === STATUS_OBJECT_NAME_NOT_FOUND && this.file !== null;
     if (!isGone) return check(status);
     if (!this.closing && sim.nowUs - this.heardUs < keptUs)
       throw new Violation(
         "persistent handles",
         `an SMB client was away for ${Math.round((sim.nowUs - this.heardUs) / 1000)} ms, and its handle is gone`,
       );
-    check(Status.FILE_CLOSED);
+    check(STATUS_FILE_CLOSED);
   }
 
   private wish() {
@@ -243,7 +262,7 @@ export class SmbFile implements LockedFile, WayIn {
     this.world.sim.tally.situation("SMB client told to give up what it caches");
     if ((body.readUInt32LE(4) & ACKNOWLEDGE) === 0) return;
     const answer = fixed(36, { b_8: body.subarray(8, 24), u32_24: body.readUInt32LE(28) });
-    void talker.one(Command.OPLOCK_BREAK, answer);
+    void talker.one(SMB2_OPLOCK_BREAK, answer);
   }
 
   private drop(): void {
@@ -257,9 +276,9 @@ export class SmbFile implements LockedFile, WayIn {
 
 /** What may come to a client that does nothing wrong. */
 const ERRORS = new Map<number, ErrorCode>([
-  [Status.FILE_LOCK_CONFLICT, ErrorCode.FILE_LOCK_CONFLICT],
-  [Status.FILE_CLOSED, ErrorCode.FILE_CLOSED],
-  [Status.DISK_FULL, ErrorCode.DISK_FULL],
+  [STATUS_FILE_LOCK_CONFLICT, ErrorCode.FILE_LOCK_CONFLICT],
+  [STATUS_FILE_CLOSED, ErrorCode.FILE_CLOSED],
+  [STATUS_DISK_FULL, ErrorCode.DISK_FULL],
 ]);
 
 /** Throws what a program over the client library would get. */

@@ -1,18 +1,32 @@
 import assert from "node:assert/strict";
-import { writeContexts } from "../../protocols/smb/create-contexts.js";
+import { NO_HASH, sessionKeys, updatePreauthHash } from "../../protocols/smb/crypto/keys.js";
+import {
+  AES_GMAC,
+  HMAC_SHA256,
+  type Signer,
+  SIGNING_ALGORITHMS,
+  signMessage,
+  verifySignature,
+} from "../../protocols/smb/crypto/signing.js";
+import { writeContexts } from "../../protocols/smb/wire/create.js";
 import {
   ALL_ONES,
-  Command,
-  Flag,
   HEADER,
   type Header,
-  header,
+  SMB2_CREATE,
+  SMB2_FLAGS_SIGNED,
+  SMB2_NEGOTIATE,
+  SMB2_SESSION_SETUP,
+  SMB2_TREE_CONNECT,
+  Smb2Header,
   writeHeader,
-} from "../../protocols/smb/header.js";
-import { hashOn, NO_HASH, sessionKeys } from "../../protocols/smb/keys.js";
-import { gap, utf16 } from "../../protocols/smb/layout.js";
-import { GMAC, HMAC, isSigned, type Sign, signed, signings } from "../../protocols/smb/signing.js";
-import { Status } from "../../protocols/smb/errors.js";
+} from "../../protocols/smb/wire/header.js";
+import { gap, utf16 } from "../../protocols/smb/wire/layout.js";
+import {
+  STATUS_MORE_PROCESSING_REQUIRED,
+  STATUS_PENDING,
+  STATUS_USER_SESSION_DELETED,
+} from "../../protocols/smb/wire/status.js";
 import { answerChallenge, firstMessage } from "./ntlm-client.js";
 
 export interface Answer {
@@ -25,7 +39,7 @@ export interface Answer {
 
 /** One request as a test writes it: the fixed part by offsets, and what follows. */
 export interface Asked {
-  readonly command: Command;
+  readonly command: number;
   readonly body: Buffer;
   readonly flags?: number;
   readonly credits?: number;
@@ -95,8 +109,8 @@ export class SmbTalker {
   onNotice: (notice: Answer) => void = (notice) => void this.notices.push(notice);
   /** Changes a request before it is signed. */
   garble: (body: Buffer) => Buffer = (body) => body;
-  private sign: Sign | null = null;
-  private signing = GMAC;
+  private sign: Signer | null = null;
+  private signing = AES_GMAC;
   private isSmb2 = false;
   /** Over the negotiation. */
   private hash: Buffer = NO_HASH;
@@ -129,13 +143,13 @@ export class SmbTalker {
   }
 
   /** Sends one request. */
-  async one(command: Command, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
+  async one(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
     const [answer] = await this.ask({ command, body, ...more });
     return answer as Answer;
   }
 
   /** The same, and it has to work. */
-  async must(command: Command, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
+  async must(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
     const answer = await this.one(command, body, more);
     assert.equal(answer.status.toString(16), "0", `command ${command}`);
     return answer;
@@ -146,47 +160,51 @@ export class SmbTalker {
     this.nextId += BigInt(Math.max(1, charge));
     const garbled = this.garble(body);
     const fill = isLast ? 0 : gap(garbled.length);
-    const allFlags = flags | (this.sign === null ? 0 : Flag.SIGNED);
+    const allFlags = flags | (this.sign === null ? 0 : SMB2_FLAGS_SIGNED);
     const head = writeHeader({
-      command,
-      creditCharge: charge,
-      credits,
-      flags: allFlags,
-      messageId: id,
-      next: isLast ? 0 : HEADER + garbled.length + fill,
-      treeId: this.treeId,
-      sessionId: this.sessionId,
+      Command: command,
+      CreditCharge: charge,
+      Credits: credits,
+      Flags: allFlags,
+      MessageId: id,
+      NextCommand: isLast ? 0 : HEADER + garbled.length + fill,
+      TreeId: this.treeId,
+      SessionId: this.sessionId,
     });
     const bytes = Buffer.concat([head, garbled, Buffer.alloc(fill)]);
     this.sent = bytes;
-    if (this.sign !== null) signed([bytes], this.sign, { messageId: id, command, flags: allFlags });
+    if (this.sign !== null)
+      signMessage([bytes], this.sign, { MessageId: id, Command: command, Flags: allFlags });
     return { id, bytes };
   }
 
   receive(message: Buffer): void {
     for (let rest = message; rest.length > 0; ) {
-      const head = header.read(rest);
-      const bytes = head.next === 0 ? rest : rest.subarray(0, head.next);
-      rest = head.next === 0 ? Buffer.alloc(0) : rest.subarray(head.next);
-      const answer = { header: head, status: head.status, body: bytes.subarray(HEADER), message: bytes };
+      const head = Smb2Header.read(rest);
+      const bytes = head.NextCommand === 0 ? rest : rest.subarray(0, head.NextCommand);
+      rest = head.NextCommand === 0 ? Buffer.alloc(0) : rest.subarray(head.NextCommand);
+      const answer = { header: head, status: head.Status, body: bytes.subarray(HEADER), message: bytes };
       // A session that is gone has no key by which that could be signed.
       const isChecked =
         this.sign !== null &&
-        head.command !== Command.SESSION_SETUP &&
-        head.status !== Status.USER_SESSION_DELETED;
-      if (isChecked && head.flags & Flag.SIGNED)
-        assert.ok(isSigned({ header: head, bytes }, this.sign as Sign), `the signature of ${head.messageId}`);
-      if (head.messageId === ALL_ONES) this.onNotice(answer);
-      else if (head.status === Status.PENDING) this.interim.push(answer);
+        head.Command !== SMB2_SESSION_SETUP &&
+        head.Status !== STATUS_USER_SESSION_DELETED;
+      if (isChecked && head.Flags & SMB2_FLAGS_SIGNED)
+        assert.ok(
+          verifySignature({ header: head, bytes }, this.sign as Signer),
+          `the signature of ${head.MessageId}`,
+        );
+      if (head.MessageId === ALL_ONES) this.onNotice(answer);
+      else if (head.Status === STATUS_PENDING) this.interim.push(answer);
       else {
-        this.waiting.get(head.messageId)?.(answer);
-        this.waiting.delete(head.messageId);
+        this.waiting.get(head.MessageId)?.(answer);
+        this.waiting.delete(head.MessageId);
       }
     }
   }
 
   /** Offers one way to sign. */
-  async negotiate(signing = GMAC): Promise<Answer> {
+  async negotiate(signing = AES_GMAC): Promise<Answer> {
     this.signing = signing;
     const contexts = [
       term(1, Buffer.from([1, 0, 32, 0, 1, 0, ...Buffer.alloc(32, 6)])),
@@ -201,19 +219,19 @@ export class SmbTalker {
       u16_32: 2,
     });
     const dialect = Buffer.from([0x11, 3, 0, 0]);
-    const asked = this.one(Command.NEGOTIATE, Buffer.concat([head, dialect, ...contexts]));
+    const asked = this.one(SMB2_NEGOTIATE, Buffer.concat([head, dialect, ...contexts]));
     const { sent } = this;
     const answer = await asked;
-    this.hash = hashOn(hashOn(NO_HASH, [sent]), [answer.message]);
+    this.hash = updatePreauthHash(updatePreauthHash(NO_HASH, [sent]), [answer.message]);
     return answer;
   }
 
   /** Offers SMB 2.0.2 or 2.1 alone. */
   negotiateSmb2(dialect: number): Promise<Answer> {
-    this.signing = HMAC;
+    this.signing = HMAC_SHA256;
     this.isSmb2 = true;
     const head = fixed(36, { u16_2: 1, u16_4: 1, u32_8: 0x7f, b_12: this.guid });
-    return this.one(Command.NEGOTIATE, Buffer.concat([head, Buffer.from([dialect & 0xff, dialect >> 8])]));
+    return this.one(SMB2_NEGOTIATE, Buffer.concat([head, Buffer.from([dialect & 0xff, dialect >> 8])]));
   }
 
   /** Logs on, or makes this one more connection of another one's session; answers the status of the last step. */
@@ -233,28 +251,28 @@ export class SmbTalker {
         u16_14: token.length,
         u64_16: previous,
       });
-      const asked = this.one(Command.SESSION_SETUP, Buffer.concat([head, token]));
-      hash = hashOn(hash, [this.sent]);
+      const asked = this.one(SMB2_SESSION_SETUP, Buffer.concat([head, token]));
+      hash = updatePreauthHash(hash, [this.sent]);
       return asked;
     };
     const challenged = await step(firstMessage());
-    if (challenged.status !== Status.MORE_PROCESSING_REQUIRED) return challenged.status;
-    hash = hashOn(hash, [challenged.message]);
-    this.sessionId = challenged.header.sessionId;
+    if (challenged.status !== STATUS_MORE_PROCESSING_REQUIRED) return challenged.status;
+    hash = updatePreauthHash(hash, [challenged.message]);
+    this.sessionId = challenged.header.SessionId;
     const { message, key } = answerChallenge(challenged.body.subarray(8), user, password);
     const { status } = await step(message);
     const signingKey = this.isSmb2 ? key : sessionKeys(key, hash, 16).signing;
-    if (status === 0) this.sign = signings.get(this.signing)?.(signingKey) ?? null;
+    if (status === 0) this.sign = SIGNING_ALGORITHMS.get(this.signing)?.(signingKey) ?? null;
     return status;
   }
 
   async connectTree(share = "demo"): Promise<Answer> {
     const path = utf16(`\\\\server\\${share}`);
     const answer = await this.one(
-      Command.TREE_CONNECT,
+      SMB2_TREE_CONNECT,
       Buffer.concat([fixed(9, { u16_4: HEADER + 8, u16_6: path.length }), path]),
     );
-    if (answer.status === 0) this.treeId = answer.header.treeId;
+    if (answer.status === 0) this.treeId = answer.header.TreeId;
     return answer;
   }
 
@@ -268,7 +286,7 @@ export class SmbTalker {
 
   /** Opens a file, and makes it where there is none. */
   async create(name: string, more: CreateWish = {}): Promise<Opened> {
-    const answer = await this.one(Command.CREATE, createBody(name, more));
+    const answer = await this.one(SMB2_CREATE, createBody(name, more));
     return { ...answer, file: Buffer.from(answer.body.subarray(64, 80)) };
   }
 }
@@ -315,7 +333,7 @@ export function createBody(name: string, wish: CreateWish = {}): Buffer {
 
 /** What calls get that still wait when the connection ends. */
 const GONE: Answer = {
-  header: header.read(Buffer.alloc(HEADER)),
+  header: Smb2Header.read(Buffer.alloc(HEADER)),
   status: -1,
   body: Buffer.alloc(0),
   message: Buffer.alloc(0),

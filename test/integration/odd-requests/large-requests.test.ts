@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Command } from "../../../src/protocols/smb/header.js";
+import { SMB2_ECHO, SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
 import { SHARED_LOCKS_MAX } from "../../../src/protocols/webdav/locks.js";
 import { v1 } from "../../../src/wire/index.js";
 import { limits } from "../../../src/wire/limits.js";
@@ -12,7 +12,7 @@ import { Rig } from "./rig.js";
 
 const NODE = "n1";
 const FILES = 500;
-const ECHO: Asked = { command: Command.ECHO, body: fixed(4), credits: 8_192 };
+const ECHO: Asked = { command: SMB2_ECHO, body: fixed(4), credits: 8_192 };
 const EVERYBODY = { read: true, write: true, delete: true };
 
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i));
@@ -58,7 +58,7 @@ describe("large requests hold no event loop", function () {
   }
 
   describe("SMB", () => {
-    const REFUSED = { ...ECHO, command: Command.READ };
+    const REFUSED = { ...ECHO, command: SMB2_READ };
 
     harmless("a compound of 8,000 requests, without a login", async () => {
       const talker = await rig.negotiated(NODE);
@@ -78,7 +78,7 @@ describe("large requests hold no event loop", function () {
       const { file } = await talker.create("large");
       await talker.ask(ECHO);
       const read = {
-        command: Command.READ,
+        command: SMB2_READ,
         body: fixed(49, { u32_4: limits.pieceBytesMax, b_16: file }),
         charge: 16,
       };

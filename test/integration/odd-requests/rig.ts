@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { demoPassword, USERS_FILE } from "../../../src/cli/demo-user.js";
 import { localConfig } from "../../../src/cli/local-cluster.js";
-import { Framer, frameOf } from "../../../src/protocols/smb/frames.js";
+import { frameOf, Framer } from "../../../src/protocols/smb/wire/frames.js";
 import { SmbTalker } from "../../../src/testing/smb/talker.js";
 import { type Answer, ask, type Ask } from "../../protocols/webdav/ask.js";
 import { servicePath } from "../../service-user.js";

@@ -1,6 +1,20 @@
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
+import { statusName } from "../../../src/protocols/smb/wire/errors.js";
+import {
+  type Command,
+  SMB2_CHANGE_NOTIFY,
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_REPLAY_OPERATION,
+  SMB2_FLUSH,
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
+  SMB2_QUERY_INFO,
+  SMB2_READ,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
+import { STATUS_INTERNAL_ERROR } from "../../../src/protocols/smb/wire/status.js";
 import {
   type Asked,
   context,
@@ -13,7 +27,6 @@ import * as requests from "../../protocols/smb/requests.js";
 import { type Fuzzer, type Odd, Recent } from "./odd.js";
 import type { Rig } from "./rig.js";
 
-const NAMES = new Map<number, string>(Object.entries(Status).map(([name, status]) => [status, name]));
 const ALL_ACCESS = 0x1f01ff;
 const CONTROLS = [0x900c0, 0x11c017, 0x140078, 0x1401d4, 0x1401fc, 0x144064, 0x1440f2, 0x1480f2];
 
@@ -45,7 +58,7 @@ const create: Maker = (odd, file) => {
     oplock: random.pick([0, 0, 1, 8, 9, 0xff, 0xff]),
     contexts: context.list(...contexts.filter(() => random.chance(0.35))),
   });
-  return asked(Command.CREATE, body);
+  return asked(SMB2_CREATE, body);
 };
 
 const setInfo: Maker = (odd, file) => {
@@ -61,7 +74,7 @@ const setInfo: Maker = (odd, file) => {
     [random.pick([0, 4, 10, 11, 15, 16, 40, 64, 255]), odd.bytes()],
   ]);
   const head = { u8_2: odd.mostly(1, () => random.below(5)), u8_3: infoClass, u32_4: data.length, u16_8: 96 };
-  return asked(Command.SET_INFO, fixed(33, { ...head, b_16: file }), data);
+  return asked(SMB2_SET_INFO, fixed(33, { ...head, b_16: file }), data);
 };
 
 const lock: Maker = (odd, file) => {
@@ -71,7 +84,7 @@ const lock: Maker = (odd, file) => {
     () => raw(24, { u64_2: odd.number(), u64_10: odd.number(), u32_18: flags }),
   );
   const head = fixed(48, { u16_2: elements.length, u32_4: odd.word(), b_8: file }).subarray(0, 24);
-  return asked(Command.LOCK, head, ...elements);
+  return asked(SMB2_LOCK, head, ...elements);
 };
 
 const ioctl: Maker = (odd, file) => {
@@ -90,16 +103,16 @@ const MAKERS: readonly Maker[] = [
   ...[create, create, create, create, create, create, setInfo, setInfo, setInfo, lock, lock, ioctl],
   (_, file) => requests.closeRequest(file),
   (_, file) => requests.closeRequest(file),
-  (_, file) => asked(Command.FLUSH, fixed(24, { b_8: file })),
-  (odd, file) => asked(Command.READ, fixed(49, { u32_4: room(odd), u64_8: odd.number(), b_16: file })),
+  (_, file) => asked(SMB2_FLUSH, fixed(24, { b_8: file })),
+  (odd, file) => asked(SMB2_READ, fixed(49, { u32_4: room(odd), u64_8: odd.number(), b_16: file })),
   (odd, file) => {
     const data = odd.bytes();
     const head = { u16_2: 112, u32_4: data.length, u64_8: odd.position(), b_16: file, u32_44: odd.word() };
-    return asked(Command.WRITE, fixed(49, head), data);
+    return asked(SMB2_WRITE, fixed(49, head), data);
   },
   (odd, file) => {
     const what = { u8_2: odd.random.between(1, 4), u8_3: odd.random.below(64), u32_16: odd.word() };
-    return asked(Command.QUERY_INFO, fixed(41, { ...what, u32_4: room(odd), b_24: file }));
+    return asked(SMB2_QUERY_INFO, fixed(41, { ...what, u32_4: room(odd), b_24: file }));
   },
   (odd, file) => {
     const list = requests.listRequest(
@@ -111,9 +124,9 @@ const MAKERS: readonly Maker[] = [
     list.body.writeUInt32LE(room(odd), 28);
     return list;
   },
-  (odd, file) => asked(Command.CHANGE_NOTIFY, fixed(32, { u32_4: room(odd), b_8: file, u32_24: odd.word() })),
-  (odd, file) => asked(Command.OPLOCK_BREAK, fixed(24, { u8_2: odd.random.below(10), b_8: file })),
-  (odd) => asked(Command.OPLOCK_BREAK, fixed(36, { b_8: odd.guid(), u32_24: odd.random.below(9) })),
+  (odd, file) => asked(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: room(odd), b_8: file, u32_24: odd.word() })),
+  (odd, file) => asked(SMB2_OPLOCK_BREAK, fixed(24, { u8_2: odd.random.below(10), b_8: file })),
+  (odd) => asked(SMB2_OPLOCK_BREAK, fixed(36, { b_8: odd.guid(), u32_24: odd.random.below(9) })),
 ];
 
 export class SmbFuzzer implements Fuzzer {
@@ -132,7 +145,7 @@ export class SmbFuzzer implements Fuzzer {
       const ack = isLease
         ? fixed(36, { b_8: body.subarray(8, 24), u32_24: body.readUInt32LE(28) })
         : fixed(24, { u8_2: body.readUInt8(2), b_8: body.subarray(8, 24) });
-      void talker.one(Command.OPLOCK_BREAK, ack);
+      void talker.one(SMB2_OPLOCK_BREAK, ack);
     };
     this.talker = talker;
   }
@@ -141,7 +154,7 @@ export class SmbFuzzer implements Fuzzer {
     const { random } = odd;
     const make = (file: Buffer): Asked => ({
       ...random.pick(MAKERS)(odd, file),
-      flags: odd.mostly(0, () => Flag.REPLAY),
+      flags: odd.mostly(0, () => SMB2_FLAGS_REPLAY_OPERATION),
     });
     const file = this.files.pick(odd) ?? requests.NO_FILE;
     const first = make(file);
@@ -150,12 +163,12 @@ export class SmbFuzzer implements Fuzzer {
     const answers = (await this.talker?.ask(first, ...more)) ?? [];
     for (const { header, status, body } of answers) {
       // MS-SMB2 3.3.5.2.7 has that status for a request that would wait in the middle of a compound.
-      if (status === Status.INTERNAL_ERROR && header.command !== Command.CHANGE_NOTIFY)
-        return `FAULT ${header.command} of ${[first, ...more].map((each) => `${each.command}:${each.body.toString("hex", 0, 200)}`).join(" ")}`;
-      if (status === 0 && header.command === Command.CREATE)
-        this.files.add(Buffer.from(body.subarray(64, 80)));
+      if (status === STATUS_INTERNAL_ERROR && header.Command !== SMB2_CHANGE_NOTIFY)
+        return `FAULT ${header.Command} of ${[first, ...more].map((each) => `${each.command}:${each.body.toString("hex", 0, 200)}`).join(" ")}`;
+      if (status === 0 && header.Command === SMB2_CREATE) this.files.add(Buffer.from(body.subarray(64, 80)));
     }
-    if (first.command === Command.CLOSE && answers[0]?.status === 0) this.files.drop((each) => each === file);
-    return NAMES.get(answers[0]?.status ?? -1) ?? "closed";
+    if (first.command === SMB2_CLOSE && answers[0]?.status === 0) this.files.drop((each) => each === file);
+    const status = answers[0]?.status ?? -1;
+    return status === -1 ? "closed" : statusName(status).replace("STATUS_", "");
   }
 }

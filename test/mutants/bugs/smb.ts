@@ -5,6 +5,8 @@ export const SMB_BUGS = {
   smbHandleNotPersistent: {
     rule: "A7",
     breaks: "a handle that was to outlive its node is asked for as one that ends with it",
-    patches: [["protocols/smb/create.js", "durable.persistent && keepsHandles", "false"]],
+    patches: [
+      ["protocols/smb/commands/create.js", "durable.persistent && supportsPersistentHandles", "false"],
+    ],
   },
 } as const satisfies Bugs;

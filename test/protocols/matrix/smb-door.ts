@@ -1,7 +1,16 @@
 import { randomBytes } from "node:crypto";
-import { Command, HEADER } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
+import { statusName } from "../../../src/protocols/smb/wire/errors.js";
+import {
+  type Command,
+  HEADER,
+  SMB2_CLOSE,
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
+  SMB2_READ,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { until } from "../../until.js";
 import { context, type CreateWish, fixed, leaseOf, type SmbClient } from "../smb/client.js";
 import type { Door, Hold, Wish } from "./door.js";
@@ -17,8 +26,6 @@ const EXCLUSIVE_NOW = 0x12;
 const WITHIN_MS = 60_000;
 const RENAME = 10;
 const DISPOSITION = 13;
-
-const NAMES = new Map(Object.entries(Status).map(([name, status]) => [status as number, name]));
 
 const HOLDS: Readonly<Record<Hold, CreateWish>> = {
   "reads it": { access: READ },
@@ -39,24 +46,24 @@ class Refused extends Error {}
 export function smbDoor(client: SmbClient): Door {
   const step = async (command: Command, body: Buffer) => {
     const { status, body: answer } = await client.one(command, body);
-    if (status !== 0) throw new Refused(NAMES.get(status) ?? status.toString(16));
+    if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
     return answer;
   };
   const open = async (name: string, wish: CreateWish) => {
     const { status, file } = await client.create(name, { disposition: OPEN, ...wish });
-    if (status !== 0) throw new Refused(NAMES.get(status) ?? status.toString(16));
+    if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
     return file;
   };
-  const close = async (file: Buffer) => void (await step(Command.CLOSE, fixed(24, { b_8: file })));
+  const close = async (file: Buffer) => void (await step(SMB2_CLOSE, fixed(24, { b_8: file })));
   const lock = (file: Buffer) =>
-    step(Command.LOCK, fixed(48, { u16_2: 1, b_8: file, u64_32: 3, u32_40: EXCLUSIVE_NOW }));
+    step(SMB2_LOCK, fixed(48, { u16_2: 1, b_8: file, u64_32: 3, u32_40: EXCLUSIVE_NOW }));
   const set = (file: Buffer, infoClass: number, data: Buffer) => {
     const head = fixed(33, { u8_2: 1, u8_3: infoClass, u32_4: data.length, u16_8: HEADER + 32, b_16: file });
-    return step(Command.SET_INFO, Buffer.concat([head, data]));
+    return step(SMB2_SET_INFO, Buffer.concat([head, data]));
   };
   const write = async (file: Buffer) => {
     const head = fixed(49, { u16_2: HEADER + 48, u32_4: 3, b_16: file });
-    await step(Command.WRITE, Buffer.concat([head, Buffer.from("new")]));
+    await step(SMB2_WRITE, Buffer.concat([head, Buffer.from("new")]));
   };
   /** Writes what it has kept to itself as soon as somebody asks, and agrees to each step. Answers what ends that. */
   const cache = async (name: string) => {
@@ -73,7 +80,7 @@ export function smbDoor(client: SmbClient): Door {
         if (!written) await write(file);
         written = true;
         if (notice.readUInt32LE(4) === ACKNOWLEDGE)
-          await step(Command.OPLOCK_BREAK, fixed(36, { b_8: key, u32_24: notice.readUInt32LE(28) }));
+          await step(SMB2_OPLOCK_BREAK, fixed(36, { b_8: key, u32_24: notice.readUInt32LE(28) }));
       }
     })();
     return async () => {
@@ -87,7 +94,7 @@ export function smbDoor(client: SmbClient): Door {
   > = {
     read: [
       { access: READ },
-      async (file) => (await step(Command.READ, fixed(49, { u32_4: 3, b_16: file }))).toString("latin1", 16),
+      async (file) => (await step(SMB2_READ, fixed(49, { u32_4: 3, b_16: file }))).toString("latin1", 16),
     ],
     write: [{ access: WRITE }, write],
     lock: [{ access: BOTH }, async (file) => void (await lock(file))],

@@ -1,8 +1,27 @@
 import assert from "node:assert/strict";
-import { Framer } from "../../../src/protocols/smb/frames.js";
-import { Command, MalformedMessage } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { MalformedMessage } from "../../../src/protocols/smb/wire/errors.js";
+import { Framer } from "../../../src/protocols/smb/wire/frames.js";
+import {
+  type Command,
+  SMB2_CHANGE_NOTIFY,
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_ECHO,
+  SMB2_FLUSH,
+  SMB2_IOCTL,
+  SMB2_LOCK,
+  SMB2_NEGOTIATE,
+  SMB2_OPLOCK_BREAK,
+  SMB2_QUERY_DIRECTORY,
+  SMB2_QUERY_INFO,
+  SMB2_READ,
+  SMB2_SESSION_SETUP,
+  SMB2_SET_INFO,
+  SMB2_TREE_CONNECT,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
@@ -31,33 +50,33 @@ function requests(file: Buffer, folder: Buffer): readonly (readonly [Command, Bu
     Buffer.from("07000000000000000000000000000000", "hex"),
   ]);
   return [
-    [Command.NEGOTIATE, Buffer.concat([fixed(36, { u16_2: 1, u32_8: 0x7f }), Buffer.from([0, 3, 0, 0])])],
+    [SMB2_NEGOTIATE, Buffer.concat([fixed(36, { u16_2: 1, u32_8: 0x7f }), Buffer.from([0, 3, 0, 0])])],
     [
-      Command.SESSION_SETUP,
+      SMB2_SESSION_SETUP,
       Buffer.concat([fixed(25, { u16_12: 88, u16_14: 40 }), Buffer.from("NTLMSSP\0"), Buffer.alloc(32, 1)]),
     ],
-    [Command.TREE_CONNECT, named(fixed(9, { u16_4: 72, u16_6: 16 }), "\\\\n\\demo")],
-    [Command.CREATE, createBody("other")],
-    [Command.CREATE, createBody("leased", { oplock: 0xff, contexts: lease })],
-    [Command.FLUSH, fixed(24, { b_8: file })],
-    [Command.READ, fixed(49, { u32_4: 100, b_16: file })],
-    [Command.WRITE, Buffer.concat([fixed(49, { u16_2: 112, u32_4: 8, b_16: file }), Buffer.alloc(8)])],
-    [Command.LOCK, fixed(48, { u16_2: 1, b_8: file, u64_24: 5, u64_32: 9, u32_40: 0x12 })],
-    [Command.IOCTL, control(0x000900c0, Buffer.alloc(0))],
-    [Command.IOCTL, control(0x00140204, Buffer.alloc(26))],
-    [Command.ECHO, fixed(4)],
+    [SMB2_TREE_CONNECT, named(fixed(9, { u16_4: 72, u16_6: 16 }), "\\\\n\\demo")],
+    [SMB2_CREATE, createBody("other")],
+    [SMB2_CREATE, createBody("leased", { oplock: 0xff, contexts: lease })],
+    [SMB2_FLUSH, fixed(24, { b_8: file })],
+    [SMB2_READ, fixed(49, { u32_4: 100, b_16: file })],
+    [SMB2_WRITE, Buffer.concat([fixed(49, { u16_2: 112, u32_4: 8, b_16: file }), Buffer.alloc(8)])],
+    [SMB2_LOCK, fixed(48, { u16_2: 1, b_8: file, u64_24: 5, u64_32: 9, u32_40: 0x12 })],
+    [SMB2_IOCTL, control(0x000900c0, Buffer.alloc(0))],
+    [SMB2_IOCTL, control(0x00140204, Buffer.alloc(26))],
+    [SMB2_ECHO, fixed(4)],
     [
-      Command.QUERY_DIRECTORY,
+      SMB2_QUERY_DIRECTORY,
       named(fixed(33, { u8_2: 37, b_8: folder, u16_24: 96, u16_26: 2, u32_28: 4096 }), "*"),
     ],
-    [Command.CHANGE_NOTIFY, fixed(32, { u32_4: 4096, b_8: folder, u32_24: 1 })],
-    [Command.QUERY_INFO, info(1, 18)],
-    [Command.QUERY_INFO, info(2, 5)],
-    [Command.QUERY_INFO, info(3, 0)],
-    [Command.SET_INFO, set(10, rename)],
-    [Command.SET_INFO, set(4, Buffer.alloc(40))],
-    [Command.OPLOCK_BREAK, fixed(36, { b_8: Buffer.alloc(16, 3), u32_24: 1 })],
-    [Command.CLOSE, fixed(24, { b_8: SAME })],
+    [SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4096, b_8: folder, u32_24: 1 })],
+    [SMB2_QUERY_INFO, info(1, 18)],
+    [SMB2_QUERY_INFO, info(2, 5)],
+    [SMB2_QUERY_INFO, info(3, 0)],
+    [SMB2_SET_INFO, set(10, rename)],
+    [SMB2_SET_INFO, set(4, Buffer.alloc(40))],
+    [SMB2_OPLOCK_BREAK, fixed(36, { b_8: Buffer.alloc(16, 3), u32_24: 1 })],
+    [SMB2_CLOSE, fixed(24, { b_8: SAME })],
   ];
 }
 
@@ -72,7 +91,7 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
       ready ??= await prepared(server);
       const { anna, file, folder } = ready;
       const all = requests(file, folder);
-      const [command, body] = all[random.below(all.length)] ?? [Command.ECHO, fixed(4)];
+      const [command, body] = all[random.below(all.length)] ?? [SMB2_ECHO, fixed(4)];
       const bad = broken(body, random);
       let answer: Answer | null = null;
       const interim = anna.interim.length;
@@ -86,7 +105,7 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
     }
     const errors = world.log.lines.filter(({ level }) => level === "error");
     assert.deepEqual(errors.slice(0, 3), []);
-    await witness.must(Command.ECHO, fixed(4));
+    await witness.must(SMB2_ECHO, fixed(4));
     assert.equal((await witness.create("still there")).status, 0);
   });
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { CMAC } from "../../../src/protocols/smb/signing.js";
+import { AES_CMAC } from "../../../src/protocols/smb/crypto/signing.js";
+import { STATUS_NOT_SUPPORTED, STATUS_REQUEST_NOT_ACCEPTED } from "../../../src/protocols/smb/wire/status.js";
 import { PASSWORD, SmbClient } from "./client.js";
 import { ioctlRequest, must, NO_FILE, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -35,12 +35,12 @@ describe("SMB: what is announced works", () => {
     const anna = await client(off);
     const second = new SmbClient(off, anna.guid);
     assert.equal((await second.negotiate()).body.readUInt32LE(24) & MULTI_CHANNEL, 0);
-    assert.equal((await send(anna, queryInterfaces)).status, Status.NOT_SUPPORTED);
-    assert.equal(await second.logon("anna", PASSWORD, 0n, anna), Status.REQUEST_NOT_ACCEPTED);
+    assert.equal((await send(anna, queryInterfaces)).status, STATUS_NOT_SUPPORTED);
+    assert.equal(await second.logon("anna", PASSWORD, 0n, anna), STATUS_REQUEST_NOT_ACCEPTED);
   });
 
   it("a client that offers only unknown signing algorithms gets AES-CMAC", async () => {
     const { body } = await new SmbClient(await new SmbWorld().server()).negotiate(77);
-    assert.equal(body.readUInt16LE(body.length - 2), CMAC);
+    assert.equal(body.readUInt16LE(body.length - 2), AES_CMAC);
   });
 });

@@ -1,6 +1,6 @@
-import { Connection } from "../../../src/protocols/smb/connection.js";
-import { Framer, frameOf } from "../../../src/protocols/smb/frames.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import { ServerConnection } from "../../../src/protocols/smb/connection.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { frameOf, Framer } from "../../../src/protocols/smb/wire/frames.js";
 import type { SimDoor, SimSocket } from "../../../src/testing/cluster-world/sim-socket.js";
 import { SmbTalker } from "../../../src/testing/smb/talker.js";
 
@@ -8,14 +8,14 @@ export * from "../../../src/testing/smb/talker.js";
 
 /** A small SMB client without a socket. */
 export class SmbClient extends SmbTalker {
-  readonly connection: Connection;
+  readonly connection: ServerConnection;
   /** What the server has sent, message by message. */
   readonly messages: Buffer[] = [];
 
   constructor(server: SmbServer, guid?: Buffer, here = "192.0.2.7") {
     super((message) => void this.connection.receive(message), guid);
     const wire = {
-      here,
+      localAddress: here,
       send: (pieces: readonly Uint8Array[]) => {
         const message = Buffer.concat(pieces);
         this.messages.push(message);
@@ -23,7 +23,7 @@ export class SmbClient extends SmbTalker {
       },
       close: () => this.end(),
     };
-    this.connection = new Connection(server, wire, "192.0.2.1");
+    this.connection = new ServerConnection(server, wire, "192.0.2.1");
   }
 }
 

@@ -1,8 +1,23 @@
 import assert from "node:assert/strict";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
-import { CMAC, GMAC } from "../../../src/protocols/smb/signing.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
+import { AES_CMAC, AES_GMAC } from "../../../src/protocols/smb/crypto/signing.js";
+import {
+  SMB2_CHANGE_NOTIFY,
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_SIGNED,
+  SMB2_QUERY_INFO,
+  SMB2_READ,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
+import {
+  STATUS_ACCESS_DENIED,
+  STATUS_FILE_CLOSED,
+  STATUS_LOGON_FAILURE,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+  STATUS_USER_SESSION_DELETED,
+} from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
 import { createBody, fixed, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
@@ -14,14 +29,14 @@ describe("SMB: what clients say and hear", () => {
     assert.equal(status, 0);
     const text = Buffer.from("some text");
     await anna.must(
-      Command.WRITE,
+      SMB2_WRITE,
       Buffer.concat([fixed(49, { u16_2: 112, u32_4: text.length, b_16: file }), text]),
     );
-    const read = await anna.must(Command.READ, fixed(49, { u32_4: 100, b_16: file }));
+    const read = await anna.must(SMB2_READ, fixed(49, { u32_4: 100, b_16: file }));
     assert.equal(read.body.subarray(16).toString(), "some text");
-    await anna.must(Command.CLOSE, fixed(24, { b_8: file }));
-    const again = await anna.one(Command.READ, fixed(49, { u32_4: 100, b_16: file }));
-    assert.equal(again.status, Status.FILE_CLOSED);
+    await anna.must(SMB2_CLOSE, fixed(24, { b_8: file }));
+    const again = await anna.one(SMB2_READ, fixed(49, { u32_4: 100, b_16: file }));
+    assert.equal(again.status, STATUS_FILE_CLOSED);
   });
 
   it("times are kept as exactly as Windows has them, or the next copy would move everything again", async () => {
@@ -31,13 +46,10 @@ describe("SMB: what clients say and hear", () => {
       const basic = Buffer.alloc(40);
       basic.writeBigUInt64LE(written, 16);
       await anna.must(
-        Command.SET_INFO,
+        SMB2_SET_INFO,
         Buffer.concat([fixed(33, { u8_2: 1, u8_3: 4, u32_4: basic.length, u16_8: 96, b_16: file }), basic]),
       );
-      const told = await anna.must(
-        Command.QUERY_INFO,
-        fixed(41, { u8_2: 1, u8_3: 4, u32_4: 40, b_24: file }),
-      );
+      const told = await anna.must(SMB2_QUERY_INFO, fixed(41, { u8_2: 1, u8_3: 4, u32_4: 40, b_24: file }));
       assert.equal(told.body.readBigUInt64LE(8 + 16), written);
     }
   });
@@ -46,13 +58,13 @@ describe("SMB: what clients say and hear", () => {
     const server = await new SmbWorld().server();
     const anna = new SmbClient(server);
     await anna.negotiate();
-    assert.equal(await anna.logon("anna", "wrong"), Status.LOGON_FAILURE);
-    assert.equal(await anna.logon("nobody"), Status.LOGON_FAILURE);
+    assert.equal(await anna.logon("anna", "wrong"), STATUS_LOGON_FAILURE);
+    assert.equal(await anna.logon("nobody"), STATUS_LOGON_FAILURE);
     assert.equal(await anna.logon("anna"), 0);
     const ben = new SmbClient(server);
     await ben.negotiate();
     ben.sessionId = anna.sessionId;
-    assert.equal((await ben.connectTree()).status, Status.USER_SESSION_DELETED);
+    assert.equal((await ben.connectTree()).status, STATUS_USER_SESSION_DELETED);
   });
 
   it("requests of one message hand on the file that the first has opened", async () => {
@@ -60,23 +72,23 @@ describe("SMB: what clients say and hear", () => {
     const same = Buffer.alloc(16, 0xff);
     const related = { flags: 4 };
     const answers = await anna.ask(
-      { command: Command.CREATE, body: createBody("new") },
+      { command: SMB2_CREATE, body: createBody("new") },
       {
-        command: Command.QUERY_INFO,
+        command: SMB2_QUERY_INFO,
         body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: same }),
         ...related,
       },
-      { command: Command.CLOSE, body: fixed(24, { b_8: same }), ...related },
+      { command: SMB2_CLOSE, body: fixed(24, { b_8: same }), ...related },
     );
     assert.deepEqual(
       answers.map(({ status }) => status),
       [0, 0, 0],
     );
     const refused = await anna.ask(
-      { command: Command.CREATE, body: createBody("none", { disposition: 1 }) },
-      { command: Command.CLOSE, body: fixed(24, { b_8: same }), ...related },
+      { command: SMB2_CREATE, body: createBody("none", { disposition: 1 }) },
+      { command: SMB2_CLOSE, body: fixed(24, { b_8: same }), ...related },
     );
-    for (const { status } of refused) assert.equal(status, Status.OBJECT_NAME_NOT_FOUND);
+    for (const { status } of refused) assert.equal(status, STATUS_OBJECT_NAME_NOT_FOUND);
   });
 
   it("who watches a folder hears what was changed in it, by others and at other nodes too", async () => {
@@ -86,7 +98,7 @@ describe("SMB: what clients say and hear", () => {
     const { file: folder } = await anna.create("", { disposition: 1, access: 0x1200a9 });
     const watch = async () => {
       const asked = fixed(32, { u32_4: 4_096, b_8: folder, u32_24: 0xfff });
-      const { status, body } = await anna.one(Command.CHANGE_NOTIFY, asked);
+      const { status, body } = await anna.one(SMB2_CHANGE_NOTIFY, asked);
       assert.equal(status, 0);
       const told: string[] = [];
       for (let at = 8, next = -1; next !== 0; at += next) {
@@ -102,15 +114,15 @@ describe("SMB: what clients say and hear", () => {
       head.writeUInt32LE(name.length, 16);
       const data = Buffer.concat([head, name]);
       const asked = { u8_2: 1, u8_3: 10, u32_4: data.length, u16_8: 96, b_16: file };
-      return ben.must(Command.SET_INFO, Buffer.concat([fixed(33, asked), data]));
+      return ben.must(SMB2_SET_INFO, Buffer.concat([fixed(33, asked), data]));
     };
     const first = watch();
     const { file } = await ben.create("a.txt", { access: 0x13019f });
     assert.deepEqual(await first, ["1 a.txt"]);
     await rename(file, "b.txt");
-    await ben.must(Command.CLOSE, fixed(24, { b_8: file }));
+    await ben.must(SMB2_CLOSE, fixed(24, { b_8: file }));
     const { file: gone } = await ben.create("b.txt", { access: 0x10080, options: 0x1000 });
-    await ben.must(Command.CLOSE, fixed(24, { b_8: gone }));
+    await ben.must(SMB2_CLOSE, fixed(24, { b_8: gone }));
     const rest = await watch();
     assert.deepEqual([...rest.slice(0, 2), rest.at(-1)], ["4 a.txt", "5 b.txt", "2 b.txt"]);
   });
@@ -122,28 +134,28 @@ describe("SMB: what clients say and hear", () => {
     await anna.logon("anna");
     const tree = await anna.connectTree();
     assert.equal(tree.body.readUInt32LE(12), 0x1200a9);
-    assert.equal((await anna.create("new")).status, Status.ACCESS_DENIED);
+    assert.equal((await anna.create("new")).status, STATUS_ACCESS_DENIED);
     assert.equal((await anna.create("", { disposition: 1, access: 0x1200a9 })).status, 0);
     await anna.logon("ben");
-    assert.equal((await anna.connectTree()).status, Status.ACCESS_DENIED);
+    assert.equal((await anna.connectTree()).status, STATUS_ACCESS_DENIED);
   });
 
   it("an answer that takes longer is announced, and that is signed where the same message id may sign twice", async () => {
     const server = await new SmbWorld().server();
     for (const [signing, expected] of [
-      [CMAC, Flag.SIGNED],
-      [GMAC, 0],
+      [AES_CMAC, SMB2_FLAGS_SIGNED],
+      [AES_GMAC, 0],
     ] as const) {
       const anna = new SmbClient(server, Buffer.alloc(16, signing));
       await anna.negotiate(signing);
       assert.equal(await anna.logon(), 0);
       await anna.connectTree();
       const { file } = await anna.create("", { disposition: 1, access: 0x1200a9 });
-      const told = anna.one(Command.CHANGE_NOTIFY, fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 }));
+      const told = anna.one(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 }));
       await quiet();
-      assert.equal((anna.interim[0]?.header.flags ?? 0) & Flag.SIGNED, expected);
+      assert.equal((anna.interim[0]?.header.Flags ?? 0) & SMB2_FLAGS_SIGNED, expected);
       await anna.create(`new-${signing}`);
-      assert.equal((await told).header.flags & Flag.SIGNED, Flag.SIGNED);
+      assert.equal((await told).header.Flags & SMB2_FLAGS_SIGNED, SMB2_FLAGS_SIGNED);
     }
   });
 
@@ -156,7 +168,7 @@ describe("SMB: what clients say and hear", () => {
     const basic = Buffer.alloc(40);
     basic.writeBigUInt64LE(created);
     const head = fixed(33, { u8_2: 1, u8_3: 4, u32_4: basic.length, u16_8: 96, b_16: file });
-    await anna.must(Command.SET_INFO, Buffer.concat([head, basic]));
+    await anna.must(SMB2_SET_INFO, Buffer.concat([head, basic]));
     const seen = await ben.create("letter", { disposition: 1, access: 0x80 });
     assert.equal(seen.body.readBigUInt64LE(8), created);
   });
@@ -169,11 +181,11 @@ describe("SMB: what clients say and hear", () => {
     const basic = Buffer.alloc(40);
     basic.writeUInt32LE(0x26, 32);
     const head = fixed(33, { u8_2: 1, u8_3: 4, u32_4: basic.length, u16_8: 96, b_16: file });
-    await anna.must(Command.SET_INFO, Buffer.concat([head, basic]));
+    await anna.must(SMB2_SET_INFO, Buffer.concat([head, basic]));
     const seen = await ben.create("desktop.ini", { disposition: 1, access: 0x80 });
     assert.equal(seen.body.readUInt32LE(56), 0x26);
     const over = { disposition: 5, access: 0x12019f };
-    assert.equal((await ben.create("desktop.ini", over)).status, Status.ACCESS_DENIED);
+    assert.equal((await ben.create("desktop.ini", over)).status, STATUS_ACCESS_DENIED);
     assert.equal(
       (await ben.create("desktop.ini", { ...over, attributes: 6 })).status,
       0,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { SMB2_SET_INFO } from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_PRIVILEGE_NOT_HELD } from "../../../src/protocols/smb/wire/status.js";
 import { Attribute } from "../../../src/wire/attributes.js";
 import { quiet } from "../../filenode/world.js";
 import { fixed } from "./client.js";
@@ -38,7 +38,7 @@ describe("SMB: create", () => {
       const head = fixed(33, { u8_2: 1, u8_3: 4, u32_4: 40, u16_8: 96, b_16: file });
       const basic = Buffer.alloc(40);
       basic.writeUInt32LE(attributes, 32);
-      await anna.must(Command.SET_INFO, Buffer.concat([head, basic]));
+      await anna.must(SMB2_SET_INFO, Buffer.concat([head, basic]));
       assert.equal(await seen(), attributes);
     }
     await must(anna, writeRequest(file, "more"));
@@ -47,7 +47,7 @@ describe("SMB: create", () => {
 
   it("says that ACCESS_SYSTEM_SECURITY takes a privilege", async () => {
     const anna = await client(server);
-    assert.equal((await anna.create("f", { access: 0x01000001 })).status, Status.PRIVILEGE_NOT_HELD);
+    assert.equal((await anna.create("f", { access: 0x01000001 })).status, STATUS_PRIVILEGE_NOT_HELD);
   });
 
   it("gives an overwritten file its attributes", async () => {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readAuthentication } from "../../../src/auth/ntlm.js";
 import { rc4 } from "../../../src/auth/rc4.js";
-import { cmacUnder } from "../../../src/protocols/smb/cmac.js";
-import { MalformedMessage } from "../../../src/protocols/smb/header.js";
-import { sessionKeys } from "../../../src/protocols/smb/keys.js";
-import { ciphers, Seals } from "../../../src/protocols/smb/sealing.js";
-import { signings } from "../../../src/protocols/smb/signing.js";
+import { cmacUnder } from "../../../src/protocols/smb/crypto/cmac.js";
+import { CIPHERS, Encryption } from "../../../src/protocols/smb/crypto/encryption.js";
+import { sessionKeys } from "../../../src/protocols/smb/crypto/keys.js";
+import { SIGNING_ALGORITHMS } from "../../../src/protocols/smb/crypto/signing.js";
+import { MalformedMessage } from "../../../src/protocols/smb/wire/errors.js";
 import { ntHash } from "../../../src/auth/users/passwords.js";
 import { fieldsOf } from "../../../src/testing/smb/ntlm-client.js";
 
@@ -35,14 +35,14 @@ describe("SMB: signatures and keys have the published values", () => {
   it("keys of SMB 3.0 and of SMB 3.1.1", () => {
     const old = sessionKeys(hex("7CD451825D0450D235424E44BA6E78CC"), null, 16);
     assert.equal(old.signing.toString("hex"), "0b7e9c5cac36c0f6ea9ab275298cedce");
-    assert.equal(old.opening.toString("hex"), "fad27796665b313ebb578f388632b4f7");
-    assert.equal(old.sealing.toString("hex"), "b0f0427f7ceb416d1d9dcc0cd4f99447");
+    assert.equal(old.decryption.toString("hex"), "fad27796665b313ebb578f388632b4f7");
+    assert.equal(old.encryption.toString("hex"), "b0f0427f7ceb416d1d9dcc0cd4f99447");
     const hash = hex(`0DD13628CC3ED218EF9DF9772D436D0887AB9814BFAE63A80AA845F36909DB7928622DDDAD522D97
       51640A459762C5A9D6BB084CBB3CE6BDADEF5D5BCE3C6C01`);
     const now = sessionKeys(hex("270E1BA896585EEB7AF3472D3B4C75A7"), hash, 16);
     assert.equal(now.signing.toString("hex"), "73fe7a9a77bef0bde49c650d8ccb5f76");
-    assert.equal(now.opening.toString("hex"), "629bcbc54422a0f572b97f45989b6073");
-    assert.equal(now.sealing.toString("hex"), "e2af0dcefac68da71a0dfbd0d1350d74");
+    assert.equal(now.decryption.toString("hex"), "629bcbc54422a0f572b97f45989b6073");
+    assert.equal(now.encryption.toString("hex"), "e2af0dcefac68da71a0dfbd0d1350d74");
   });
 
   it("RC4, by which NTLM wraps a key", () => {
@@ -71,9 +71,9 @@ describe("SMB: signatures and keys have the published values", () => {
   });
 
   it("each way to sign takes a message in pieces", () => {
-    const head = { messageId: 7n, command: 9, flags: 1 };
+    const head = { MessageId: 7n, Command: 9, Flags: 1 };
     const message = Buffer.from("a message that is signed whole or in pieces of any size");
-    for (const [name, under] of signings) {
+    for (const [name, under] of SIGNING_ALGORITHMS) {
       const sign = under(Buffer.alloc(16, 7));
       const whole = sign([message], head).toString("hex");
       assert.equal(
@@ -87,17 +87,17 @@ describe("SMB: signatures and keys have the published values", () => {
 
   it("each way to encrypt opens what it has sealed, and nothing that was changed", () => {
     const text = Buffer.from("what is between client and server");
-    for (const cipher of ciphers.values()) {
+    for (const cipher of CIPHERS.values()) {
       const key = Buffer.alloc(cipher.keyBytes, 9);
-      const seals = new Seals(cipher, { sealing: key, opening: key }, 42n);
-      const sealed = Buffer.concat(seals.seal([text.subarray(0, 5), text.subarray(5)]));
-      assert.equal(seals.open(Buffer.from(sealed)).toString(), text.toString());
+      const seals = new Encryption(cipher, { encryption: key, decryption: key }, 42n);
+      const sealed = Buffer.concat(seals.encrypt([text.subarray(0, 5), text.subarray(5)]));
+      assert.equal(seals.decrypt(Buffer.from(sealed)).toString(), text.toString());
       for (const at of [4, 20, 44, 52, sealed.length - 1]) {
         const changed = Buffer.from(sealed);
         changed[at] = (changed[at] ?? 0) ^ 1;
-        assert.throws(() => seals.open(changed), MalformedMessage, `${cipher.name}, byte ${at}`);
+        assert.throws(() => seals.decrypt(changed), MalformedMessage, `${cipher.name}, byte ${at}`);
       }
-      assert.notDeepEqual(Buffer.concat(seals.seal([text])), sealed, "a nonce comes once");
+      assert.notDeepEqual(Buffer.concat(seals.encrypt([text])), sealed, "a nonce comes once");
     }
   });
 });

@@ -1,18 +1,23 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
+import {
+  SMB2_CREATE,
+  SMB2_FLUSH,
+  SMB2_QUERY_INFO,
+  SMB2_READ,
+} from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_FILE_NOT_AVAILABLE } from "../../../src/protocols/smb/wire/status.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { type Asked, createBody, fixed } from "./client.js";
 import { listRequest, OPEN_DIRECTORY, send, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const REQUESTS: Readonly<Record<string, (file: Buffer, root: Buffer) => Asked>> = {
-  open: () => ({ command: Command.CREATE, body: createBody("file", { disposition: 1 }) }),
-  "open by substitute characters": () => ({ command: Command.CREATE, body: createBody("a\uf022b") }),
-  read: (file) => ({ command: Command.READ, body: fixed(49, { u32_4: 4, b_16: file }) }),
+  open: () => ({ command: SMB2_CREATE, body: createBody("file", { disposition: 1 }) }),
+  "open by substitute characters": () => ({ command: SMB2_CREATE, body: createBody("a\uf022b") }),
+  read: (file) => ({ command: SMB2_READ, body: fixed(49, { u32_4: 4, b_16: file }) }),
   write: (file) => writeRequest(file, "more"),
   stat: (file) => ({
-    command: Command.QUERY_INFO,
+    command: SMB2_QUERY_INFO,
     body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: file }),
   }),
   list: (_, root) => listRequest(root, "*"),
@@ -77,7 +82,7 @@ describe("SMB: one descriptor is stale, on a mount that works", () => {
 
   it("a flush fails, since the writes before it may be lost", async () => {
     const ask = await stale("sync");
-    const { status } = await ask((file) => ({ command: Command.FLUSH, body: fixed(24, { b_8: file }) }));
-    assert.equal(status, Status.FILE_NOT_AVAILABLE);
+    const { status } = await ask((file) => ({ command: SMB2_FLUSH, body: fixed(24, { b_8: file }) }));
+    assert.equal(status, STATUS_FILE_NOT_AVAILABLE);
   });
 });

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
-import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/breaks.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
+import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/leases.js";
+import {
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
+  SMB2_READ,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_LOCK_NOT_GRANTED } from "../../../src/protocols/smb/wire/status.js";
 import { context, fixed, leaseOf, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -41,10 +46,10 @@ describe("SMB: a client goes on when its node has died", () => {
     assert.equal(granted.get("RqLs")?.readUInt32LE(16), ALL);
     const text = Buffer.from("chapter 1");
     await anna.must(
-      Command.WRITE,
+      SMB2_WRITE,
       Buffer.concat([fixed(49, { u16_2: 112, u32_4: text.length, b_16: made.file }), text]),
     );
-    await anna.must(Command.LOCK, lockRequest(made.file));
+    await anna.must(SMB2_LOCK, lockRequest(made.file));
 
     world.lose("n1");
     const ben = await client(second, "ben", 2);
@@ -57,18 +62,18 @@ describe("SMB: a client goes on when its node has died", () => {
     assert.equal(resumed.status, 0);
     assert.deepEqual(resumed.file.subarray(0, 8), made.file.subarray(0, 8));
     assert.equal(context.read(resumed.body.subarray(88)).get("RqLs")?.readUInt32LE(16), ALL);
-    const read = await again.must(Command.READ, fixed(49, { u32_4: 100, b_16: resumed.file }));
+    const read = await again.must(SMB2_READ, fixed(49, { u32_4: 100, b_16: resumed.file }));
     assert.equal(read.body.subarray(16).toString(), "chapter 1");
 
     // Somebody else wanted the file meanwhile: the client is told now, and gives up what it caches.
     world.time.advance(AFTER_RECLAIM_MS);
     const [notice] = again.notices;
-    assert.equal(notice?.header.command, Command.OPLOCK_BREAK);
+    assert.equal(notice?.header.Command, SMB2_OPLOCK_BREAK);
     assert.deepEqual(notice?.body.subarray(8, 24), KEY);
     const left = notice?.body.readUInt32LE(28) ?? 0;
-    await again.must(Command.OPLOCK_BREAK, fixed(36, { b_8: KEY, u32_24: left }));
+    await again.must(SMB2_OPLOCK_BREAK, fixed(36, { b_8: KEY, u32_24: left }));
     const opened = await contender;
     assert.equal(opened.status, 0);
-    assert.equal((await ben.one(Command.LOCK, lockRequest(opened.file))).status, Status.LOCK_NOT_GRANTED);
+    assert.equal((await ben.one(SMB2_LOCK, lockRequest(opened.file))).status, STATUS_LOCK_NOT_GRANTED);
   });
 });

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { factsOf } from "../../../src/protocols/smb/facts.js";
+import { fileInformation } from "../../../src/protocols/smb/file-information.js";
 
-const indexNumber = (inode: bigint) => factsOf({ fileId: `${inode.toString(36)}-1a2b3c` }).number;
+const indexNumber = (inode: bigint) =>
+  fileInformation({ fileId: `${inode.toString(36)}-1a2b3c` }).IndexNumber;
 
 describe("SMB: file ids", () => {
   it("are the whole 64-bit inode number, so that neighbours differ", () => {

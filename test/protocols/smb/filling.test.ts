@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { SMB2_CLOSE, SMB2_WRITE } from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_SHARING_VIOLATION } from "../../../src/protocols/smb/wire/status.js";
 import { v1 } from "../../../src/wire/index.js";
 import { TestClient, type TestNode } from "../../filenode/world.js";
 import { fixed, type SmbClient } from "./client.js";
@@ -32,8 +32,8 @@ describe("SMB: a folder is filled", () => {
     assert.equal(made.status, 0, name);
     const text = Buffer.from(name);
     const write = fixed(49, { u16_2: 112, u32_4: text.length, b_16: made.file });
-    const written = await smb.one(Command.WRITE, Buffer.concat([write, text]));
-    const closed = await smb.one(Command.CLOSE, fixed(24, { b_8: made.file }));
+    const written = await smb.one(SMB2_WRITE, Buffer.concat([write, text]));
+    const closed = await smb.one(SMB2_CLOSE, fixed(24, { b_8: made.file }));
     if (written.status !== 0 || closed.status !== 0) return -1;
     return made.body.readUInt32LE(4);
   }
@@ -85,8 +85,8 @@ describe("SMB: a folder is filled", () => {
     const open = await anna.create("d\\mine", { ...PUT, sharing: 0 });
     assert.equal(open.status, 0);
     const ben = await client(second, "ben", 2);
-    assert.equal((await ben.create("d\\mine", PUT)).status, Status.SHARING_VIOLATION);
-    await anna.must(Command.CLOSE, fixed(24, { b_8: open.file }));
+    assert.equal((await ben.create("d\\mine", PUT)).status, STATUS_SHARING_VIOLATION);
+    await anna.must(SMB2_CLOSE, fixed(24, { b_8: open.file }));
     assert.equal((await ben.create("d\\mine", PUT)).status, 0);
   });
 });

@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
-import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/breaks.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import { OTHERS_RETURN_WITHIN_MS } from "../../../src/protocols/smb/returning.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import { OTHERS_RECONNECT_WITHIN_MS } from "../../../src/protocols/smb/commands/create.js";
+import { AFTER_RECLAIM_MS } from "../../../src/protocols/smb/leases.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { SMB2_ECHO } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_FILE_NOT_AVAILABLE,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+} from "../../../src/protocols/smb/wire/status.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
 import { type Asked, fixed } from "./client.js";
@@ -45,7 +48,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
 
   async function echoAfter(ms: number): Promise<void> {
     await pass(ms);
-    await linux.smb.one(Command.ECHO, fixed(4, {}));
+    await linux.smb.one(SMB2_ECHO, fixed(4, {}));
     await quiet();
   }
 
@@ -105,7 +108,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
         await failOver();
         await goesOn();
         assert.equal(await other.send(...asked()), OK);
-        assert.equal(await linux.reclaim(file), Status.OBJECT_NAME_NOT_FOUND.toString(16));
+        assert.equal(await linux.reclaim(file), STATUS_OBJECT_NAME_NOT_FOUND.toString(16));
       });
 
   it("a file that was to go with the handle goes first, and not the one that is renamed over it", async () => {
@@ -194,7 +197,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
     const [own] = await contended();
     world.lose("n1");
     const opening = begin(other.create(other.file("f")));
-    await pass(OTHERS_RETURN_WITHIN_MS - 1_000);
+    await pass(OTHERS_RECONNECT_WITHIN_MS - 1_000);
     assert.equal(opening(), "waits");
     await linux.connect(n2);
     assert.equal(await linux.reclaim(own), OK);
@@ -203,7 +206,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
     linux.smb.connection.end();
     await quiet();
     const refused = begin(other.create(other.file("f")));
-    await pass(OTHERS_RETURN_WITHIN_MS);
-    assert.equal(refused(), Status.FILE_NOT_AVAILABLE.toString(16));
+    await pass(OTHERS_RECONNECT_WITHIN_MS);
+    assert.equal(refused(), STATUS_FILE_NOT_AVAILABLE.toString(16));
   });
 });

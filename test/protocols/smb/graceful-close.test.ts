@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { onceAnswered } from "../../../src/node/health-checks.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { smbProtocol } from "../../../src/protocols/smb/server.js";
-import { ADDRESS_LEAVES_WITHIN_MS } from "../../../src/protocols/smb/stepping-aside.js";
+import { ADDRESS_LEAVES_WITHIN_MS, smbProtocol } from "../../../src/protocols/smb/server.js";
+import { STATUS_NOTIFY_ENUM_DIR } from "../../../src/protocols/smb/wire/status.js";
 import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
 import { quiet } from "../../filenode/world.js";
 import { overSocket, type SmbTalker } from "./client.js";
@@ -87,7 +86,7 @@ describe("SMB: a node that stops gracefully", () => {
     const beganMs = world.time.nowMs;
     await world.until(protocol.drain());
     assert.ok(world.time.nowMs - beganMs < 100);
-    assert.equal((await world.until(watching)).status, Status.NOTIFY_ENUM_DIR);
+    assert.equal((await world.until(watching)).status, STATUS_NOTIFY_ENUM_DIR);
   });
 
   it("closes the connections of a session that is about to move, once they have their responses", async () => {

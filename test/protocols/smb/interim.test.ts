@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
-import { INTERIM_IN_COMPOUND_AFTER_MS } from "../../../src/protocols/smb/connection.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, Flag, partsOf } from "../../../src/protocols/smb/header.js";
+import { INTERIM_IN_COMPOUND_AFTER_MS } from "../../../src/protocols/smb/compound.js";
+import {
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_ASYNC_COMMAND,
+  SMB2_OPLOCK_BREAK,
+  SMB2_QUERY_INFO,
+  SMB2_SET_INFO,
+  splitCompound,
+} from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_PENDING } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
 import { context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
 import { closeRequest, MAY_DELETE, NO_FILE, related, renameRequest } from "./requests.js";
@@ -13,13 +21,11 @@ const leased = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(KEY, 7)])
 /** The messages since the last call, each as the commands that it responds to; "?" marks an interim response. */
 function messagesTo(smb: SmbClient): string[] {
   return smb.messages.splice(0).map((message) =>
-    partsOf(message)
-      .map(({ header }) => `${header.command}${header.status === Status.PENDING ? "?" : ""}`)
+    splitCompound(message)
+      .map(({ header }) => `${header.Command}${header.Status === STATUS_PENDING ? "?" : ""}`)
       .join(" "),
   );
 }
-
-const { CREATE, CLOSE, SET_INFO, QUERY_INFO } = Command;
 
 describe("SMB: interim responses", () => {
   it("never share a message with another response, however slow the commits are", async () => {
@@ -29,20 +35,28 @@ describe("SMB: interim responses", () => {
     world.commitMs = 50;
     const responses = await world.until(
       anna.ask(
-        { command: CREATE, body: createBody("new", leased) },
-        related({ command: QUERY_INFO, body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: NO_FILE }) }),
+        { command: SMB2_CREATE, body: createBody("new", leased) },
+        related({
+          command: SMB2_QUERY_INFO,
+          body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: NO_FILE }),
+        }),
         related(closeRequest(NO_FILE)),
       ),
     );
     assert.deepEqual(
-      responses.map(({ status, header }) => [status, header.flags & Flag.ASYNC]),
+      responses.map(({ status, header }) => [status, header.Flags & SMB2_FLAGS_ASYNC_COMMAND]),
       [
-        [0, Flag.ASYNC],
+        [0, SMB2_FLAGS_ASYNC_COMMAND],
         [0, 0],
-        [0, Flag.ASYNC],
+        [0, SMB2_FLAGS_ASYNC_COMMAND],
       ],
     );
-    assert.deepEqual(messagesTo(anna), [`${CREATE}?`, `${CREATE} ${QUERY_INFO}`, `${CLOSE}?`, `${CLOSE}`]);
+    assert.deepEqual(messagesTo(anna), [
+      `${SMB2_CREATE}?`,
+      `${SMB2_CREATE} ${SMB2_QUERY_INFO}`,
+      `${SMB2_CLOSE}?`,
+      `${SMB2_CLOSE}`,
+    ]);
   });
 
   it("are sent for a CREATE that waits for a lease break at the head of a compound", async () => {
@@ -51,16 +65,19 @@ describe("SMB: interim responses", () => {
     const [anna, ben] = [await client(server), await client(server, "ben", 2)];
     await anna.create("book", leased);
     messagesTo(ben);
-    const compound = ben.ask({ command: CREATE, body: createBody("book") }, related(closeRequest(NO_FILE)));
+    const compound = ben.ask(
+      { command: SMB2_CREATE, body: createBody("book") },
+      related(closeRequest(NO_FILE)),
+    );
     await quiet();
     world.time.advance(20);
-    assert.deepEqual(messagesTo(ben), [`${CREATE}?`]);
-    await anna.must(Command.OPLOCK_BREAK, fixed(36, { b_8: KEY, u32_24: 3 }));
+    assert.deepEqual(messagesTo(ben), [`${SMB2_CREATE}?`]);
+    await anna.must(SMB2_OPLOCK_BREAK, fixed(36, { b_8: KEY, u32_24: 3 }));
     assert.deepEqual(
       (await compound).map(({ status }) => status),
       [0, 0],
     );
-    assert.deepEqual(messagesTo(ben), [`${CREATE} ${CLOSE}`]);
+    assert.deepEqual(messagesTo(ben), [`${SMB2_CREATE} ${SMB2_CLOSE}`]);
   });
 
   it("are sent for another request inside a compound only when it takes very long", async () => {
@@ -75,7 +92,7 @@ describe("SMB: interim responses", () => {
     world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS - 1);
     assert.deepEqual(messagesTo(anna), []);
     world.time.advance(1);
-    assert.deepEqual(messagesTo(anna), [`${SET_INFO}?`]);
+    assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}?`]);
     world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS);
     assert.deepEqual(
       (await compound).map(({ status }) => status),

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
+import {
+  SMB2_CLOSE,
+  SMB2_IOCTL,
+  SMB2_QUERY_INFO,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
+import { STATUS_ACCESS_DENIED } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
 import { context, type CreateWish, fixed, leaseOf, type SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
@@ -17,7 +23,7 @@ async function open(who: SmbClient, wish: CreateWish = {}) {
   assert.equal(status, 0);
   const set = async (infoClass: number, data: Buffer) => {
     const head = fixed(33, { u8_2: 1, u8_3: infoClass, u32_4: data.length, u16_8: 96, b_16: file });
-    return (await who.one(Command.SET_INFO, Buffer.concat([head, data]))).status;
+    return (await who.one(SMB2_SET_INFO, Buffer.concat([head, data]))).status;
   };
   return {
     file,
@@ -26,18 +32,18 @@ async function open(who: SmbClient, wish: CreateWish = {}) {
     cut: () => set(20, fixed(8, { u64_0: 2 })),
     write: () =>
       who.must(
-        Command.WRITE,
+        SMB2_WRITE,
         Buffer.concat([fixed(49, { u16_2: 112, u32_4: 4, b_16: file }), Buffer.from("text")]),
       ),
     copy() {
       const input = fixed(56, { b_0: file, u32_24: 1, u64_40: 10, u32_48: 2 });
       const head = fixed(57, { u32_4: 0x1440f2, b_8: file, u32_24: 120, u32_28: 56, u32_44: 12, u32_48: 1 });
-      return who.must(Command.IOCTL, Buffer.concat([head, input]));
+      return who.must(SMB2_IOCTL, Buffer.concat([head, input]));
     },
-    close: () => who.must(Command.CLOSE, fixed(24, { b_8: file })),
+    close: () => who.must(SMB2_CLOSE, fixed(24, { b_8: file })),
     async time() {
       const { body } = await who.must(
-        Command.QUERY_INFO,
+        SMB2_QUERY_INFO,
         fixed(41, { u8_2: 1, u8_3: 4, u32_4: 40, b_24: file }),
       );
       return body.readBigUInt64LE(8 + 16);
@@ -86,7 +92,7 @@ describe("SMB: a write time that a handle has set", () => {
 
   it("is not frozen without the right to set it", async () => {
     const { mine } = await scene({ access: 3 });
-    assert.equal(await mine.setTime(FREEZE), Status.ACCESS_DENIED);
+    assert.equal(await mine.setTime(FREEZE), STATUS_ACCESS_DENIED);
   });
 
   it("gives way to what other handles do", async () => {

@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, COMPOUND_MAX } from "../../../src/protocols/smb/header.js";
+import { COMPOUND_MAX, SMB2_ECHO, SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_OBJECT_NAME_INVALID,
+  STATUS_OBJECT_PATH_NOT_FOUND,
+} from "../../../src/protocols/smb/wire/status.js";
 import { limits } from "../../../src/wire/limits.js";
 import { type Asked, fixed } from "./client.js";
 import { must, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
-const ECHO: Asked = { command: Command.ECHO, body: fixed(4), credits: 1_000 };
+const ECHO: Asked = { command: SMB2_ECHO, body: fixed(4), credits: 1_000 };
 
 describe("SMB: large messages", () => {
   const ready = async () => {
@@ -30,7 +33,7 @@ describe("SMB: large messages", () => {
     const { file } = await anna.create("f");
     await must(anna, writeRequest(file, "x", limits.pieceBytesMax));
     const read = {
-      command: Command.READ,
+      command: SMB2_READ,
       body: fixed(49, { u32_4: limits.pieceBytesMax, b_16: file }),
       charge: 16,
     };
@@ -42,8 +45,8 @@ describe("SMB: large messages", () => {
     const anna = await ready();
     for (const name of ["d", "\uf022"]) {
       const status = async (depth: number) => (await anna.create(Array(depth).fill(name).join("\\"))).status;
-      assert.equal(await status(limits.pathDepthMax), Status.OBJECT_PATH_NOT_FOUND);
-      assert.equal(await status(limits.pathDepthMax + 1), Status.OBJECT_NAME_INVALID);
+      assert.equal(await status(limits.pathDepthMax), STATUS_OBJECT_PATH_NOT_FOUND);
+      assert.equal(await status(limits.pathDepthMax + 1), STATUS_OBJECT_NAME_INVALID);
     }
   });
 });

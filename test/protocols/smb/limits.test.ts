@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
+import { Backpressure } from "../../../src/protocols/smb/backpressure.js";
+import { SESSIONS_PER_CONNECTION_MAX } from "../../../src/protocols/smb/commands/session-setup.js";
 import { Credits } from "../../../src/protocols/smb/credits.js";
-import { Command, HEADER } from "../../../src/protocols/smb/header.js";
-import { SESSIONS_PER_CONNECTION_MAX } from "../../../src/protocols/smb/logon.js";
-import { Room } from "../../../src/protocols/smb/room.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
+import { HEADER, SMB2_CHANGE_NOTIFY, SMB2_SESSION_SETUP } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_INSUFFICIENT_RESOURCES,
+  STATUS_MORE_PROCESSING_REQUIRED,
+} from "../../../src/protocols/smb/wire/status.js";
 import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
 import { firstMessage } from "../../../src/testing/smb/ntlm-client.js";
 import { limits } from "../../../src/wire/limits.js";
@@ -24,7 +27,7 @@ describe("SMB: limits hold at their edge", () => {
     const session = sessions.get(anna.sessionId) ?? assert.fail();
     for (let id = 1n; sessions.size < SESSIONS_PER_CONNECTION_MAX - 1; id++) sessions.set(id, session);
     assert.equal(await anna.logon(), 0);
-    assert.equal(await anna.logon(), Status.INSUFFICIENT_RESOURCES);
+    assert.equal(await anna.logon(), STATUS_INSUFFICIENT_RESOURCES);
   });
 
   it("sessions of a connection that are not authenticated yet", async () => {
@@ -32,10 +35,10 @@ describe("SMB: limits hold at their edge", () => {
     await stranger.negotiate();
     const token = firstMessage();
     const body = Buffer.concat([fixed(25, { u16_12: HEADER + 24, u16_14: token.length }), token]);
-    const begin = async () => (await stranger.one(Command.SESSION_SETUP, body)).status;
+    const begin = async () => (await stranger.one(SMB2_SESSION_SETUP, body)).status;
     for (let begun = 0; begun < limits.smbSessionsMax; begun++)
-      assert.equal(await begin(), Status.MORE_PROCESSING_REQUIRED);
-    assert.equal(await begin(), Status.INSUFFICIENT_RESOURCES);
+      assert.equal(await begin(), STATUS_MORE_PROCESSING_REQUIRED);
+    assert.equal(await begin(), STATUS_INSUFFICIENT_RESOURCES);
   });
 
   it("connections of a session", async () => {
@@ -51,7 +54,7 @@ describe("SMB: limits hold at their edge", () => {
       assert.equal(status, 0, `connection ${connections + 1}`);
       assert.equal((await next.connectTree()).status, 0);
     }
-    assert.equal((await join()).status, Status.INSUFFICIENT_RESOURCES);
+    assert.equal((await join()).status, STATUS_INSUFFICIENT_RESOURCES);
     assert.equal((await first.create("still.txt")).status, 0, "the session goes on");
     const [, second] = first.connection.client?.connections ?? [];
     second?.end();
@@ -62,17 +65,17 @@ describe("SMB: limits hold at their edge", () => {
     const anna = await client(await new SmbWorld().server());
     for (let trees = 1; trees < limits.smbTreesMax; trees++)
       assert.equal((await anna.connectTree()).status, 0, `share ${trees + 1}`);
-    assert.equal((await anna.connectTree()).status, Status.INSUFFICIENT_RESOURCES);
+    assert.equal((await anna.connectTree()).status, STATUS_INSUFFICIENT_RESOURCES);
   });
 
   it("requests that wait for changes of a folder", async () => {
     const anna = await client(await new SmbWorld().server());
     const { file } = await anna.create("", { disposition: 1, access: 0x1200a9 });
-    const watch = () => anna.one(Command.CHANGE_NOTIFY, fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 }));
+    const watch = () => anna.one(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 }));
     for (let waiting = 0; waiting < limits.smbNotifiesMax; waiting++) void watch();
     await quiet();
     assert.equal(anna.interim.length, limits.smbNotifiesMax);
-    assert.equal((await watch()).status, Status.INSUFFICIENT_RESOURCES);
+    assert.equal((await watch()).status, STATUS_INSUFFICIENT_RESOURCES);
   });
 
   it("requests under way", () => {
@@ -86,11 +89,11 @@ describe("SMB: limits hold at their edge", () => {
 
   it("bytes of answers that the client does not take", async () => {
     let unsent = 0;
-    const room = new Room(() => unsent);
+    const room = new Backpressure(() => unsent);
     const piece = limits.smbBytesUnderWayMax / 4;
     let done = 0;
     const send = () =>
-      room.for(piece, async () => {
+      room.reserve(piece, async () => {
         unsent += piece;
         done += 1;
       });
@@ -111,10 +114,7 @@ describe("SMB: limits hold at their edge", () => {
     const rest = limits.smbBytesUnderWayMax / 32;
     const watch = (bytes: number) => {
       const body = fixed(32, { u32_4: 4_096, b_8: file, u32_24: 1 });
-      return anna.one(
-        Command.CHANGE_NOTIFY,
-        Buffer.concat([body, Buffer.alloc(bytes - HEADER - body.length)]),
-      );
+      return anna.one(SMB2_CHANGE_NOTIFY, Buffer.concat([body, Buffer.alloc(bytes - HEADER - body.length)]));
     };
     for (let i = 0; i < 32; i++) void watch(rest);
     await quiet();

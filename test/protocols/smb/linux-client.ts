@@ -1,7 +1,17 @@
 import assert from "node:assert/strict";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import {
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_RELATED_OPERATIONS,
+  SMB2_FLAGS_REPLAY_OPERATION,
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
+  SMB2_READ,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { quiet } from "../../filenode/world.js";
 import { type Answer, type Asked, context, createBody, fixed, leaseOf, SmbClient } from "./client.js";
 import type { SmbWorld } from "./world.js";
@@ -24,7 +34,7 @@ export interface File {
 }
 
 const setInfo = (file: Buffer, infoClass: number, data: Buffer): Asked => ({
-  command: Command.SET_INFO,
+  command: SMB2_SET_INFO,
   body: Buffer.concat([
     fixed(33, { u8_2: 1, u8_3: infoClass, u32_4: data.length, u16_8: 96, b_16: file }),
     data,
@@ -39,8 +49,11 @@ function naming(to: string, replace: boolean): Buffer {
 }
 
 function compound(create: Buffer, ...then: Asked[]): Asked[] {
-  const related = [...then, requests.close(RELATED)].map((asked) => ({ ...asked, flags: Flag.RELATED }));
-  return [{ command: Command.CREATE, body: create }, ...related];
+  const related = [...then, requests.close(RELATED)].map((asked) => ({
+    ...asked,
+    flags: SMB2_FLAGS_RELATED_OPERATIONS,
+  }));
+  return [{ command: SMB2_CREATE, body: create }, ...related];
 }
 
 const existing = (name: string, access: number, options = 0) =>
@@ -56,21 +69,21 @@ export const requests = {
   link: (from: string, to: string) => compound(existing(from, 0x80), setInfo(RELATED, 11, naming(to, false))),
   renameOpen: (file: Buffer, to: string) => setInfo(file, 10, naming(to, true)),
   truncate: (file: Buffer, size: number) => setInfo(file, 20, Buffer.of(size, 0, 0, 0, 0, 0, 0, 0)),
-  close: (file: Buffer): Asked => ({ command: Command.CLOSE, body: fixed(24, { b_8: file }) }),
-  read: (file: Buffer): Asked => ({ command: Command.READ, body: fixed(49, { u32_4: 100, b_16: file }) }),
+  close: (file: Buffer): Asked => ({ command: SMB2_CLOSE, body: fixed(24, { b_8: file }) }),
+  read: (file: Buffer): Asked => ({ command: SMB2_READ, body: fixed(49, { u32_4: 100, b_16: file }) }),
   write: (file: Buffer, text: string): Asked => ({
-    command: Command.WRITE,
+    command: SMB2_WRITE,
     body: Buffer.concat([fixed(49, { u16_2: 112, u32_4: text.length, b_16: file }), Buffer.from(text)]),
   }),
   lock: (file: Buffer, flags = 0x12): Asked => ({
-    command: Command.LOCK,
+    command: SMB2_LOCK,
     body: fixed(48, { u16_2: 1, b_8: file, u64_32: 10, u32_40: flags }),
   }),
   unlock: (file: Buffer) => requests.lock(file, 4),
 };
 
 export const replayed = (asked: readonly Asked[]): Asked[] =>
-  asked.map((one) => ({ ...one, flags: (one.flags ?? 0) | Flag.REPLAY }));
+  asked.map((one) => ({ ...one, flags: (one.flags ?? 0) | SMB2_FLAGS_REPLAY_OPERATION }));
 
 /** The first status that is no success, in hex. */
 export const outcome = (answers: readonly Answer[]): string =>
@@ -125,7 +138,7 @@ export class LinuxClient {
     const durable = Buffer.concat([Buffer.of(0, 0, 0, 0, this.flags, 0, 0, 0), Buffer.alloc(8), guid]);
     const contexts = context.list(["RqLs", leaseOf(key, RWH)], ["DH2Q", durable]);
     const body = createBody(name, { access: 0x13019f, disposition, options, oplock: LEASE, contexts });
-    return { command: Command.CREATE, body };
+    return { command: SMB2_CREATE, body };
   }
 
   async open(name: string, key?: Buffer): Promise<File> {
@@ -139,7 +152,7 @@ export class LinuxClient {
   reconnect(file: File, name = file.name): Asked {
     const back = Buffer.concat([file.id, file.guid, Buffer.of(this.flags, 0, 0, 0)]);
     const contexts = context.list(["RqLs", leaseOf(file.key, RWH)], ["DH2C", back]);
-    return { command: Command.CREATE, body: createBody(name, { oplock: LEASE, contexts }) };
+    return { command: SMB2_CREATE, body: createBody(name, { oplock: LEASE, contexts }) };
   }
 
   /** Answers the status in hex. */
@@ -154,7 +167,7 @@ export class LinuxClient {
     const { smb } = this;
     smb.onNotice = ({ body }) =>
       void smb.one(
-        Command.OPLOCK_BREAK,
+        SMB2_OPLOCK_BREAK,
         fixed(36, { b_8: body.subarray(8, 24), u32_24: body.readUInt32LE(28) }),
       );
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
+import { SMB2_QUERY_INFO } from "../../../src/protocols/smb/wire/header.js";
+import { STATUS_INVALID_PARAMETER, STATUS_NO_MORE_FILES } from "../../../src/protocols/smb/wire/status.js";
 import { context, fixed, PASSWORD, SmbClient } from "./client.js";
 import { listRequest, must, namesIn, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -36,10 +36,10 @@ describe("SMB: listings and free space", () => {
         contexts: context.list(["DH2C", Buffer.concat([file, CREATE_GUID, PERSISTENT])]),
       });
       assert.equal(back.status, 0);
-      assert.equal((await send(again, listRequest(back.file, ""))).status, Status.INVALID_PARAMETER);
+      assert.equal((await send(again, listRequest(back.file, ""))).status, STATUS_INVALID_PARAMETER);
       const restarted = await must(again, listRequest(back.file, "*.tmp", RESTART_SCANS));
       assert.deepEqual(namesIn(restarted.body), ["1.tmp", "2.tmp"]);
-      assert.equal((await send(again, listRequest(back.file, ""))).status, Status.NO_MORE_FILES);
+      assert.equal((await send(again, listRequest(back.file, ""))).status, STATUS_NO_MORE_FILES);
     });
 
   it("blocks that are reserved for root do not count as free", async () => {
@@ -48,10 +48,7 @@ describe("SMB: listings and free space", () => {
     const { vfs } = world.nodes.get("n1") ?? assert.fail();
     vfs.space = async () => ({ totalBytes: 250 * 4_096, freeBytes: 240 * 4_096, availableBytes: 78 * 4_096 });
     const { file } = await anna.create("", OPEN_DIRECTORY);
-    const { body } = await anna.must(
-      Command.QUERY_INFO,
-      fixed(41, { u8_2: 2, u8_3: 7, u32_4: 32, b_24: file }),
-    );
+    const { body } = await anna.must(SMB2_QUERY_INFO, fixed(41, { u8_2: 2, u8_3: 7, u32_4: 32, b_24: file }));
     assert.deepEqual(
       [8, 16, 24].map((at) => body.readBigUInt64LE(at)),
       [250n, 78n, 78n],

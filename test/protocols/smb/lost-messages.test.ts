@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { persistentOf } from "../../../src/protocols/smb/opens.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import { persistentOf, type SmbServer } from "../../../src/protocols/smb/model.js";
+import {
+  STATUS_INVALID_PARAMETER,
+  STATUS_LOCK_NOT_GRANTED,
+  STATUS_OBJECT_NAME_COLLISION,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+} from "../../../src/protocols/smb/wire/status.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
 import type { Asked } from "./client.js";
@@ -9,8 +13,8 @@ import { Disposition, type File, LinuxClient, replayed, requests } from "./linux
 import { SmbWorld } from "./world.js";
 
 const OK = "0";
-const NOT_FOUND = Status.OBJECT_NAME_NOT_FOUND.toString(16);
-const COLLISION = Status.OBJECT_NAME_COLLISION.toString(16);
+const NOT_FOUND = STATUS_OBJECT_NAME_NOT_FOUND.toString(16);
+const COLLISION = STATUS_OBJECT_NAME_COLLISION.toString(16);
 
 let world: SmbWorld;
 let n1: SmbServer;
@@ -150,7 +154,7 @@ describe("SMB: what a client that is back must not lose or get", () => {
     }
     const [opened] = (await linux.timed(opening)).value;
     const second = Buffer.from(opened?.body.subarray(64, 80) ?? []);
-    assert.equal(await linux.send(requests.lock(second)), Status.LOCK_NOT_GRANTED.toString(16));
+    assert.equal(await linux.send(requests.lock(second)), STATUS_LOCK_NOT_GRANTED.toString(16));
   });
 
   it("keeps a handle that is in nobody's way but another client's, or another user's", async () => {
@@ -213,7 +217,7 @@ describe("SMB: what a client that is back must not lose or get", () => {
       assert.equal(await linux.send(requests.renameOpen(file.id, "sales\\saved.tmp")), OK);
       await comeBack();
       if (kind === "durable")
-        assert.equal(await linux.reclaim(file, "Sales\\other"), Status.INVALID_PARAMETER.toString(16));
+        assert.equal(await linux.reclaim(file, "Sales\\other"), STATUS_INVALID_PARAMETER.toString(16));
       assert.equal(await linux.reclaim(file), OK);
     });
 

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
 import { decodeName, encodeName } from "../../../src/protocols/smb/names.js";
+import { SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_BAD_NETWORK_NAME,
+  STATUS_OBJECT_NAME_COLLISION,
+  STATUS_OBJECT_NAME_INVALID,
+  STATUS_OBJECT_PATH_SYNTAX_BAD,
+} from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { quiet } from "../../filenode/world.js";
 import { fixed, SmbClient } from "./client.js";
@@ -60,7 +65,7 @@ async function shareWith(paths: readonly string[]) {
 async function contentOf(anna: SmbClient, name: string): Promise<string> {
   const { file, status } = await anna.create(name, OPEN);
   assert.equal(status, 0, JSON.stringify(name));
-  const { body } = await anna.must(Command.READ, fixed(49, { u32_4: 1_000, b_16: file }));
+  const { body } = await anna.must(SMB2_READ, fixed(49, { u32_4: 1_000, b_16: file }));
   await must(anna, closeRequest(file));
   return body.toString("utf8", 16);
 }
@@ -111,7 +116,7 @@ describe("SMB: names", () => {
       assert.equal(await contentOf(anna, `${directory}\\a\uf026b`), "Inc./a\\b");
     assert.equal(
       (await anna.create("10\uf02230\\why\uf025", { disposition: 2 })).status,
-      Status.OBJECT_NAME_COLLISION,
+      STATUS_OBJECT_NAME_COLLISION,
     );
     assert.equal((await anna.create("10\uf02230\\new\uf025")).status, 0);
     assert.deepEqual(await stored("10\uf02230"), ["new?", "why\uf025"]);
@@ -135,9 +140,9 @@ describe("SMB: names", () => {
     await must(anna, renameRequest(file, "a/c"));
     assert.deepEqual(await stored("a"), ["c"]);
     for (const name of ["..", "a\\..\\..\\x", "a/../../x"])
-      assert.equal((await anna.create(name)).status, Status.OBJECT_PATH_SYNTAX_BAD);
+      assert.equal((await anna.create(name)).status, STATUS_OBJECT_PATH_SYNTAX_BAD);
     for (const name of ["x:Zone.Identifier", "why?", "a\0"])
-      assert.equal((await anna.create(name)).status, Status.OBJECT_NAME_INVALID);
+      assert.equal((await anna.create(name)).status, STATUS_OBJECT_NAME_INVALID);
   });
 
   it("shares are found in any case and Unicode form", async () => {
@@ -148,6 +153,6 @@ describe("SMB: names", () => {
     await anna.logon();
     for (const name of ["team drive", "BACKUP$", "BU\u0308RO", "b\u00fcro", "STRA\u00dfE", "ipc$"])
       assert.equal((await anna.connectTree(name)).status, 0, name);
-    assert.equal((await anna.connectTree("Buro")).status, Status.BAD_NETWORK_NAME);
+    assert.equal((await anna.connectTree("Buro")).status, STATUS_BAD_NETWORK_NAME);
   });
 });

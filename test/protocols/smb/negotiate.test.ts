@@ -1,8 +1,12 @@
 import assert from "node:assert/strict";
-import { Dialect } from "../../../src/protocols/smb/dialects.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, HEADER } from "../../../src/protocols/smb/header.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { Dialect } from "../../../src/protocols/smb/wire/dialects.js";
+import { HEADER, SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_END_OF_FILE,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NOT_SUPPORTED,
+} from "../../../src/protocols/smb/wire/status.js";
 import { smbSchema } from "../../../src/node/schema/smb.js";
 import { memoryMeter } from "../../../src/testing/memory-runtime.js";
 import { context, fixed, leaseOf, SmbClient } from "./client.js";
@@ -44,9 +48,9 @@ describe("SMB: dialects", () => {
       const smb = await connected(server, dialect);
       assert.equal((await smb.connectTree()).body.readUInt32LE(8), 0, "not continuously available");
       const { file } = await smb.create("file");
-      const read = (length: number) => smb.one(Command.READ, fixed(49, { u32_4: length, b_16: file }));
-      assert.equal((await read(65_536)).status, Status.END_OF_FILE);
-      assert.equal((await read(65_537)).status, Status.INVALID_PARAMETER);
+      const read = (length: number) => smb.one(SMB2_READ, fixed(49, { u32_4: length, b_16: file }));
+      assert.equal((await read(65_536)).status, STATUS_END_OF_FILE);
+      assert.equal((await read(65_537)).status, STATUS_INVALID_PARAMETER);
     }
   });
 
@@ -87,7 +91,7 @@ describe("SMB: dialects", () => {
     for (const settings of [{ minDialect: SMB_3_0 }, { encrypt: true, minDialect: SMB_2_0_2 }])
       assert.equal(
         (await new SmbClient({ ...server, ...settings }).negotiateSmb2(SMB_2_1)).status,
-        Status.NOT_SUPPORTED,
+        STATUS_NOT_SUPPORTED,
       );
     assert.deepEqual(
       warnings(world).map(({ address, reason }) => `${address}: ${reason}`),
@@ -142,8 +146,16 @@ describe("SMB: clients without a login", () => {
     const meter = memoryMeter();
     const smb = new SmbClient({ ...server, runtime: { ...server.runtime, meter } });
     await smb.negotiate();
-    for (let command = 19; command < 60; command++) await smb.one(command as Command, fixed(4));
+    for (let command = 19; command < 60; command++) await smb.one(command, fixed(4));
     assert.equal(meter.counters.size, 2);
-    assert.equal(meter.counter("smb_requests_total", { command: "unknown", status: "c000000d" }), 41);
+    assert.equal(
+      meter.counter("smb_requests_total", {
+        command: "unknown",
+        command_name: "unknown",
+        status: "c000000d",
+        status_name: "STATUS_INVALID_PARAMETER",
+      }),
+      41,
+    );
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
 import { matcher, PATTERN_LENGTH_MAX } from "../../../src/protocols/smb/patterns.js";
+import { STATUS_OBJECT_NAME_INVALID } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { list, listRequest, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -45,6 +45,6 @@ describe("SMB: search patterns", () => {
     assert.deepEqual(await list(anna, "", "<".repeat(PATTERN_LENGTH_MAX)), ["a.txt"]);
     const { file } = await anna.create("", OPEN_DIRECTORY);
     const { status } = await send(anna, listRequest(file, "<".repeat(PATTERN_LENGTH_MAX + 1)));
-    assert.equal(status, Status.OBJECT_NAME_INVALID);
+    assert.equal(status, STATUS_OBJECT_NAME_INVALID);
   });
 });

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
+import {
+  type Command,
+  SMB2_CREATE,
+  SMB2_ECHO,
+  SMB2_FLAGS_RELATED_OPERATIONS,
+} from "../../../src/protocols/smb/wire/header.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { quiet } from "../../filenode/world.js";
 import { broken } from "./broken.js";
@@ -30,7 +35,7 @@ function requestOf(text: string, files: readonly string[]): Asked {
   return {
     command: Number(command) as Command,
     charge: Number(charge),
-    flags: related === "" ? 0 : Flag.RELATED,
+    flags: related === "" ? 0 : SMB2_FLAGS_RELATED_OPERATIONS,
     body: Buffer.from(named, "hex"),
   };
 }
@@ -55,7 +60,7 @@ async function say(
       answers = given;
       for (const [i, { status, body }] of given.entries()) {
         statuses.push(`${asked[i]?.command} ${status.toString(16)}`);
-        if (asked[i]?.command === Command.CREATE && status === 0) files.push(body.toString("hex", 64, 80));
+        if (asked[i]?.command === SMB2_CREATE && status === 0) files.push(body.toString("hex", 64, 80));
       }
     });
     await quiet();
@@ -78,7 +83,7 @@ describe("SMB: what real clients have said", () => {
       const anna = await client(server);
       const statuses = await say(world, anna, conversation, (_, asked) => asked);
       assert.ok(!anna.closed, name);
-      const created = statuses.filter((status) => status === `${Command.CREATE} 0`);
+      const created = statuses.filter((status) => status === `${SMB2_CREATE} 0`);
       assert.ok(created.length > 0, `${name}: ${statuses.join(", ")}`);
       anna.connection.end();
       await quiet();
@@ -106,7 +111,7 @@ describe("SMB: what real clients have said", () => {
       assert.equal(anna.connection.load, 0, `round ${round}: something still runs`);
     }
     assert.deepEqual(world.log.lines.filter(({ level }) => level === "error").slice(0, 3), []);
-    await witness.must(Command.ECHO, fixed(4));
+    await witness.must(SMB2_ECHO, fixed(4));
     assert.equal((await witness.create("still there")).status, 0);
   });
 });

@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
-import { utf16 } from "../../../src/protocols/smb/layout.js";
+import {
+  SMB2_CHANGE_NOTIFY,
+  SMB2_CLOSE,
+  SMB2_FLAGS_RELATED_OPERATIONS,
+  SMB2_IOCTL,
+  SMB2_QUERY_DIRECTORY,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
+import { STATUS_NO_MORE_FILES, STATUS_NO_SUCH_FILE } from "../../../src/protocols/smb/wire/status.js";
 import { type Asked, fixed, type SmbTalker } from "./client.js";
 
 /** The FileId that stands for that of the request before, and for none. */
@@ -9,17 +17,17 @@ export const NO_FILE = Buffer.alloc(16, 0xff);
 export const OPEN_DIRECTORY = { disposition: 1, access: 0x1200a9, options: 1 } as const;
 export const MAY_DELETE = 0x13019f;
 
-export const related = (asked: Asked): Asked => ({ ...asked, flags: Flag.RELATED });
+export const related = (asked: Asked): Asked => ({ ...asked, flags: SMB2_FLAGS_RELATED_OPERATIONS });
 
 export const closeRequest = (file: Buffer): Asked => ({
-  command: Command.CLOSE,
+  command: SMB2_CLOSE,
   body: fixed(24, { b_8: file }),
 });
 
 export function writeRequest(file: Buffer, text: string, offset = 0): Asked {
   const data = Buffer.from(text);
   const head = fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: file });
-  return { command: Command.WRITE, body: Buffer.concat([head, data]) };
+  return { command: SMB2_WRITE, body: Buffer.concat([head, data]) };
 }
 
 export function renameRequest(file: Buffer, target: string): Asked {
@@ -27,7 +35,7 @@ export function renameRequest(file: Buffer, target: string): Asked {
   const info = Buffer.concat([Buffer.alloc(20), name]);
   info.writeUInt32LE(name.length, 16);
   const head = fixed(33, { u8_2: 1, u8_3: 10, u32_4: info.length, u16_8: 96, b_16: file });
-  return { command: Command.SET_INFO, body: Buffer.concat([head, info]) };
+  return { command: SMB2_SET_INFO, body: Buffer.concat([head, info]) };
 }
 
 export function ioctlRequest(code: number, file: Buffer, input: Buffer = Buffer.alloc(0)): Asked {
@@ -39,11 +47,11 @@ export function ioctlRequest(code: number, file: Buffer, input: Buffer = Buffer.
     u32_44: 65_536,
     u32_48: 1,
   });
-  return { command: Command.IOCTL, body: Buffer.concat([head, input]) };
+  return { command: SMB2_IOCTL, body: Buffer.concat([head, input]) };
 }
 
 export const notifyRequest = (directory: Buffer): Asked => ({
-  command: Command.CHANGE_NOTIFY,
+  command: SMB2_CHANGE_NOTIFY,
   body: fixed(32, { u16_2: 1, u32_4: 4_096, b_8: directory, u32_24: 3 }),
 });
 
@@ -58,7 +66,7 @@ export function listRequest(directory: Buffer, pattern: string, flags = 0): Aske
     u16_26: text.length,
     u32_28: 65_536,
   });
-  return { command: Command.QUERY_DIRECTORY, body: Buffer.concat([head, text]) };
+  return { command: SMB2_QUERY_DIRECTORY, body: Buffer.concat([head, text]) };
 }
 
 /** The names in the response to `listRequest` or `notifyRequest`. */
@@ -81,7 +89,7 @@ export async function list(client: SmbTalker, directory: string, pattern = "*"):
   const names: string[] = [];
   for (;;) {
     const page = await send(client, listRequest(file, pattern));
-    if (page.status === Status.NO_MORE_FILES || page.status === Status.NO_SUCH_FILE) break;
+    if (page.status === STATUS_NO_MORE_FILES || page.status === STATUS_NO_SUCH_FILE) break;
     assert.equal(page.status, 0);
     names.push(...namesIn(page.body));
   }

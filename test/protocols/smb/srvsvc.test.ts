@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { SmbError, Status } from "../../../src/protocols/smb/errors.js";
-import { structures, uint32s } from "../../../src/protocols/smb/ndr.js";
-import { PIPES_MAX } from "../../../src/protocols/smb/pipes.js";
-import { callSrvsvc } from "../../../src/protocols/smb/srvsvc.js";
+import { structures, uint32s } from "../../../src/protocols/smb/rpc/ndr.js";
+import { PIPES_MAX } from "../../../src/protocols/smb/rpc/pipe.js";
+import { callSrvsvc } from "../../../src/protocols/smb/rpc/srvsvc.js";
+import { SmbError } from "../../../src/protocols/smb/wire/errors.js";
+import { STATUS_INSUFFICIENT_RESOURCES } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { broken } from "./broken.js";
 import { closeRequest, must } from "./requests.js";
@@ -43,7 +44,7 @@ describe("SMB: the server service", () => {
     await anna.logon("ben");
     await anna.connectTree("IPC$");
     const last = await anna.create("srvsvc");
-    assert.equal((await anna.create("srvsvc")).status, Status.INSUFFICIENT_RESOURCES);
+    assert.equal((await anna.create("srvsvc")).status, STATUS_INSUFFICIENT_RESOURCES);
     await must(anna, closeRequest(last.file));
     assert.equal((await anna.create("srvsvc")).status, 0);
   });

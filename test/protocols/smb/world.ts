@@ -1,8 +1,6 @@
 import type { ShareRight } from "../../../src/filenode/api.js";
 import type { MemoryFaults } from "../../../src/testing/memory/memory-vfs.js";
-import { Clients } from "../../../src/protocols/smb/clients.js";
-import { LeftOpens } from "../../../src/protocols/smb/opens.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import { Clients, DisconnectedOpens, type SmbServer } from "../../../src/protocols/smb/model.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
 import { RefusalLog } from "../../../src/auth/users/refusal-log.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
@@ -21,7 +19,7 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
     encrypt: false,
     guid: Buffer.alloc(16, number),
     clients: new Clients(),
-    leftOpens: new LeftOpens(),
+    disconnectedOpens: new DisconnectedOpens(),
     refusals: new RefusalLog(at.runtime),
     draining: false,
   };

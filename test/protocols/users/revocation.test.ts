@@ -4,9 +4,12 @@ import type { ShareRight } from "../../../src/filenode/api.js";
 import { followUsers } from "../../../src/node/open-users.js";
 import { Revocation } from "../../../src/node/revocation.js";
 import { UsersAdmin } from "../../../src/node/users-admin.js";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command } from "../../../src/protocols/smb/header.js";
-import type { SmbServer } from "../../../src/protocols/smb/server.js";
+import type { SmbServer } from "../../../src/protocols/smb/model.js";
+import { SMB2_READ, SMB2_WRITE } from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_SHARING_VIOLATION,
+  STATUS_USER_SESSION_DELETED,
+} from "../../../src/protocols/smb/wire/status.js";
 import { ntHash } from "../../../src/auth/users/passwords.js";
 import { recordOf } from "../../../src/auth/users/records.js";
 import type { User } from "../../../src/auth/users/users-file.js";
@@ -31,7 +34,7 @@ function persistent(guid: number) {
 }
 
 const write = (smb: SmbClient, file: Buffer) =>
-  smb.one(Command.WRITE, Buffer.concat([fixed(49, { u16_2: 112, u32_4: 1, b_16: file }), Buffer.of(1)]));
+  smb.one(SMB2_WRITE, Buffer.concat([fixed(49, { u16_2: 112, u32_4: 1, b_16: file }), Buffer.of(1)]));
 
 describe("revocation over SMB", () => {
   let world: SmbWorld;
@@ -92,11 +95,11 @@ describe("revocation over SMB", () => {
     it(`ends the session and frees the files of a user who is ${what}, and nobody else's`, async () => {
       const [anna, ben] = [await client(n1, "anna", 1), await client(n1, "ben", 2)];
       const { file } = await anna.create("a.txt", persistent(1));
-      assert.equal((await ben.create("a.txt")).status, Status.SHARING_VIOLATION);
+      assert.equal((await ben.create("a.txt")).status, STATUS_SHARING_VIOLATION);
       await admin.change({ name: "anna", ...change });
       await pass();
-      assert.equal((await write(anna, file)).status, Status.USER_SESSION_DELETED);
-      assert.equal((await anna.connectTree()).status, Status.USER_SESSION_DELETED);
+      assert.equal((await write(anna, file)).status, STATUS_USER_SESSION_DELETED);
+      assert.equal((await anna.connectTree()).status, STATUS_USER_SESSION_DELETED);
       assert.equal((await ben.create("a.txt")).status, 0);
     });
 
@@ -178,7 +181,7 @@ describe("revocation over SMB", () => {
     await pass();
     assert.equal(handles(), 1);
     assert.notEqual((await write(anna, writing.file)).status, 0);
-    await anna.must(Command.READ, fixed(49, { u32_4: 1, b_16: reading.file }));
+    await anna.must(SMB2_READ, fixed(49, { u32_4: 1, b_16: reading.file }));
   });
 
   it("reaches connected sessions below level 4, where no login is on record", async () => {
@@ -197,7 +200,7 @@ describe("revocation over SMB", () => {
     );
     only();
     await pass();
-    assert.equal((await write(anna, file)).status, Status.USER_SESSION_DELETED);
+    assert.equal((await write(anna, file)).status, STATUS_USER_SESSION_DELETED);
     assert.equal(handles(), 0);
   });
 });

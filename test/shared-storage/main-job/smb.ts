@@ -1,7 +1,22 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { Status } from "../../../src/protocols/smb/errors.js";
-import { Command, Flag } from "../../../src/protocols/smb/header.js";
+import {
+  type Command,
+  SMB2_CLOSE,
+  SMB2_CREATE,
+  SMB2_FLAGS_REPLAY_OPERATION,
+  SMB2_LOCK,
+  SMB2_LOGOFF,
+  SMB2_QUERY_INFO,
+  SMB2_READ,
+  SMB2_SET_INFO,
+  SMB2_WRITE,
+} from "../../../src/protocols/smb/wire/header.js";
+import {
+  STATUS_FILE_NOT_AVAILABLE,
+  STATUS_LOCK_NOT_GRANTED,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+} from "../../../src/protocols/smb/wire/status.js";
 import { type Answer, context, createBody, fixed } from "../../../src/testing/smb/talker.js";
 import { PASSWORD } from "../../lab/lab.js";
 import { TcpSmbClient } from "../../lab/smb.js";
@@ -16,7 +31,7 @@ const Lock = { EXCLUSIVE_OR_FAIL: 0x12, UNLOCK: 4 } as const;
 const FILE_STANDARD_INFORMATION = 5;
 const FILE_RENAME_INFORMATION = 10;
 /** What Windows repeats by itself: a create, while another client's handle awaits its reconnect. */
-const TRY_LATER: ReadonlySet<number> = new Set([Status.FILE_NOT_AVAILABLE]);
+const TRY_LATER: ReadonlySet<number> = new Set([STATUS_FILE_NOT_AVAILABLE]);
 
 interface Open {
   /** As the client knows it: a rename changes it with its response. */
@@ -41,7 +56,7 @@ class PersistentSession {
       "DH2Q",
       Buffer.concat([Buffer.alloc(4), PERSISTENT, Buffer.alloc(8), createGuid]),
     ]);
-    const { body } = await this.must(Command.CREATE, () => createBody(name, { access: ACCESS, contexts }));
+    const { body } = await this.must(SMB2_CREATE, () => createBody(name, { access: ACCESS, contexts }));
     const open = { name, createGuid, fileId: Buffer.from(body.subarray(64, 80)), isClosing: false };
     this.opens.add(open);
     return open;
@@ -49,12 +64,12 @@ class PersistentSession {
 
   async write(open: Open, offset: number, data: Buffer): Promise<void> {
     const head = () => fixed(49, { u16_2: 112, u32_4: data.length, u64_8: offset, b_16: open.fileId });
-    await this.must(Command.WRITE, () => Buffer.concat([head(), data]));
+    await this.must(SMB2_WRITE, () => Buffer.concat([head(), data]));
   }
 
   async close(open: Open): Promise<void> {
     open.isClosing = true;
-    const { status } = await this.ask(Command.CLOSE, () => fixed(24, { b_8: open.fileId }));
+    const { status } = await this.ask(SMB2_CLOSE, () => fixed(24, { b_8: open.fileId }));
     // A close whose response was lost has closed it.
     assert.ok(status === 0 || !this.opens.has(open), `CLOSE: 0x${status.toString(16)}`);
     this.opens.delete(open);
@@ -75,7 +90,7 @@ class PersistentSession {
         talker.socket.destroy(),
       );
       if (!talker.closed) return TRY_LATER.has(answer.status) ? null : answer;
-      flags = Flag.REPLAY;
+      flags = SMB2_FLAGS_REPLAY_OPERATION;
       this.route.next();
       return null;
     });
@@ -83,7 +98,7 @@ class PersistentSession {
 
   async end(): Promise<void> {
     for (const open of this.opens) await this.close(open);
-    await this.talker?.one(Command.LOGOFF, fixed(4));
+    await this.talker?.one(SMB2_LOGOFF, fixed(4));
     this.talker?.socket.destroy();
   }
 
@@ -105,7 +120,7 @@ class PersistentSession {
       const contexts = context.list(["DH2C", Buffer.concat([open.fileId, open.createGuid, PERSISTENT])]);
       const { status, file } = await talker.create(open.name, { contexts });
       if (talker.closed || TRY_LATER.has(status)) return false;
-      if (status === Status.OBJECT_NAME_NOT_FOUND && open.isClosing) this.opens.delete(open);
+      if (status === STATUS_OBJECT_NAME_NOT_FOUND && open.isClosing) this.opens.delete(open);
       else assert.equal(status.toString(16), "0", `the handle of ${open.name} is lost`);
       if (status === 0) open.fileId = file;
     }
@@ -132,7 +147,7 @@ export async function smbClient(route: Route, files: Files): Promise<JobClient> 
         u64_32: 1,
         u32_40: flags,
       });
-    return session.ask(Command.LOCK, body);
+    return session.ask(SMB2_LOCK, body);
   };
   return {
     counters: ["range"],
@@ -152,20 +167,20 @@ export async function smbClient(route: Route, files: Files): Promise<JobClient> 
           u16_8: 96,
           b_16: open.fileId,
         });
-      await session.must(Command.SET_INFO, () => Buffer.concat([head(), rename]));
+      await session.must(SMB2_SET_INFO, () => Buffer.concat([head(), rename]));
       open.name = nameOf(files.document);
       await session.close(open);
     },
     async lock() {
       await persistently("LOCK", async () => {
         const { status } = await lock(Lock.EXCLUSIVE_OR_FAIL);
-        if (status === Status.LOCK_NOT_GRANTED) return null;
+        if (status === STATUS_LOCK_NOT_GRANTED) return null;
         assert.equal(status.toString(16), "0", "LOCK");
         return status;
       });
       return {
         async count() {
-          const { body } = await session.must(Command.READ, () =>
+          const { body } = await session.must(SMB2_READ, () =>
             fixed(49, { u32_4: COUNTER_BYTES, b_16: shared.fileId }),
           );
           return Number(body.subarray(16).toString());
@@ -174,7 +189,7 @@ export async function smbClient(route: Route, files: Files): Promise<JobClient> 
         async advance(count, line) {
           const query = () =>
             fixed(41, { u8_2: 1, u8_3: FILE_STANDARD_INFORMATION, u32_4: 24, b_24: shared.fileId });
-          const { body } = await session.must(Command.QUERY_INFO, query);
+          const { body } = await session.must(SMB2_QUERY_INFO, query);
           await session.write(shared, Number(body.readBigUInt64LE(16)), Buffer.from(line));
           await session.write(shared, 0, countText(count));
         },

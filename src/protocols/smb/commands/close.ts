@@ -1,0 +1,30 @@
+import type { v1 } from "../../../wire/index.js";
+import { fileInformation } from "../file-information.js";
+import type { Open } from "../model.js";
+import type { Body, Request } from "../request.js";
+import { CloseRequest, CloseResponse, SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB } from "../wire/messages.js";
+
+/** SMB2_CLOSE (MS-SMB2 3.3.5.10). */
+export async function close(request: Request): Promise<Body> {
+  const { Flags, FileId } = CloseRequest.read(request.body);
+  const open = request.open(FileId);
+  await open.listed;
+  const wantsAttributes = (Flags & SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB) !== 0;
+  const info = await closeOpen(request, open, !wantsAttributes);
+  return CloseResponse.write(wantsAttributes && info !== null ? { Flags, ...fileInformation(info) } : {});
+}
+
+/** Some of them may be closed already. */
+export async function closeAll(request: Request, opens: readonly Open[]): Promise<void> {
+  await Promise.allSettled(opens.map((open) => closeOpen(request, open)));
+}
+
+/** Returns the file's metadata at the close, if it is known. */
+async function closeOpen({ session }: Request, open: Open, briefly = false): Promise<v1.IFileInfo | null> {
+  session.opens.remove(open);
+  if (open.pipe !== null || open.gone !== null) return null;
+  // LastWriteTime is restored through the handle.
+  if (open.stickyWriteTime !== null) await open.stickyWriteTime.settled();
+  const response = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });
+  return response.close?.info ?? null;
+}

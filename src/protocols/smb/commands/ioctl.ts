@@ -1,0 +1,111 @@
+import { limits } from "../../../wire/limits.js";
+import { fileInformation, volumeIdOf } from "../file-information.js";
+import { copyChunk, requestResumeKey } from "../fsctl/copy-chunk.js";
+import { queryNetworkInterfaceInfo } from "../fsctl/network-interface.js";
+import type { Body, Request } from "../request.js";
+import { FILE_READ_DATA, FILE_WRITE_DATA } from "../wire/create.js";
+import { SmbError } from "../wire/errors.js";
+import {
+  FILE_OBJECTID_BUFFER,
+  FSCTL_CREATE_OR_GET_OBJECT_ID,
+  FSCTL_DFS_GET_REFERRALS,
+  FSCTL_DFS_GET_REFERRALS_EX,
+  FSCTL_LMR_REQUEST_RESILIENCY,
+  FSCTL_PIPE_TRANSCEIVE,
+  FSCTL_QUERY_NETWORK_INTERFACE_INFO,
+  FSCTL_SRV_COPYCHUNK,
+  FSCTL_SRV_COPYCHUNK_WRITE,
+  FSCTL_SRV_ENUMERATE_SNAPSHOTS,
+  FSCTL_SRV_REQUEST_RESUME_KEY,
+  FSCTL_VALIDATE_NEGOTIATE_INFO,
+  SRV_SNAPSHOT_ARRAY,
+} from "../wire/fsctl.js";
+import { ALL_ONES, HEADER } from "../wire/header.js";
+import { part } from "../wire/layout.js";
+import { IoctlRequest, IoctlResponse, SMB2_0_IOCTL_IS_FSCTL } from "../wire/messages.js";
+import {
+  STATUS_FS_DRIVER_REQUIRED,
+  STATUS_INVALID_DEVICE_REQUEST,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NOT_SUPPORTED,
+} from "../wire/status.js";
+import { validateNegotiateInfo } from "./negotiate.js";
+import { readPipe } from "./read.js";
+
+/** Returns the output buffer. */
+type Control = (
+  request: Request,
+  fileId: Buffer,
+  input: Buffer,
+  maxOutput: number,
+) => Promise<Buffer> | Buffer;
+
+const failWith =
+  (status: number): Control =>
+  () => {
+    throw new SmbError(status);
+  };
+
+const CONTROLS = new Map<number, Control>([
+  [FSCTL_SRV_ENUMERATE_SNAPSHOTS, enumerateSnapshots],
+  // MS-SMB2 3.3.5.15.2: the status of a server without DFS.
+  [FSCTL_DFS_GET_REFERRALS, failWith(STATUS_FS_DRIVER_REQUIRED)],
+  [FSCTL_DFS_GET_REFERRALS_EX, failWith(STATUS_FS_DRIVER_REQUIRED)],
+  [FSCTL_PIPE_TRANSCEIVE, pipeTransceive],
+  [FSCTL_SRV_REQUEST_RESUME_KEY, requestResumeKey],
+  [FSCTL_SRV_COPYCHUNK, copyChunk(FILE_READ_DATA | FILE_WRITE_DATA)],
+  [FSCTL_SRV_COPYCHUNK_WRITE, copyChunk(FILE_WRITE_DATA)],
+  [FSCTL_LMR_REQUEST_RESILIENCY, failWith(STATUS_NOT_SUPPORTED)],
+  [FSCTL_QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaceInfo],
+  [FSCTL_VALIDATE_NEGOTIATE_INFO, (request, _, input) => validateNegotiateInfo(request, input)],
+  [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
+]);
+
+/** SMB2_IOCTL (MS-SMB2 3.3.5.15). */
+export async function ioctl(request: Request): Promise<Body> {
+  const { CtlCode, FileId, InputOffset, InputCount, MaxOutputResponse, Flags } = IoctlRequest.read(
+    request.body,
+  );
+  request.verifyCreditCharge(Math.max(InputCount, MaxOutputResponse));
+  const input = part(request.message, InputOffset, InputCount);
+  if (Flags !== SMB2_0_IOCTL_IS_FSCTL) throw new SmbError(STATUS_NOT_SUPPORTED);
+  const control = CONTROLS.get(CtlCode);
+  if (control === undefined) {
+    // Some codes come without a file.
+    if (FileId.readBigUInt64LE() !== ALL_ONES) request.open(FileId);
+    throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
+  }
+  const output = await control(request, FileId, input, Math.min(MaxOutputResponse, limits.chunkBytesMax));
+  const at = HEADER + IoctlResponse.length;
+  return [
+    IoctlResponse.write({ CtlCode, FileId, InputOffset: at, OutputOffset: at, OutputCount: output.length }),
+    output,
+  ];
+}
+
+const SNAPSHOTS_OUTPUT_MIN = 16;
+
+/** MS-SMB2 3.3.5.15.1. There are no previous versions. */
+function enumerateSnapshots(request: Request, fileId: Buffer, _: Buffer, maxOutput: number): Buffer {
+  request.file(fileId);
+  if (maxOutput < SNAPSHOTS_OUTPUT_MIN) throw new SmbError(STATUS_INVALID_PARAMETER);
+  return SRV_SNAPSHOT_ARRAY.write({});
+}
+
+/** MS-SMB2 3.3.5.15.3 */
+function pipeTransceive(request: Request, fileId: Buffer, input: Buffer, maxOutput: number): Buffer {
+  const { pipe } = request.open(fileId);
+  if (pipe === null) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
+  pipe.write(input);
+  return readPipe(request, pipe, maxOutput);
+}
+
+/** The object id is derived from the inode, so nothing is stored. */
+async function createOrGetObjectId(request: Request, fileId: Buffer): Promise<Buffer> {
+  const open = request.file(fileId);
+  const { stat } = await request.call({ stat: { handle: open.handle, modifying: true } });
+  return FILE_OBJECTID_BUFFER.write({
+    ObjectIdLow: fileInformation(stat?.info).IndexNumber,
+    ObjectIdHigh: volumeIdOf(open.tree.share?.name ?? ""),
+  });
+}

@@ -1,0 +1,304 @@
+import type { v1 } from "../../../wire/index.js";
+import { limits } from "../../../wire/limits.js";
+import { CLUSTER_BYTES, fileInformation, type FileInformation, volumeIdOf } from "../file-information.js";
+import type { Open } from "../model.js";
+import { wirePath } from "../names.js";
+import type { Body, Request } from "../request.js";
+import { uint32s } from "../rpc/ndr.js";
+import { FILE_ALL_ACCESS } from "../wire/create.js";
+import { SmbError } from "../wire/errors.js";
+import {
+  byClass,
+  FILE_ACCESS_INFORMATION,
+  FILE_ALIGNMENT_INFORMATION,
+  FILE_ATTRIBUTE_TAG_INFORMATION,
+  FILE_BASIC_INFORMATION,
+  FILE_CASE_PRESERVED_NAMES,
+  FILE_CASE_SENSITIVE_SEARCH,
+  FILE_COMPRESSION_INFORMATION,
+  FILE_DEVICE_DISK,
+  FILE_DEVICE_IS_MOUNTED,
+  FILE_EA_INFORMATION,
+  FILE_FS_ATTRIBUTE_INFORMATION,
+  FILE_FS_CONTROL_INFORMATION,
+  FILE_FS_DEVICE_INFORMATION,
+  FILE_FS_FULL_SIZE_INFORMATION,
+  FILE_FS_OBJECTID_INFORMATION,
+  FILE_FS_SECTOR_SIZE_INFORMATION,
+  FILE_FS_SIZE_INFORMATION,
+  FILE_FS_VOLUME_INFORMATION,
+  FILE_ID_INFORMATION,
+  FILE_INTERNAL_INFORMATION,
+  FILE_MODE_INFORMATION,
+  FILE_NAME_INFORMATION,
+  FILE_NETWORK_OPEN_INFORMATION,
+  FILE_POSITION_INFORMATION,
+  FILE_STANDARD_INFORMATION,
+  FILE_STREAM_INFORMATION,
+  FILE_SUPPORTS_HARD_LINKS,
+  FILE_UNICODE_ON_DISK,
+  FileInformationClass,
+  FsInformationClass,
+  SSINFO_FLAGS_ALIGNED_DEVICE,
+  SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE,
+} from "../wire/fscc.js";
+import { ALL_ONES } from "../wire/header.js";
+import { utf16 } from "../wire/layout.js";
+import {
+  DACL_SECURITY_INFORMATION,
+  GROUP_SECURITY_INFORMATION,
+  outputResponse,
+  OWNER_SECURITY_INFORMATION,
+  QueryInfoRequest,
+  SMB2_0_INFO_FILE,
+  SMB2_0_INFO_FILESYSTEM,
+  SMB2_0_INFO_SECURITY,
+} from "../wire/messages.js";
+import {
+  STATUS_BUFFER_OVERFLOW,
+  STATUS_BUFFER_TOO_SMALL,
+  STATUS_INFO_LENGTH_MISMATCH,
+  STATUS_INVALID_INFO_CLASS,
+  STATUS_NO_EAS_ON_FILE,
+  STATUS_NOT_SUPPORTED,
+} from "../wire/status.js";
+
+interface Output {
+  readonly data: Buffer;
+  /** The OutputBufferLength from which `data` is truncated instead of rejected; by default its length. */
+  readonly minLength?: number;
+}
+
+/** SMB2_QUERY_INFO (MS-SMB2 3.3.5.20). */
+export async function queryInfo(request: Request): Promise<Body> {
+  const { InfoType, FileInfoClass, OutputBufferLength, AdditionalInformation, FileId } =
+    QueryInfoRequest.read(request.body);
+  request.verifyCreditCharge(OutputBufferLength);
+  const open = request.open(FileId);
+  const maxOutput = Math.min(OutputBufferLength, limits.chunkBytesMax);
+  if (InfoType === SMB2_0_INFO_SECURITY) return querySecurity(AdditionalInformation, maxOutput);
+  if (InfoType !== SMB2_0_INFO_FILE && InfoType !== SMB2_0_INFO_FILESYSTEM)
+    throw new SmbError(STATUS_NOT_SUPPORTED);
+  const query = InfoType === SMB2_0_INFO_FILE ? queryFile : queryFileSystem;
+  const { data, minLength = data.length } = await query(request, open, FileInfoClass);
+  if (maxOutput < minLength) throw new SmbError(STATUS_INFO_LENGTH_MISMATCH);
+  if (maxOutput < data.length) request.status = STATUS_BUFFER_OVERFLOW;
+  return outputResponse(data.subarray(0, maxOutput));
+}
+
+/** MS-SMB2 3.3.5.20.1 */
+async function queryFile(request: Request, open: Open, infoClass: number): Promise<Output> {
+  const query = FILE_QUERIES.get(infoClass) ?? STATUS_INVALID_INFO_CLASS;
+  if (typeof query === "number") throw new SmbError(query);
+  const info =
+    open.pipe === null ? ((await request.call({ stat: { handle: open.handle } })).stat?.info ?? {}) : {};
+  return query({ file: fileInformation(info), info, open });
+}
+
+interface Queried {
+  readonly file: FileInformation;
+  readonly info: v1.IFileInfo;
+  readonly open: Open;
+}
+
+/** A number is the status with which a class fails. */
+const FILE_QUERIES = byClass<keyof typeof FileInformationClass, number | ((queried: Queried) => Output)>(
+  FileInformationClass,
+  {
+    FileBasicInformation: ({ file }) => ({ data: FILE_BASIC_INFORMATION.write(file) }),
+    FileStandardInformation: (queried) => ({ data: standardInformation(queried) }),
+    FileInternalInformation: ({ file }) => ({ data: FILE_INTERNAL_INFORMATION.write(file) }),
+    FileEaInformation: () => ({ data: FILE_EA_INFORMATION.write({}) }),
+    FileAccessInformation: ({ open }) => ({ data: accessInformation(open) }),
+    FilePositionInformation: ({ open }) => ({ data: positionInformation(open) }),
+    FileModeInformation: () => ({ data: FILE_MODE_INFORMATION.write({}) }),
+    FileAlignmentInformation: () => ({ data: FILE_ALIGNMENT_INFORMATION.write({}) }),
+    FileAllInformation: (queried) => ({ data: allInformation(queried), minLength: 104 }),
+    FileStreamInformation: (queried) => ({ data: streamInformation(queried) }),
+    FileCompressionInformation: ({ file }) => ({
+      data: FILE_COMPRESSION_INFORMATION.write({ CompressedFileSize: file.EndOfFile }),
+    }),
+    FileNetworkOpenInformation: ({ file }) => ({ data: FILE_NETWORK_OPEN_INFORMATION.write(file) }),
+    FileAttributeTagInformation: ({ file }) => ({ data: FILE_ATTRIBUTE_TAG_INFORMATION.write(file) }),
+    FileNormalizedNameInformation: ({ info }) => ({
+      data: nameInformation(wirePath(info.path ?? "")),
+      minLength: 8,
+    }),
+    FileIdInformation: ({ file, open }) => ({
+      data: FILE_ID_INFORMATION.write({
+        VolumeSerialNumber: volumeIdOf(open.tree.share?.name ?? ""),
+        FileId: file.IndexNumber,
+      }),
+    }),
+    FileFullEaInformation: STATUS_NO_EAS_ON_FILE,
+    FileAlternateNameInformation: STATUS_NOT_SUPPORTED,
+    FileObjectIdInformation: STATUS_NOT_SUPPORTED,
+    FileQuotaInformation: STATUS_NOT_SUPPORTED,
+    FileReparsePointInformation: STATUS_NOT_SUPPORTED,
+  },
+);
+
+function standardInformation({ file, info }: Queried): Buffer {
+  const DeletePending = info.deletePending ? 1 : 0;
+  // A link that is delete pending does not count.
+  const NumberOfLinks = Math.max(0, (info.linkCount || 1) - DeletePending);
+  return FILE_STANDARD_INFORMATION.write({
+    ...file,
+    NumberOfLinks,
+    DeletePending,
+    Directory: info.directory ? 1 : 0,
+  });
+}
+
+function accessInformation(open: Open): Buffer {
+  return FILE_ACCESS_INFORMATION.write({ AccessFlags: open.grantedAccess >>> 0 });
+}
+
+function positionInformation(open: Open): Buffer {
+  return FILE_POSITION_INFORMATION.write({ CurrentByteOffset: open.position });
+}
+
+function nameInformation(path: string): Buffer {
+  const name = utf16(path);
+  return Buffer.concat([FILE_NAME_INFORMATION.write({ FileNameLength: name.length }), name]);
+}
+
+function allInformation(queried: Queried): Buffer {
+  const { file, info, open } = queried;
+  return Buffer.concat([
+    FILE_BASIC_INFORMATION.write(file),
+    standardInformation(queried),
+    FILE_INTERNAL_INFORMATION.write(file),
+    FILE_EA_INFORMATION.write({}),
+    accessInformation(open),
+    positionInformation(open),
+    FILE_MODE_INFORMATION.write({}),
+    FILE_ALIGNMENT_INFORMATION.write({}),
+    nameInformation(`\\${wirePath(info.path ?? "")}`),
+  ]);
+}
+
+/** A file has the unnamed stream, a directory none. */
+function streamInformation({ file, info }: Queried): Buffer {
+  if (info.directory) return Buffer.alloc(0);
+  const name = utf16("::$DATA");
+  const entry = {
+    StreamNameLength: name.length,
+    StreamSize: file.EndOfFile,
+    StreamAllocationSize: file.AllocationSize,
+  };
+  return Buffer.concat([FILE_STREAM_INFORMATION.write(entry), name]);
+}
+
+/** MS-SMB2 3.3.5.20.2 */
+async function queryFileSystem(request: Request, open: Open, infoClass: number): Promise<Output> {
+  const query = FILE_SYSTEM_QUERIES.get(infoClass);
+  if (query === undefined || open.pipe !== null) throw new SmbError(STATUS_INVALID_INFO_CLASS);
+  return query(open.tree.share?.name ?? "", request);
+}
+
+const SECTOR_BYTES = 512;
+const NO_QUOTA = ALL_ONES;
+const FILE_SYSTEM_ATTRIBUTES =
+  FILE_CASE_SENSITIVE_SEARCH | FILE_CASE_PRESERVED_NAMES | FILE_UNICODE_ON_DISK | FILE_SUPPORTS_HARD_LINKS;
+
+const FILE_SYSTEM_QUERIES = byClass<
+  keyof typeof FsInformationClass,
+  (share: string, request: Request) => Output | Promise<Output>
+>(FsInformationClass, {
+  FileFsVolumeInformation: (share) => ({ data: volumeInformation(share), minLength: 24 }),
+  FileFsSizeInformation: async (share, request) => ({
+    data: FILE_FS_SIZE_INFORMATION.write(await sizesOf(share, request)),
+  }),
+  FileFsDeviceInformation: () => ({
+    data: FILE_FS_DEVICE_INFORMATION.write({
+      DeviceType: FILE_DEVICE_DISK,
+      Characteristics: FILE_DEVICE_IS_MOUNTED,
+    }),
+  }),
+  FileFsAttributeInformation: () => ({ data: attributeInformation(), minLength: 16 }),
+  FileFsControlInformation: () => ({
+    data: FILE_FS_CONTROL_INFORMATION.write({ DefaultQuotaThreshold: NO_QUOTA, DefaultQuotaLimit: NO_QUOTA }),
+  }),
+  FileFsFullSizeInformation: async (share, request) => ({
+    data: FILE_FS_FULL_SIZE_INFORMATION.write(await sizesOf(share, request)),
+  }),
+  FileFsObjectIdInformation: (share) => ({
+    data: FILE_FS_OBJECTID_INFORMATION.write({ ObjectId: volumeIdOf(share) }),
+  }),
+  FileFsSectorSizeInformation: () => ({
+    data: FILE_FS_SECTOR_SIZE_INFORMATION.write({
+      LogicalBytesPerSector: SECTOR_BYTES,
+      PhysicalBytesPerSectorForAtomicity: CLUSTER_BYTES,
+      PhysicalBytesPerSectorForPerformance: CLUSTER_BYTES,
+      FileSystemEffectivePhysicalBytesPerSectorForAtomicity: CLUSTER_BYTES,
+      Flags: SSINFO_FLAGS_ALIGNED_DEVICE | SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE,
+    }),
+  }),
+});
+
+function volumeInformation(share: string): Buffer {
+  const label = utf16(share);
+  const VolumeSerialNumber = Number(BigInt.asUintN(32, volumeIdOf(share)));
+  return Buffer.concat([
+    FILE_FS_VOLUME_INFORMATION.write({ VolumeSerialNumber, VolumeLabelLength: label.length }),
+    label,
+  ]);
+}
+
+function attributeInformation(): Buffer {
+  // Some programs work on no other file system.
+  const name = utf16("NTFS");
+  const head = FILE_FS_ATTRIBUTE_INFORMATION.write({
+    FileSystemAttributes: FILE_SYSTEM_ATTRIBUTES,
+    MaximumComponentNameLength: 255,
+    FileSystemNameLength: name.length,
+  });
+  return Buffer.concat([head, name]);
+}
+
+async function sizesOf(share: string, request: Request) {
+  const { space } = await request.call({ space: { share } });
+  const units = (count: number | null | undefined) => BigInt(Math.floor((count ?? 0) / CLUSTER_BYTES));
+  const available = units(space?.availableBytes);
+  return {
+    TotalAllocationUnits: units(space?.totalBytes),
+    AvailableAllocationUnits: available,
+    CallerAvailableAllocationUnits: available,
+    // Clients show this as free space, so it excludes the blocks that are reserved for root.
+    ActualAvailableAllocationUnits: available,
+    SectorsPerAllocationUnit: CLUSTER_BYTES / SECTOR_BYTES,
+    BytesPerSector: SECTOR_BYTES,
+  };
+}
+
+/** MS-SMB2 3.3.5.20.3 */
+function querySecurity(securityInformation: number, maxOutput: number): Body {
+  const descriptor = securityDescriptor(securityInformation);
+  if (maxOutput < descriptor.length) throw new SmbError(STATUS_BUFFER_TOO_SMALL, uint32s(descriptor.length));
+  return outputResponse(descriptor);
+}
+
+/** S-1-1-0 */
+const EVERYONE = Buffer.from("010100000000000100000000", "hex");
+/** The headers of an ACL and of its one ACCESS_ALLOWED_ACE. */
+const DACL_HEAD = Buffer.from("02001c0001000000" + "00001400", "hex");
+const SE_SELF_RELATIVE = 0x8000;
+const SE_DACL_PRESENT = 0x4;
+
+/** A security descriptor (MS-DTYP 2.4.6) that grants Everyone full control: permissions are per share. */
+function securityDescriptor(wanted: number): Buffer {
+  const head = Buffer.alloc(20);
+  head.writeUInt8(1, 0);
+  head.writeUInt16LE(SE_SELF_RELATIVE | (wanted & DACL_SECURITY_INFORMATION ? SE_DACL_PRESENT : 0), 2);
+  const pieces: Buffer[] = [head];
+  const add = (at: number, piece: Buffer): void => {
+    head.writeUInt32LE(Buffer.concat(pieces).length, at);
+    pieces.push(piece);
+  };
+  if (wanted & OWNER_SECURITY_INFORMATION) add(4, EVERYONE);
+  if (wanted & GROUP_SECURITY_INFORMATION) add(8, EVERYONE);
+  if (wanted & DACL_SECURITY_INFORMATION)
+    add(16, Buffer.concat([DACL_HEAD, uint32s(FILE_ALL_ACCESS), EVERYONE]));
+  return Buffer.concat(pieces);
+}

@@ -1,0 +1,170 @@
+import { isSamePath } from "../../../wire/folded.js";
+import { v1 } from "../../../wire/index.js";
+import { fileInformation } from "../file-information.js";
+import type { Open } from "../model.js";
+import { replayedLink } from "../replays.js";
+import type { Body, Request } from "../request.js";
+import { resolvePath } from "../resolve-path.js";
+import { StickyWriteTime } from "../sticky-write-time.js";
+import { FILE_WRITE_ATTRIBUTES } from "../wire/create.js";
+import { SmbError } from "../wire/errors.js";
+import {
+  byClass,
+  FILE_ALLOCATION_INFORMATION,
+  FILE_ATTRIBUTE_ARCHIVE,
+  FILE_ATTRIBUTE_TEMPORARY,
+  FILE_BASIC_INFORMATION,
+  FILE_DISPOSITION_INFORMATION,
+  FILE_END_OF_FILE_INFORMATION,
+  FILE_POSITION_INFORMATION,
+  FILE_RENAME_INFORMATION,
+  FileInformationClass,
+} from "../wire/fscc.js";
+import { part, struct } from "../wire/layout.js";
+import { SetInfoRequest, SetInfoResponse, SMB2_0_INFO_FILE } from "../wire/messages.js";
+import {
+  STATUS_ACCESS_DENIED,
+  STATUS_INVALID_INFO_CLASS,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NOT_SUPPORTED,
+  STATUS_OBJECT_NAME_INVALID,
+  STATUS_OBJECT_NAME_NOT_FOUND,
+} from "../wire/status.js";
+import { fileTime } from "../wire/times.js";
+
+type Setter = (request: Request, open: Open, data: Buffer) => Promise<unknown>;
+
+/** A number is the status with which a class fails. */
+const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>(FileInformationClass, {
+  FileBasicInformation: setBasic,
+  FileRenameInformation: rename,
+  FileLinkInformation: link,
+  FileDispositionInformation: (request, open, data) =>
+    set(request, open, { deleteOnClose: isDeletePending(data) }, true),
+  FilePositionInformation: setPosition,
+  // Write-through and the like are accepted and ignored.
+  FileModeInformation: verifyChannelSequence,
+  FileAllocationInformation: setAllocation,
+  FileEndOfFileInformation: (request, open, data) =>
+    setEndOfFile(request, open, FILE_END_OF_FILE_INFORMATION.read(data).EndOfFile),
+  FileFullEaInformation: STATUS_NOT_SUPPORTED,
+  FileObjectIdInformation: STATUS_NOT_SUPPORTED,
+  FileQuotaInformation: STATUS_NOT_SUPPORTED,
+  FileReparsePointInformation: STATUS_NOT_SUPPORTED,
+  FileValidDataLengthInformation: STATUS_NOT_SUPPORTED,
+  FileShortNameInformation: STATUS_NOT_SUPPORTED,
+  FileIoCompletionNotificationInformation: STATUS_NOT_SUPPORTED,
+  FileIoPriorityHintInformation: STATUS_NOT_SUPPORTED,
+});
+
+/** SMB2_SET_INFO (MS-SMB2 3.3.5.21). */
+export async function setInfo(request: Request): Promise<Body> {
+  const { InfoType, FileInfoClass, BufferLength, BufferOffset, FileId } = SetInfoRequest.read(request.body);
+  request.verifyCreditCharge(BufferLength);
+  const data = part(request.message, BufferOffset, BufferLength);
+  const open = request.file(FileId);
+  if (InfoType !== SMB2_0_INFO_FILE) throw new SmbError(STATUS_NOT_SUPPORTED);
+  const setter = FILE_SETTERS.get(FileInfoClass) ?? STATUS_INVALID_INFO_CLASS;
+  if (typeof setter === "number") throw new SmbError(setter);
+  if (open.gone === null) await setter(request, open, data);
+  else if (!(await repeatsFirstRun(request, open, FileInfoClass, data)))
+    throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
+  return SetInfoResponse.write({});
+}
+
+/** Whether a replay asks for the very change that its first run has made. */
+async function repeatsFirstRun(
+  request: Request,
+  open: Open,
+  infoClass: number,
+  data: Buffer,
+): Promise<boolean> {
+  if (open.gone?.kind === v1.EffectKind.EFFECT_DELETE)
+    return infoClass === FileInformationClass.FileDispositionInformation && isDeletePending(data);
+  if (infoClass !== FileInformationClass.FileRenameInformation) return false;
+  return isSamePath(open.gone?.targetPath ?? "", (await target(request, open, data)).targetPath ?? "");
+}
+
+function isDeletePending(data: Buffer): boolean {
+  return FILE_DISPOSITION_INFORMATION.read(data).DeletePending !== 0;
+}
+
+function set(
+  request: Request,
+  open: Open,
+  change: v1.ISetInfoRequest,
+  waits = false,
+): Promise<v1.IFileResponse> {
+  return request.call({ setInfo: { handle: open.handle, ...change } }, { once: true, waits });
+}
+
+/** In place of a time: writes through this open do not update it (-1), or do so again (-2). */
+const FREEZE = 2n ** 64n - 1n;
+const THAW = 2n ** 64n - 2n;
+const UNCHANGED: ReadonlySet<bigint> = new Set([0n, FREEZE, THAW]);
+/** Some clients omit the Reserved field at the end. */
+const UnpaddedBasicInformation = struct(36, FILE_BASIC_INFORMATION.fields);
+
+async function setBasic(request: Request, open: Open, data: Buffer): Promise<void> {
+  const { CreationTime, LastAccessTime, LastWriteTime, FileAttributes } = UnpaddedBasicInformation.read(data);
+  if (open.directory && FileAttributes & FILE_ATTRIBUTE_TEMPORARY)
+    throw new SmbError(STATUS_INVALID_PARAMETER);
+  if (LastWriteTime !== 0n && (open.grantedAccess & FILE_WRITE_ATTRIBUTES) === 0)
+    throw new SmbError(STATUS_ACCESS_DENIED);
+  const change: v1.IBasicInfo = { attributes: FileAttributes };
+  if (FileAttributes !== 0 && (FileAttributes & FILE_ATTRIBUTE_ARCHIVE) === 0) change.archived = true;
+  if (!UNCHANGED.has(LastWriteTime)) change.modified = fileTime(LastWriteTime);
+  if (!UNCHANGED.has(LastAccessTime)) change.accessed = fileTime(LastAccessTime);
+  if (!UNCHANGED.has(CreationTime)) change.created = fileTime(CreationTime);
+  const apply = () => set(request, open, { basic: change });
+  if (change.modified && open.stickyWriteTime !== null)
+    await open.stickyWriteTime.replace(change.modified, apply);
+  else if (FileAttributes !== 0 || change.modified || change.accessed || change.created) await apply();
+  if (LastWriteTime === THAW) {
+    await open.stickyWriteTime?.settled();
+    open.stickyWriteTime = null;
+  } else if (LastWriteTime !== 0n) open.stickyWriteTime ??= new StickyWriteTime();
+}
+
+/** MS-SMB2 3.3.5.2.10, for a change that does not reach the file node otherwise. */
+function verifyChannelSequence(request: Request, { handle }: Open): Promise<v1.IFileResponse> {
+  return request.call({ stat: { handle, modifying: true } });
+}
+
+async function setPosition(request: Request, open: Open, data: Buffer): Promise<void> {
+  await verifyChannelSequence(request, open);
+  open.position = FILE_POSITION_INFORMATION.read(data).CurrentByteOffset;
+}
+
+async function target(request: Request, open: Open, data: Buffer): Promise<v1.IRenameRequest> {
+  const { ReplaceIfExists, FileNameLength } = FILE_RENAME_INFORMATION.read(data);
+  const name = part(data, FILE_RENAME_INFORMATION.length, FileNameLength).toString("utf16le");
+  const targetPath = await resolvePath(request, name.replace(/^\\/, ""));
+  if (targetPath === "") throw new SmbError(STATUS_OBJECT_NAME_INVALID);
+  return { handle: open.handle, targetPath, replace: ReplaceIfExists !== 0, ignoreCase: true };
+}
+
+/** May wait for handle lease breaks. */
+async function rename(request: Request, open: Open, data: Buffer): Promise<v1.IFileResponse> {
+  return request.call({ rename: await target(request, open, data) }, { once: true, waits: true });
+}
+
+async function link(request: Request, open: Open, data: Buffer): Promise<unknown> {
+  const wanted = await target(request, open, data);
+  return request
+    .call({ link: wanted }, { once: true, waits: true })
+    .catch((error: unknown) => replayedLink(request, wanted.targetPath ?? "", error));
+}
+
+function setEndOfFile(request: Request, open: Open, end: bigint): Promise<v1.IFileResponse> {
+  if (end > BigInt(Number.MAX_SAFE_INTEGER)) throw new SmbError(STATUS_INVALID_PARAMETER);
+  return request.changeData(open, () => set(request, open, { endOfFile: Number(end) }, true));
+}
+
+/** Space is allocated by writes, so only an AllocationSize that truncates the file has an effect. */
+async function setAllocation(request: Request, open: Open, data: Buffer): Promise<void> {
+  const { AllocationSize } = FILE_ALLOCATION_INFORMATION.read(data);
+  const { stat } = await request.call({ stat: { handle: open.handle } });
+  if (AllocationSize < fileInformation(stat?.info).EndOfFile)
+    await setEndOfFile(request, open, AllocationSize);
+}

@@ -1,0 +1,26 @@
+import { fromBigInt } from "../../../wire/index.js";
+import { limits } from "../../../wire/limits.js";
+import type { Body, Request } from "../request.js";
+import { SmbError } from "../wire/errors.js";
+import { part } from "../wire/layout.js";
+import { MAXLONGLONG, WriteRequest, WriteResponse } from "../wire/messages.js";
+import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
+
+/** SMB2_WRITE (MS-SMB2 3.3.5.13). */
+export async function write(request: Request): Promise<Body> {
+  const { DataOffset, Length, Offset, FileId } = WriteRequest.read(request.body);
+  request.verifyCreditCharge(Length);
+  const data = part(request.message, DataOffset, Length);
+  const open = request.open(FileId);
+  if (open.pipe !== null) open.pipe.write(data);
+  else {
+    if (Length > limits.pieceBytesMax || Offset + BigInt(Length) > MAXLONGLONG)
+      throw new SmbError(STATUS_INVALID_PARAMETER);
+    // An empty write succeeds at any offset. Another may wait for lease breaks.
+    if (Length > 0 || Offset <= BigInt(Number.MAX_SAFE_INTEGER))
+      await request.changeData(open, () =>
+        request.call({ write: { handle: open.handle, offset: fromBigInt(Offset), data } }, { waits: true }),
+      );
+  }
+  return WriteResponse.write({ Count: Length });
+}

@@ -1,0 +1,315 @@
+import type { Timer } from "../../runtime/api.js";
+import { BusyMap } from "../../runtime/busy-map.js";
+import { limits } from "../../wire/limits.js";
+import { maySend, whoMaySend } from "./authorize.js";
+import { cancel } from "./commands/cancel.js";
+import { handlerOf } from "./commands/index.js";
+import { transformSessionId } from "./crypto/encryption.js";
+import { AES_GMAC, signMessage, verifySignature } from "./crypto/signing.js";
+import { type Connection, NOT_NEGOTIATED, type Session } from "./model.js";
+import { type Body, type CompoundState, Request } from "./request.js";
+import { Dialect } from "./wire/dialects.js";
+import { MalformedMessage, SmbError, statusName, statusOf } from "./wire/errors.js";
+import {
+  COMMAND_NAMES,
+  HEADER,
+  type Header,
+  type Packet,
+  ProtocolId,
+  SMB2_CANCEL,
+  SMB2_CREATE,
+  SMB2_ECHO,
+  SMB2_FLAGS_ASYNC_COMMAND,
+  SMB2_FLAGS_PRIORITY_MASK,
+  SMB2_FLAGS_RELATED_OPERATIONS,
+  SMB2_FLAGS_SERVER_TO_REDIR,
+  SMB2_FLAGS_SIGNED,
+  SMB2_LOGOFF,
+  SMB2_NEGOTIATE,
+  SMB2_OPLOCK_BREAK,
+  SMB2_SESSION_SETUP,
+  SMB2_TREE_CONNECT,
+  splitCompound,
+  writeHeader,
+} from "./wire/header.js";
+import { gap } from "./wire/layout.js";
+import { ErrorContextResponse, ErrorResponse } from "./wire/messages.js";
+import {
+  STATUS_ACCESS_DENIED,
+  STATUS_INTERNAL_ERROR,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NETWORK_NAME_DELETED,
+  STATUS_PENDING,
+  STATUS_SUCCESS,
+  STATUS_USER_SESSION_DELETED,
+} from "./wire/status.js";
+
+/** A request that takes longer gets an interim response. */
+const INTERIM_AFTER_MS = 20;
+/**
+ * Inside a compound, Windows and Samba let only a CREATE go asynchronous (MS-SMB2 3.3.5.2.7). Other requests do so here only to keep
+ * the client's request timer from expiring.
+ */
+export const INTERIM_IN_COMPOUND_AFTER_MS = 5_000;
+
+const NEVER_ASYNC: ReadonlySet<number> = new Set([SMB2_NEGOTIATE, SMB2_SESSION_SETUP]);
+
+/** A lease break acknowledgment has no tree connect; that of an oplock fails later without one. */
+const NEEDS_NO_TREE: ReadonlySet<number> = new Set([
+  SMB2_NEGOTIATE,
+  SMB2_SESSION_SETUP,
+  SMB2_LOGOFF,
+  SMB2_TREE_CONNECT,
+  SMB2_ECHO,
+  SMB2_OPLOCK_BREAK,
+]);
+
+/**
+ * Answers the messages of a connection (MS-SMB2 3.3.5.2). Every message is a compound of one or more requests (3.3.5.2.7). They run
+ * in order; different messages run concurrently.
+ */
+export class CompoundProcessor {
+  /** By MessageId, which is also the AsyncId of a request that has had an interim response. */
+  private readonly running = new BusyMap<bigint, Request>();
+  requestCount = 0;
+
+  /** `onSent` is called when responses have been sent. */
+  constructor(
+    private readonly connection: Connection,
+    private readonly onSent: () => void,
+  ) {}
+
+  inFlight(): readonly Request[] {
+    return this.running.values();
+  }
+
+  /** Rejects if the connection has to end. */
+  async process(message: Buffer): Promise<void> {
+    const encryptedBy = this.encryptingSession(message);
+    const packets = splitCompound(encryptedBy?.encryption?.decrypt(message) ?? message);
+    this.requestCount += packets.length;
+    const response = new CompoundResponse(this.connection, encryptedBy);
+    let compound: CompoundState = { session: null, tree: null, fileId: null, createStatus: STATUS_SUCCESS };
+    for (const [i, packet] of packets.entries()) {
+      const { header } = packet;
+      if (header.Command === SMB2_CANCEL) {
+        cancel(this.connection, packet, encryptedBy !== null, this.running);
+        continue;
+      }
+      this.verifySequenceNumber(header);
+      const request = new Request(this.connection, packet, { ...compound });
+      const verdict = this.verify(request, packet, encryptedBy);
+      const timer = this.scheduleInterim(request, response, i === packets.length - 1);
+      this.running.set(header.MessageId, request);
+      try {
+        const body = await this.handle(request, verdict);
+        response.add(request, Buffer.isBuffer(body) ? [body] : body);
+      } finally {
+        timer?.cancel();
+        this.running.delete(header.MessageId);
+      }
+      compound = request.compound;
+    }
+    response.flush();
+    this.onSent();
+  }
+
+  /** MS-SMB2 3.3.5.2.1.1. Null: the message is not encrypted. */
+  private encryptingSession(message: Buffer): Session | null {
+    if (message.length < 4 || message.readUInt32LE(0) !== ProtocolId.TRANSFORM) return null;
+    const session = this.connection.sessions.get(transformSessionId(message));
+    if (session?.encryption) return session;
+    throw new MalformedMessage("a message is encrypted for an unknown session");
+  }
+
+  /** MS-SMB2 3.3.5.2.2, 3.3.5.2.3 */
+  private verifySequenceNumber(header: Header): void {
+    const { negotiated, credits } = this.connection;
+    if ((negotiated === NOT_NEGOTIATED) !== (header.Command === SMB2_NEGOTIATE))
+      throw new MalformedMessage("NEGOTIATE must be the first request, and come only once");
+    // CreditCharge is reserved in SMB 2.0.2.
+    const charge = negotiated.dialect === Dialect.SMB_2_0_2 ? 1 : header.CreditCharge;
+    if (!credits.take(Number(header.MessageId), charge))
+      throw new MalformedMessage(`message id ${header.MessageId} was not granted`);
+  }
+
+  /** Verifies signature (MS-SMB2 3.3.5.2.4), session (3.3.5.2.9) and tree connect (3.3.5.2.11), and authorizes the command. */
+  private verify(request: Request, packet: Packet, encryptedBy: Session | null): number {
+    const { compound, header, connection } = request;
+    const related = (header.Flags & SMB2_FLAGS_RELATED_OPERATIONS) !== 0;
+    if (handlerOf(header.Command) === undefined) return STATUS_INVALID_PARAMETER;
+    if (related && compound.session === null) return STATUS_INVALID_PARAMETER;
+    if (!related) {
+      const session = connection.sessions.get(header.SessionId) ?? this.sessionToBind(header);
+      if (encryptedBy !== null && session !== encryptedBy && header.SessionId !== 0n)
+        throw new MalformedMessage("a request is encrypted with the key of another session");
+      compound.session = session;
+      compound.tree = session?.trees.get(header.TreeId) ?? null;
+      compound.fileId = null;
+      compound.createStatus = STATUS_SUCCESS;
+    }
+    const { session } = compound;
+    const signer = session?.signerOf(connection);
+    if (request.signed && signer && !encryptedBy && !verifySignature(packet, signer))
+      return STATUS_ACCESS_DENIED;
+    if (whoMaySend(header.Command) === "anybody") return STATUS_SUCCESS;
+    if (!session?.user) return STATUS_USER_SESSION_DELETED;
+    if (!encryptedBy && (!request.signed || connection.server.encrypt)) return STATUS_ACCESS_DENIED;
+    if (compound.tree === null && !NEEDS_NO_TREE.has(header.Command)) return STATUS_NETWORK_NAME_DELETED;
+    return maySend(session, compound.tree, header.Command) ? STATUS_SUCCESS : STATUS_ACCESS_DENIED;
+  }
+
+  /** For session binding: the session on another connection of the same client. */
+  private sessionToBind(header: Header): Session | null {
+    if (header.Command !== SMB2_SESSION_SETUP || header.SessionId === 0n) return null;
+    for (const { sessions } of this.connection.client?.connections ?? []) {
+      const session = sessions.get(header.SessionId);
+      if (session !== undefined) return session;
+    }
+    return null;
+  }
+
+  private scheduleInterim(request: Request, response: CompoundResponse, isLast: boolean): Timer | null {
+    const command = request.header.Command;
+    if (NEVER_ASYNC.has(command)) return null;
+    const sendInterim = () => {
+      response.sendInterim(request);
+      this.onSent();
+    };
+    if (isLast) request.goAsync = sendInterim;
+    const afterMs = isLast || command === SMB2_CREATE ? INTERIM_AFTER_MS : INTERIM_IN_COMPOUND_AFTER_MS;
+    return this.connection.server.runtime.scheduler.after(afterMs, sendInterim);
+  }
+
+  /** Returns the body of the response, and leaves its status in the request. */
+  private async handle(request: Request, verdict: number): Promise<Body> {
+    const { connection } = this;
+    try {
+      const handler = handlerOf(request.header.Command);
+      if (verdict !== STATUS_SUCCESS || handler === undefined) throw new SmbError(verdict);
+      return await handler(request);
+    } catch (thrown) {
+      if (thrown instanceof MalformedMessage) throw thrown;
+      request.status = statusOf(thrown);
+      // A session that has moved to another node ends the connection first: no client sees that status.
+      if (request.status === STATUS_INTERNAL_ERROR && !(thrown instanceof SmbError) && !connection.isEnded)
+        connection.server.runtime.log.error({ error: (thrown as Error).stack }, "internal error");
+      if (request.header.Command === SMB2_CREATE) request.compound.createStatus = request.status;
+      return errorResponse(connection, thrown instanceof SmbError ? thrown.data : undefined);
+    }
+  }
+}
+
+interface Response {
+  readonly request: Request;
+  readonly status: number;
+  readonly body: readonly Uint8Array[];
+}
+
+/** Collects the responses to one message, and sends them as a compound (MS-SMB2 3.3.4.1.3). */
+class CompoundResponse {
+  private readonly ready: Response[] = [];
+  private readyBytes = 0;
+
+  constructor(
+    private readonly connection: Connection,
+    /** The session whose key encrypted the message; null: it was not encrypted. */
+    private readonly encryptedBy: Session | null,
+  ) {}
+
+  add(request: Request, body: readonly Uint8Array[]): void {
+    // A frame holds 16 MiB, and what is unsent here does not count for backpressure.
+    if (this.readyBytes > limits.pieceBytesMax) this.flush();
+    this.ready.push({ request, status: request.status, body });
+    for (const piece of body) this.readyBytes += piece.length;
+  }
+
+  /** Sends the responses collected so far. */
+  flush(): void {
+    const responses = this.ready.splice(0);
+    this.readyBytes = 0;
+    if (responses.length === 0) return;
+    const message = this.send(responses);
+    for (const { request, status } of responses) {
+      request.onResponse?.(message);
+      const command = request.header.Command;
+      const name = COMMAND_NAMES.get(command);
+      // The client chooses the number, and must not get a metric series for each.
+      const labels = {
+        command: name === undefined ? "unknown" : String(command),
+        command_name: name === undefined ? "unknown" : `SMB2_${name}`,
+        status: status.toString(16),
+        status_name: statusName(status),
+      };
+      this.connection.server.runtime.meter.count("smb_requests_total", 1, labels);
+    }
+  }
+
+  /**
+   * Sends an interim response (MS-SMB2 3.3.4.2), in a message of its own: Linux discards a whole encrypted message that has
+   * STATUS_PENDING in it, and would wait for the other responses for ever.
+   */
+  sendInterim(request: Request): void {
+    if (request.isAsync) return;
+    request.isAsync = true;
+    this.flush();
+    this.send([{ request, status: STATUS_PENDING, body: [errorResponse(this.connection)] }]);
+  }
+
+  private send(responses: readonly Response[]): Uint8Array[] {
+    const message: Uint8Array[] = [];
+    for (const [i, response] of responses.entries())
+      message.push(...this.encode(response, i === 0, i === responses.length - 1));
+    this.connection.send(this.encryptedBy?.encryption?.encrypt(message) ?? message);
+    return message;
+  }
+
+  private encode({ request, status, body }: Response, isFirst: boolean, isLast: boolean): Uint8Array[] {
+    const { connection } = this;
+    const { header, compound, isAsync } = request;
+    const length = HEADER + body.reduce((sum, piece) => sum + piece.length, 0);
+    const padding = isLast ? 0 : gap(length);
+    const isInterim = status === STATUS_PENDING;
+    // An interim response has the MessageId of the final one, and GMAC must not sign two messages under one nonce. Otherwise it is
+    // signed too: clients written in Go, such as rclone, demand it.
+    const maySign = !isInterim || connection.negotiated.signingAlgorithm !== AES_GMAC;
+    // The flag is set even where there is no key, as for a deleted session: clients accept the error only so.
+    const isSigned = this.encryptedBy === null && request.signed && maySign;
+    const flags =
+      SMB2_FLAGS_SERVER_TO_REDIR |
+      (header.Flags & SMB2_FLAGS_PRIORITY_MASK) |
+      (isAsync ? SMB2_FLAGS_ASYNC_COMMAND : 0) |
+      (isFirst ? 0 : SMB2_FLAGS_RELATED_OPERATIONS) |
+      (isSigned ? SMB2_FLAGS_SIGNED : 0);
+    const first = writeHeader({
+      Command: header.Command,
+      CreditCharge: header.CreditCharge,
+      Credits: isAsync && !isInterim ? 0 : connection.credits.grant(header.Credits),
+      Status: status,
+      Flags: flags,
+      NextCommand: isLast ? 0 : length + padding,
+      MessageId: header.MessageId,
+      SessionId: compound.session?.id ?? header.SessionId,
+      // TreeId is the upper half of AsyncId.
+      AsyncId: isAsync ? header.MessageId : BigInt(compound.tree?.id ?? header.TreeId) << 32n,
+    });
+    const pieces: [Buffer, ...Uint8Array[]] = [first, ...body];
+    if (padding > 0) pieces.push(Buffer.alloc(padding));
+    const sign = compound.session?.signerOf(connection);
+    if (isSigned && sign) signMessage(pieces, sign, { ...header, Flags: flags });
+    return pieces;
+  }
+}
+
+/** MS-SMB2 3.3.4.4 */
+function errorResponse({ negotiated }: Connection, data: Buffer = Buffer.alloc(0)): Buffer {
+  if (data.length === 0) return ErrorResponse.write({}, 1);
+  if (negotiated.dialect !== Dialect.SMB_3_1_1)
+    return Buffer.concat([ErrorResponse.write({ ByteCount: data.length }), data]);
+  const context = ErrorContextResponse.write({ ErrorDataLength: data.length });
+  return Buffer.concat([
+    ErrorResponse.write({ ErrorContextCount: 1, ByteCount: context.length + data.length }),
+    context,
+    data,
+  ]);
+}
