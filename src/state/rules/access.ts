@@ -1,4 +1,5 @@
 import { access as Access } from "../../wire/access.js";
+import type { v1 } from "../../wire/index.js";
 
 export { Access };
 
@@ -47,4 +48,12 @@ export function accessGroups(access: number): number {
     ((access & (Access.writeData | Access.appendData)) !== 0 ? Group.write : 0) |
     ((access & Access.delete) !== 0 ? Group.delete : 0)
   );
+}
+
+/** What an open is granted. On a share with ACLs, MAXIMUM_ALLOWED and EXECUTE bring no more than the file's ACL allows. */
+export function accessOf(
+  open: Pick<v1.OpenHandle, "desiredAccess" | "maximalAccess" | "limitsAccess">,
+): number {
+  const access = specificAccess(open.desiredAccess);
+  return open.limitsAccess ? access & (open.maximalAccess | Access.synchronize) : access;
 }

@@ -17,6 +17,8 @@ export function openIdentity(command: Decoded<v1.IOpenHandle>): Uint8Array {
   copy.replay = false;
   copy.channelSequence = 0;
   copy.maximalAccess = 0;
+  copy.limitsAccess = false;
+  copy.descriptor = NONE;
   copy.early = false;
   copy.sole = false;
   // What stands under other letters of the name may be another thing at the repeat.

@@ -5,7 +5,7 @@ import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
 import { levelOf } from "../level.js";
-import { accessGroups, specificAccess } from "../rules/access.js";
+import { accessGroups, accessOf } from "../rules/access.js";
 import { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { shareBits } from "../tables/small-fields.js";
@@ -26,7 +26,7 @@ export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpen
   handle.principal = session.r.principal;
   handle.share = command.share;
   handle.path = command.path;
-  handle.grantedAccess = specificAccess(command.desiredAccess);
+  handle.grantedAccess = accessOf(command);
   handle.shareBits = shareBits(command.shareMode);
   handle.disposition = command.disposition;
   handle.state = v1.HandleState.HANDLE_PENDING;

@@ -2,7 +2,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { type Id, idOf } from "../ids.js";
-import { Access, specificAccess } from "../rules/access.js";
+import { Access, accessOf } from "../rules/access.js";
 import { type DispositionOutcome, dispositionOutcome, overwrites } from "../rules/disposition.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
@@ -49,7 +49,7 @@ export function outcomeOf(command: Decoded<v1.IOpenHandle>): DispositionOutcome 
 
 function aspirantOf(session: SessionRow, command: Decoded<v1.IOpenHandle>): Aspirant {
   const replaces = overwrites(command.disposition);
-  let access = specificAccess(command.desiredAccess);
+  let access = accessOf(command);
   // Replacing data or the file needs the right to, whether it was asked for or not.
   if (replaces) {
     access |= command.disposition === v1.Disposition.SUPERSEDE ? Access.delete : Access.writeData;
@@ -157,7 +157,7 @@ function plainRules(
     return fail(ErrorCode.FILE_IS_A_DIRECTORY, `${where} is a directory`);
   if (observed?.exists && !observed.directory && command.wantDirectory)
     return fail(ErrorCode.NOT_A_DIRECTORY, `${where} is not a directory`);
-  const access = specificAccess(command.desiredAccess);
+  const access = accessOf(command);
   if (command.deleteOnClose && (access & Access.delete) === 0)
     return fail(ErrorCode.ACCESS_DENIED, `${where}: delete on close needs the right to delete`);
   if (observed?.exists && observed.readOnly) {

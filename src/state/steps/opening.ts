@@ -135,6 +135,7 @@ function perform(
     directory: command.wantDirectory,
     requestDigest: bytesOf(attempt.digest),
     attributes: command.fileAttributes,
+    descriptor: command.descriptor,
   };
   if (command.request) record.request = { ...command.request };
   const effect = addEffect(tx, record);

@@ -2,7 +2,7 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { idOf, shortHex } from "../ids.js";
-import { specificAccess } from "../rules/access.js";
+import { accessOf } from "../rules/access.js";
 import { type GuidState, replayOutcome } from "../rules/replay.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { shareBits } from "../tables/small-fields.js";
@@ -155,7 +155,7 @@ function byGuidAlone(
     return fail(ErrorCode.ACCESS_DENIED, "the handle of this create belongs to another principal");
   const same =
     handle.createOptions === command.createOptions &&
-    handle.grantedAccess === specificAccess(command.desiredAccess) &&
+    handle.grantedAccess === accessOf(command) &&
     handle.shareBits === shareBits(command.shareMode);
   if (!same)
     return fail(
