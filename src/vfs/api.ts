@@ -17,6 +17,16 @@ export interface VfsStat {
   readonly linkCount: number;
   /** Permission bits as the storage keeps them. */
   readonly mode: number;
+  /** Of a symbolic link, where a share has them: what it leads to, whose size and times these are. Null: nothing that is served. */
+  readonly link?: { readonly target: string; readonly fileId: string } | null;
+}
+
+/** What a share offers besides files and directories. */
+export interface ShareFeatures {
+  readonly streams?: boolean | undefined;
+  /** Where the storage shows its snapshots. */
+  readonly snapshots?: string | undefined;
+  readonly followSymlinks?: boolean | undefined;
 }
 
 /** Room where a share lies, in bytes. */

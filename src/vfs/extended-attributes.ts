@@ -4,6 +4,7 @@ import { callLater } from "./system-call.js";
 
 /** The most that Linux keeps in one attribute, and in the list of their names. */
 const BYTES_MAX = 65_536;
+const XATTR_CREATE = 1;
 
 /**
  * The calls of xattr(7), which Node lacks. Names are bytes, written as Latin-1. Failures are thrown as `node:fs` throws them, with
@@ -17,7 +18,8 @@ export interface ExtendedAttributes {
   /** The same again, for a worker thread. */
   getOwnSync(path: string, name: string, bytesMax: number): Buffer | null;
   list(path: string): Promise<string[]>;
-  set(path: string, name: string, value: Buffer): Promise<void>;
+  /** `onlyNew`: fails with EEXIST if the file has one of that name. */
+  set(path: string, name: string, value: Buffer, onlyNew?: boolean): Promise<void>;
   remove(path: string, name: string): Promise<void>;
 }
 
@@ -95,8 +97,8 @@ async function systemCalls(): Promise<ExtendedAttributes> {
       const names = filled(buffer, await list.later(path, buffer, BYTES_MAX), "listxattr");
       return names?.toString("latin1").split("\0").slice(0, -1) ?? [];
     },
-    async set(path, name, value) {
-      const result = await set.later(path, bytesOf(name), value, value.length, 0);
+    async set(path, name, value, onlyNew = false) {
+      const result = await set.later(path, bytesOf(name), value, value.length, onlyNew ? XATTR_CREATE : 0);
       if (result < 0) throw systemError(-result, "setxattr");
     },
     async remove(path, name) {

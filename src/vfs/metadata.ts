@@ -2,12 +2,15 @@
  * The one owner of what Holdfast keeps about a file besides its content and stat:
  *
  * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
+ * - The id of its named streams (streams.ts), in `user.holdfast.streams`.
+ * - What Samba left in `user.DOSATTRIB` and `user.DosStream.*`. It is only read.
  * - WebDAV's dead properties, in a tree `.holdfast-dav` that mirrors the share. They follow the path.
  */
 import { createHash } from "node:crypto";
 import { stat as statOf } from "node:fs/promises";
 import type { Random } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
+import { Attribute, KEPT_ATTRIBUTES } from "../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
 import { errnoOf } from "../wire/errno.js";
@@ -53,9 +56,9 @@ export interface InodeMetadata {
 }
 
 /** Null where the optional package `koffi` is not installed. */
-export async function inodeMetadata(): Promise<InodeMetadata | null> {
+export async function inodeMetadata(readsSamba = false): Promise<InodeMetadata | null> {
   const system = await extendedAttributes();
-  return system && metadataIn(system);
+  return system && metadataIn(system, readsSamba);
 }
 
 /** The node may not read the file, the file has gone, or the value is in no format of ours. */
@@ -66,18 +69,26 @@ function orNone(error: unknown): DosInfo {
   throw error;
 }
 
-function metadataIn(system: ExtendedAttributes): InodeMetadata {
+function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetadata {
+  const readBy = async (how: "get" | "getOwn", path: string) => {
+    const own = await system[how](path, NAME, BYTES_MAX);
+    return own === null && readsSamba
+      ? decodeSambaDosInfo(await system[how](path, SAMBA_NAME, SAMBA_BYTES_MAX))
+      : decoded(own);
+  };
   return {
     read(path) {
       try {
-        return decoded(system.getOwnSync(path, NAME, BYTES_MAX));
+        const own = system.getOwnSync(path, NAME, BYTES_MAX);
+        if (own !== null || !readsSamba) return decoded(own);
+        return decodeSambaDosInfo(system.getOwnSync(path, SAMBA_NAME, SAMBA_BYTES_MAX));
       } catch {
         return NO_DOS_INFO;
       }
     },
-    readLater: (path) => system.getOwn(path, NAME, BYTES_MAX).then(decoded, orNone),
+    readLater: (path) => readBy("getOwn", path).catch(orNone),
     async change(name, change) {
-      const before = await system.get(name, NAME, BYTES_MAX).then(decoded, orNone);
+      const before = await readBy("get", name).catch(orNone);
       const wanted = { ...before, ...change };
       if (encoded(wanted).equals(encoded(before))) return;
       await setAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
@@ -95,6 +106,30 @@ function decoded(value: Buffer | null): DosInfo {
     created: created === NO_TIME ? null : created,
     archived: value.length === BYTES_MAX ? value.readBigInt64LE(BYTES_WITH_TIME) : null,
   };
+}
+
+const SAMBA_NAME = "user.DOSATTRIB";
+const SAMBA_BYTES_MAX = 256;
+/** From 1601 to 1970, in units of 100 ns. */
+const FILETIME_EPOCH = 116_444_736_000_000_000n;
+const VALID_CREATE_TIME = 0x10;
+/** By version: where the time of creation stands, from the start of the structure that begins with valid_flags and attrib. */
+const SAMBA_CREATE_TIME_AT: Readonly<Record<number, number>> = { 3: 28, 4: 16, 5: 8 };
+
+/** Samba's xattr_DOSATTRIB: the attributes as hexadecimal text, which is empty from version 4 on, then an NDR union. */
+export function decodeSambaDosInfo(value: Buffer | null): DosInfo {
+  if (value === null) return NO_DOS_INFO;
+  const textEnd = value.includes(0) ? value.indexOf(0) : value.length;
+  const text = /^0x([0-9a-f]{1,8})$/i.exec(value.toString("latin1", 0, textEnd))?.[1] ?? "0";
+  const versionAt = (textEnd + 2) & ~1;
+  const start = (versionAt + 4 + 3) & ~3;
+  const timeAt = start <= value.length ? SAMBA_CREATE_TIME_AT[value.readUInt16LE(versionAt)] : undefined;
+  if (timeAt === undefined || value.length < start + timeAt + 8)
+    return { ...NO_DOS_INFO, marks: Number.parseInt(text, 16) & KEPT_ATTRIBUTES };
+  const time =
+    (value.readUInt32LE(start) & VALID_CREATE_TIME) === 0 ? 0n : value.readBigInt64LE(start + timeAt);
+  const marks = value.readUInt32LE(start + 4) & KEPT_ATTRIBUTES;
+  return { marks, created: time > 0n ? time - FILETIME_EPOCH : null, archived: null };
 }
 
 function encoded({ marks: value, created, archived }: DosInfo): Buffer {
@@ -131,6 +166,9 @@ function versionOf({ fileId, size, modifiedMs, modifiedTicks }: VfsStat): bigint
 /** What the storage says of a file, and its marks. */
 export function withDosInfo(stat: VfsStat, { marks: value, created, archived }: DosInfo): VfsStat {
   let told = value === 0 ? stat : { ...stat, marks: value };
+  // Samba keeps the read-only attribute of a file here too, and not in its mode.
+  if (!stat.directory && (value & Attribute.READ_ONLY) !== 0)
+    told = { ...told, marks: value & ~Attribute.READ_ONLY, readOnly: true };
   if (archived !== null && archived === versionOf(stat)) told = { ...told, archived: true };
   if (created === null) return told;
   const ms = floorOf(created, TICKS_PER_MS);
@@ -141,6 +179,65 @@ export function withDosInfo(stat: VfsStat, { marks: value, created, archived }: 
 function createdAt(ms: number, ticks = 0): bigint {
   const time = BigInt(ms) * TICKS_PER_MS + BigInt(ticks);
   return time > TIME_MAX ? TIME_MAX : time < -TIME_MAX ? -TIME_MAX : time;
+}
+
+const STREAMS_NAME = "user.holdfast.streams";
+const STREAMS_BYTES = 24;
+const SAMBA_STREAM = /^user\.DosStream\.(.+?)(?::\$DATA)?$/s;
+
+/** What ties a file to its named streams: 16 bytes of id, then 8 of the inode number, little-endian. */
+export interface StreamsLink {
+  /** Hexadecimal. */
+  readonly id: string;
+  /** The inode with whose last name the streams are deleted. */
+  readonly owner: bigint;
+}
+
+/** `name` is one by which system calls reach the file. */
+export interface StreamsAttribute {
+  read(name: string): Promise<StreamsLink | null>;
+  /** False: the file has one already. */
+  create(name: string, link: StreamsLink): Promise<boolean>;
+  replace(name: string, link: StreamsLink): Promise<void>;
+  /** The streams of Samba's `streams_xattr`, by name. */
+  leftBySamba(name: string): Promise<Map<string, Uint8Array>>;
+}
+
+/** Null where the optional package `koffi` is not installed. */
+export async function streamsAttribute(): Promise<StreamsAttribute | null> {
+  const system = await extendedAttributes();
+  if (system === null) return null;
+  const write = (name: string, { id, owner }: StreamsLink, onlyNew: boolean) => {
+    const value = Buffer.alloc(STREAMS_BYTES, id, "hex");
+    value.writeBigUInt64LE(BigInt.asUintN(64, owner), 16);
+    return setAttribute(system, name, STREAMS_NAME, value, onlyNew);
+  };
+  const unreadable = (error: unknown) =>
+    errnoOf(error) !== "ENOENT" && UNREADABLE.has(errnoOf(error)) ? null : Promise.reject(error);
+  return {
+    async read(name) {
+      const value = await system.getOwn(name, STREAMS_NAME, STREAMS_BYTES).catch(unreadable);
+      if (value?.length !== STREAMS_BYTES) return null;
+      return { id: value.toString("hex", 0, 16), owner: value.readBigUInt64LE(16) };
+    },
+    create: (name, link) =>
+      write(name, link, true).then(
+        () => true,
+        (error: unknown) => (errnoOf(error) === "EEXIST" ? false : Promise.reject(error)),
+      ),
+    replace: (name, link) => write(name, link, false),
+    async leftBySamba(name) {
+      const streams = new Map<string, Uint8Array>();
+      for (const attribute of await system.list(name)) {
+        const stream = SAMBA_STREAM.exec(attribute)?.[1];
+        const value = stream === undefined ? null : await system.get(name, attribute).catch(unreadable);
+        // Samba appends a zero byte, since some storage keeps no empty attribute.
+        if (value !== null)
+          streams.set(Buffer.from(stream ?? "", "latin1").toString(), value.subarray(0, -1));
+      }
+      return streams;
+    },
+  };
 }
 
 const PROPERTIES_ROOT = ".holdfast-dav";

@@ -72,14 +72,15 @@ export async function setAttribute(
   name: string,
   attribute: string,
   value: Buffer,
+  onlyNew = false,
 ): Promise<void> {
   try {
-    await system.set(name, attribute, value);
+    await system.set(name, attribute, value, onlyNew);
   } catch (error) {
     if (errnoOf(error) !== "EACCES") throw error;
     const mode = (await stat(name)).mode & 0o7777;
     if ((mode & OWNER_WRITES) !== 0) throw error;
-    await whileWritable(name, mode, () => system.set(name, attribute, value));
+    await whileWritable(name, mode, () => system.set(name, attribute, value, onlyNew));
   }
 }
 

@@ -48,6 +48,15 @@ export function clientName(path: string): readonly string[] {
   return components;
 }
 
+/** True for a single component that a client may use. */
+export function isClientName(name: string): boolean {
+  try {
+    return clientPath(name).length === 1;
+  } catch {
+    return false;
+  }
+}
+
 function checkText(path: string): void {
   if (path.includes("\0")) throw invalid(path, "contains a NUL character");
   if (LONE_SURROGATE.test(path)) throw invalid(path, "is not valid UTF-8");

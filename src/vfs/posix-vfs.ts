@@ -35,6 +35,13 @@ import { SyncGuard } from "./sync-guard.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
 
+export interface PosixOptions {
+  /** Symbolic links are among the names of a directory. */
+  readonly listsLinks?: boolean;
+  /** A file without DOS attributes of Holdfast's has those that Samba left. */
+  readonly readsSamba?: boolean;
+}
+
 /**
  * A share on a real directory (Linux: it needs /proc/self/fd). Every operation starts at a directory's descriptor and
  * follows no link, so that no path and no race leads outside.
@@ -47,6 +54,7 @@ export class PosixVfs implements Vfs {
     private readonly extended: InodeMetadata | null,
     /** The name that is refused in every directory. */
     private readonly snapshots: string | null,
+    private readonly options: PosixOptions,
     private readonly stats = new StatThread(),
   ) {}
 
@@ -55,6 +63,7 @@ export class PosixVfs implements Vfs {
     root: string,
     onFailure: (error: HoldfastError) => void = () => {},
     mountOf: (mountId: string) => Promise<Mount | null> = readMount,
+    options: PosixOptions = {},
   ): Promise<PosixVfs> {
     const walk = await PosixWalk.open(root);
     try {
@@ -63,8 +72,9 @@ export class PosixVfs implements Vfs {
         walk,
         new SyncGuard(onFailure),
         await exactTimes(),
-        await inodeMetadata(),
+        await inodeMetadata(options.readsSamba),
         snapshots,
+        options,
       );
     } catch (error) {
       await walk.close();
@@ -214,7 +224,7 @@ export class PosixVfs implements Vfs {
   async *names(path: string): AsyncGenerator<readonly string[]> {
     const entries = await this.entries(path);
     try {
-      yield* servedNames(entries);
+      yield* servedNames(entries, this.options.listsLinks);
     } catch (error) {
       throw fileError(error, placeOf(path));
     }
@@ -251,7 +261,7 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     return this.inDirectory(path, what, async (directory) => {
       const stats = await (names.length > FEW
-        ? this.stats.ask(directory, names, this.walk.device)
+        ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba)
         : this.statEach(directory, names));
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
       if (stats.includes(null))
@@ -295,7 +305,15 @@ export class PosixVfs implements Vfs {
     refuseSnapshots(this.snapshots, path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
     return {
-      vfs: new PosixVfs(walk, this.guard, this.setTimes, this.extended, this.snapshots, this.stats),
+      vfs: new PosixVfs(
+        walk,
+        this.guard,
+        this.setTimes,
+        this.extended,
+        this.snapshots,
+        this.options,
+        this.stats,
+      ),
       close,
     };
   }
@@ -320,7 +338,8 @@ export class PosixVfs implements Vfs {
     return this.walk.inDirectory(path, what, use);
   }
 
-  private async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+  /** For the layers above: runs `use` with a name by which system calls reach the entry. A link at its end is not resolved. */
+  async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
     refuseSnapshots(this.snapshots, path, what);
     return this.walk.inParent(path, what, async (name) => {
       try {
@@ -343,12 +362,8 @@ export class PosixVfs implements Vfs {
     }
   }
 
-  // For calls that would follow a link at the end of a path: they get the very inode that was looked at.
-  private pinned<T>(
-    path: string,
-    what: string,
-    use: (name: string, stats: BigIntStats) => Promise<T>,
-  ): Promise<T> {
+  /** The same for calls that would follow a link at the end of a path: they get the very inode that was checked. */
+  pinned<T>(path: string, what: string, use: (name: string, stats: BigIntStats) => Promise<T>): Promise<T> {
     return this.at(path, what, async (name) => {
       const fd = await openFd(name, O_PATH | constants.O_NOFOLLOW);
       try {

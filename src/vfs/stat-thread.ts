@@ -9,6 +9,7 @@ export interface StatQuestion {
   readonly names: readonly string[];
   /** Of the share: what lies on another one is not served. */
   readonly device: bigint;
+  readonly readsSamba: boolean;
 }
 
 /** What stands there, in the order of the question. */
@@ -24,13 +25,18 @@ export class StatThread {
   private readonly gate = new KernelGate(THREADS_MAX);
   private readonly idle = new Set<Worker>();
 
-  ask(directory: string, names: readonly string[], device: bigint): Promise<readonly (VfsStat | null)[]> {
+  ask(
+    directory: string,
+    names: readonly string[],
+    device: bigint,
+    readsSamba = false,
+  ): Promise<readonly (VfsStat | null)[]> {
     return this.gate.run(
       () => {},
       async () => {
         const [worker = this.start()] = this.idle;
         this.idle.delete(worker);
-        const stats = await answerOf(worker, { directory, names, device });
+        const stats = await answerOf(worker, { directory, names, device, readsSamba });
         this.idle.add(worker);
         return stats;
       },

@@ -11,8 +11,8 @@ import type { StatAnswer, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void look(question));
 
-async function look({ directory, names, device }: StatQuestion): Promise<void> {
-  const marks = await inodeMetadata();
+async function look({ directory, names, device, readsSamba }: StatQuestion): Promise<void> {
+  const marks = await inodeMetadata(readsSamba);
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);
     return stat && marks ? withDosInfo(stat, marks.read(`${directory}/${name}`)) : stat;

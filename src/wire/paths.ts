@@ -35,3 +35,9 @@ export const SNAPSHOTS = ".holdfast-snapshots";
 export function isInSnapshot(path: string): boolean {
   return path === SNAPSHOTS || isBelow(path, SNAPSHOTS);
 }
+
+/** The name of the snapshot of a time, in UTC (MS-SMB2 2.2.32.2). */
+export function snapshotToken(ms: number): string {
+  const [date = "", time = ""] = new Date(ms).toISOString().slice(0, 19).split("T");
+  return `@GMT-${date.replaceAll("-", ".")}-${time.replaceAll(":", ".")}`;
+}

@@ -1,0 +1,32 @@
+import type { Random } from "../runtime/api.js";
+import type { HoldfastError } from "../wire/errors.js";
+import type { ShareFeatures, Vfs } from "./api.js";
+import { PosixVfs } from "./posix-vfs.js";
+import { Snapshots, withSnapshots } from "./previous-versions.js";
+import type { OpenedShare } from "./shares/keeper.js";
+import { withStreams } from "./streams.js";
+import { withSymlinks } from "./symlinks.js";
+
+/** Opens a share's directory, with a layer for each feature that it has. `onFailure` hears of the first failed fsync. */
+export async function openShare(
+  share: ShareFeatures & { readonly path: string },
+  random: Random,
+  onFailure?: (error: HoldfastError) => void,
+): Promise<OpenedShare> {
+  const open = async (root: string, readOnly: boolean): Promise<OpenedShare> => {
+    const options = { listsLinks: !!share.followSymlinks, readsSamba: !!share.streams };
+    const posix = await PosixVfs.open(root, onFailure, undefined, options);
+    try {
+      let vfs: Vfs = posix;
+      if (share.followSymlinks) vfs = withSymlinks(posix, share.path);
+      if (share.streams) vfs = await withStreams(vfs, posix, readOnly ? null : random);
+      if (share.snapshots !== undefined && !readOnly)
+        vfs = withSnapshots(vfs, new Snapshots(root, share.snapshots), (snapshot) => open(snapshot, true));
+      return vfs === posix ? posix : { ...vfs, place: () => posix.place(), close: () => posix.close() };
+    } catch (error) {
+      await posix.close();
+      throw error;
+    }
+  };
+  return open(share.path, false);
+}

@@ -1,0 +1,157 @@
+/**
+ * The storage's snapshots, read-only, as `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. Holdfast makes none. A snapshot is open only
+ * for the length of a call, so that the storage can destroy it.
+ */
+import { lstat, readdir } from "node:fs/promises";
+import { resolve } from "node:path";
+import { errnoOf } from "../wire/errno.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { isInSnapshot, SNAPSHOTS, snapshotToken } from "../wire/paths.js";
+import type { Vfs, VfsFile, VfsStat } from "./api.js";
+import { extendedAttributes } from "./extended-attributes.js";
+import { page } from "./page.js";
+import { fileError } from "./posix-errors.js";
+import { type Route, routedVfs } from "./routed-vfs.js";
+
+/** Opens the share's root in one snapshot. */
+type OpenSnapshot = (root: string) => Promise<Vfs & { close(): Promise<void> }>;
+
+/** Year to minute or second, with at most one character between them, as in scheduled-2026-01-31-23_00_00_UTC. */
+const TIME_IN_NAME = /(?<!\d)(\d{4})\D?(\d\d)\D?(\d\d)\D?(\d\d)\D?(\d\d)(?:\D?(\d\d))?(?!\d)/;
+
+/** Milliseconds since 1970; NaN if the name holds no time. */
+export function timeInName(name: string): number {
+  const [, year, month, day, hour, minute, second = "00"] = TIME_IN_NAME.exec(name) ?? [];
+  return year === undefined ? Number.NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+}
+
+/** The snapshots of one share. */
+export class Snapshots {
+  private readonly directory: string;
+  /** From a snapshot's directory to the share's root in it. */
+  private readonly below: string;
+  private roots = new Map<string, string>();
+
+  /** `pattern`: their directory, relative to the share's `root`; or a path in which `*` stands for a snapshot's name. */
+  constructor(root: string, pattern: string) {
+    const [directory = "", below = ""] = `${pattern}/`.split("*/");
+    this.directory = resolve(root, directory);
+    this.below = below;
+  }
+
+  /** Their tokens. One whose time is unknown is left out. */
+  async list(): Promise<string[]> {
+    const entries = await readdir(this.directory, { withFileTypes: true }).catch((error: unknown) => {
+      if (errnoOf(error) === "ENOENT") return [];
+      throw fileError(error, "the directory of snapshots");
+    });
+    const roots = new Map<string, string>();
+    for (const entry of entries) {
+      if (!entry.isDirectory()) continue;
+      const path = `${this.directory}/${entry.name}`;
+      const ms = timeInName(entry.name) || (await cephTime(path));
+      if (!Number.isNaN(ms)) roots.set(snapshotToken(ms), resolve(path, this.below));
+    }
+    this.roots = roots;
+    return [...roots.keys()];
+  }
+
+  /** Null: there is no such snapshot, or the share did not exist then. */
+  async rootOf(token: string): Promise<string | null> {
+    if (!this.roots.has(token)) await this.list();
+    const root = this.roots.get(token);
+    const stats = root === undefined ? null : await lstat(root).catch(() => null);
+    return stats?.isDirectory() ? (root ?? null) : null;
+  }
+}
+
+/** CephFS tells when a snapshot was taken, in seconds. */
+async function cephTime(path: string): Promise<number> {
+  const value = await (await extendedAttributes())?.get(path, "ceph.snap.btime", 64).catch(() => null);
+  return Number.parseFloat(value?.toString() ?? "") * 1000;
+}
+
+export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: OpenSnapshot): Vfs {
+  const route: Route = async (path, kind, use) => {
+    if (kind === "change") throw writeProtected(path);
+    const [, token, ...rest] = path.split("/");
+    const root = await snapshots.rootOf(token ?? "");
+    if (root === null) {
+      const code = rest.length === 0 ? ErrorCode.OBJECT_NAME_NOT_FOUND : ErrorCode.OBJECT_PATH_NOT_FOUND;
+      throw new HoldfastError(code, `${path}: there is no such snapshot`);
+    }
+    const snapshot = await openSnapshot(root);
+    try {
+      return await use(snapshot, rest.join("/"));
+    } finally {
+      await snapshot.close();
+    }
+  };
+  const routed = routedVfs(vfs, isInSnapshot, route, (directory) =>
+    withSnapshots(directory, snapshots, openSnapshot),
+  );
+  const stat = async (path: string): Promise<VfsStat | null> => {
+    if (!isInSnapshot(path)) return vfs.stat(path);
+    if (path.split("/").length === 2 && (await snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null)
+      return null;
+    return inSnapshot(path, await (path === SNAPSHOTS ? vfs.stat("") : routed.stat(path)));
+  };
+  async function* names(path: string): AsyncGenerator<readonly string[]> {
+    if (path === SNAPSHOTS) yield await snapshots.list();
+    else yield* routed.names(path);
+  }
+  return {
+    ...routed,
+    stat,
+    names,
+    list: (path, after, limit) =>
+      path === SNAPSHOTS ? page(names(path), after, limit) : routed.list(path, after, limit),
+    async statAll(path, entries) {
+      if (!isInSnapshot(path)) return vfs.statAll(path, entries);
+      if (path !== SNAPSHOTS)
+        return (await routed.statAll(path, entries)).map((each) => inSnapshot(path, each));
+      const stats = [];
+      for (const token of entries) stats.push(await stat(`${path}/${token}`));
+      return stats;
+    },
+    async open(path, options) {
+      if (!isInSnapshot(path)) return vfs.open(path, options);
+      return readOnlyFile(path, await routed.open(path, { ...options, write: false }));
+    },
+  };
+}
+
+export function writeProtected(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.MEDIA_WRITE_PROTECTED, `${path}: a snapshot cannot be changed`, {
+    next: "copy the file out of it",
+  });
+}
+
+/** A file keeps its inode number in a snapshot, but shares no lock, lease or share mode with the live one. */
+function inSnapshot<S extends VfsStat | null>(path: string, stat: S): S {
+  const [, token = ""] = path.split("/", 2);
+  const link = stat?.link && {
+    ...stat.link,
+    target: [SNAPSHOTS, token, stat.link.target].filter(Boolean).join("/"),
+  };
+  return (
+    stat && {
+      ...stat,
+      fileId: stat.fileId.replace("-", `@${token.replace(/\D/g, "")}-`),
+      ...(link && { link }),
+    }
+  );
+}
+
+function readOnlyFile(path: string, file: VfsFile): VfsFile {
+  const reject = () => Promise.reject(writeProtected(path));
+  return {
+    read: (offset, length) => file.read(offset, length),
+    write: reject,
+    truncate: reject,
+    setAttributes: reject,
+    sync: () => Promise.resolve(),
+    stat: async () => inSnapshot(path, await file.stat()),
+    close: () => file.close(),
+  };
+}
