@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-webdav bench-failover bench-scale bench-stores explore clean
+.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore clean
 
 .DEFAULT_GOAL := help
 
@@ -65,8 +65,11 @@ bench: build ## durable operations a second, beside etcd, and whole files, besid
 	@JSON="$(JSON)" $(NODE) dist/bench/main.js
 	@$(NODE) dist/bench/files/main.js
 
-bench-files: build ## whole files alone; ONLY=large|folder|smb|listing ROUNDS=n JSON=file
+bench-files: build ## files, beside Samba; ONLY=large,folder,smb,windows,listing,kernel,ceph ROUNDS=n MARKDOWN=file JSON=file
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" JSON="$(JSON)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/files/main.js
+
+bench-clients: build ## many SMB clients, and CPU time per operation; ONLY=cost|clients CLIENTS=n FILES=n MARKDOWN=file
+	@ONLY="$(ONLY)" CLIENTS="$(CLIENTS)" FILES="$(FILES)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/clients.js
 
 bench-webdav: build ## WebDAV beside Apache's mod_dav; ROUNDS=n MEGABYTES=n MARKDOWN=file
 	@ROUNDS="$(ROUNDS)" MEGABYTES="$(MEGABYTES)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/webdav/main.js

@@ -2,12 +2,15 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Client, credentials } from "@grpc/grpc-js";
+import { parse, stringify } from "yaml";
 import { localConfig, localNodes } from "../src/cli/local-cluster.js";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../src/node/process-settings.js";
 import { v1 } from "../src/wire/index.js";
 import { services } from "../src/wire/services.js";
+import type { SmbPlace } from "./files/windows-client.js";
 import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
+import { PASSWORD, USER } from "./users.js";
 
 /** A real cluster of three processes in a folder of its own. */
 export interface HoldfastCluster {
@@ -19,8 +22,8 @@ export interface HoldfastCluster {
   readonly share: string;
   readonly leader: Child;
   readonly followers: readonly Child[];
-  /** Where SMB clients reach the leader, if there are users. */
-  readonly smbPort: number;
+  /** Where SMB clients reach a node, if there are users; 0 is the leader. Share "office" is not continuously available. */
+  smb(node: number, share?: "demo" | "office"): SmbPlace;
   /** Where the leader serves WebDAV, to the people of the users file. */
   readonly webdav: string;
   stop(): Promise<void>;
@@ -40,10 +43,12 @@ export async function startHoldfast(
   const offsets = [0, 100, 200, 300].flatMap((offset) => [offset, offset + 1, offset + 2]);
   const nodes = localNodes(folder, await freeBasePort(offsets));
   const share = join(folder, "share");
-  mkdirSync(share, { recursive: true });
+  const office = { name: "office", path: join(folder, "office"), continuouslyAvailable: false };
+  for (const path of [share, office.path]) mkdirSync(path, { recursive: true });
   for (const node of nodes) {
     mkdirSync(node.data, { recursive: true });
-    writeFileSync(node.config, localConfig(node, nodes, share, {}, users));
+    const config = parse(localConfig(node, nodes, share, {}, users)) as { shares: object[] };
+    writeFileSync(node.config, stringify({ ...config, shares: [...config.shares, office] }));
   }
   const profiling = profile === null ? [] : ["--cpu-prof", `--cpu-prof-dir=${profile}`];
   const flags = [...NODE_FLAGS, ...profiling];
@@ -64,11 +69,11 @@ export async function startHoldfast(
     const states = await Promise.all(nodes.map((node) => statusOf(node.grpc)));
     const at = states.findIndex((state) => state.role === "leader");
     if (at < 0) throw new Error("no node says that it leads");
-    const addresses = nodes.map((node) => node.grpc);
-    addresses.unshift(...addresses.splice(at, 1));
+    const leaderFirst = [...nodes];
+    leaderFirst.unshift(...leaderFirst.splice(at, 1));
     return {
-      addresses,
-      smbPort: Number(nodes[at]?.smb?.split(":")[1]),
+      addresses: leaderFirst.map((node) => node.grpc),
+      smb: (node, name = "demo") => ({ host: "127.0.0.1", port: Number(leaderFirst[node]?.smb?.split(":")[1]), share: name, user: USER, password: PASSWORD }),
       http: nodes.map((node) => node.http),
       share,
       leader: children[at] as Child,

@@ -14,6 +14,8 @@ export interface Measured {
   readonly p90Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
+  /** Every latency, where the load was generated in this process. */
+  readonly samples?: Samples;
   /** First error seen, for people. */
   readonly error?: string;
 }
@@ -63,6 +65,7 @@ export async function closedLoop(
     p90Ms: samples.percentile(0.9),
     p99Ms: samples.percentile(0.99),
     maxMs: samples.percentile(1),
+    samples,
     ...(error === undefined ? {} : { error }),
   };
 }

@@ -13,8 +13,8 @@ import { isInstalled } from "./h2load.js";
 import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
-import { writeMarkdown } from "./files/figures.js";
-import { machine, print, ratios } from "./report.js";
+import { publish } from "./markdown.js";
+import { machine, machineText, print, tables } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
 
 const { values } = parseArgs({
@@ -45,20 +45,18 @@ const rows: Row[] = [];
 const where = machine();
 try {
   await measure();
-  const claims = ratios(rows);
-  print(rows, claims, where);
+  print(rows, where);
   if (values.json !== "")
     writeFileSync(
       values.json,
-      `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows, claims }, null, 2)}\n`,
+      `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows }, null, 2)}\n`,
     );
-  if (values.markdown !== undefined) writeMarkdown(values.markdown, "measured", claims, where);
+  publish("measured", [[machineText(where)], ...tables(rows)], values.markdown);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
-  // A figure below its target is a result; an operation that failed is not.
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;
 } catch (error) {
   // What was measured before something broke is worth seeing.
-  if (rows.length > 0) print(rows, [], where);
+  if (rows.length > 0) print(rows, where);
   throw error;
 } finally {
   rmSync(folder, { recursive: true, force: true });

@@ -35,6 +35,12 @@ export class Child {
     return (Number(fields[11]) + Number(fields[12])) * 10;
   }
 
+  /** Its resident memory, now or at its peak. */
+  memoryMb(field: "VmRSS" | "VmHWM"): number {
+    const status = readFileSync(`/proc/${this.process.pid}/status`, "utf8");
+    return Number(new RegExp(`^${field}:\\s*(\\d+)`, "m").exec(status)?.[1]) / 1_024;
+  }
+
   /** Asks it to stop, and makes it after `limitMs`. */
   async stop(limitMs = 20_000): Promise<void> {
     if (this.alive) this.process.kill("SIGTERM");

@@ -1,9 +1,9 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { cpus, loadavg, totalmem } from "node:os";
 import Table from "cli-table3";
 import type { Row } from "./cpu-cost.js";
-import type { Claim } from "./files/figures.js";
 import { PLACES } from "./holdfast-load.js";
+import { figure, table as markdownTable } from "./markdown.js";
 import { median } from "./samples.js";
 
 /** Where figures were measured; without it they mean nothing. */
@@ -13,6 +13,8 @@ export interface Machine {
   readonly memoryGb: number;
   readonly node: string;
   readonly kernel: string;
+  /** The commit that was measured. */
+  readonly build: string;
   /** Before the benchmark began: well above zero means that something else was using the cores. */
   readonly loadBefore: number;
   readonly note: string;
@@ -25,82 +27,59 @@ export function machine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     node: process.version,
     kernel: execFileSync("uname", ["-sr"]).toString().trim(),
+    build: spawnSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).stdout?.trim() || "unknown",
     loadBefore: Number((loadavg()[0] ?? 0).toFixed(2)),
     note: "client, three nodes and whatever else runs share these cores",
   };
 }
 
 /** For people, in a line. */
-export function machineText({ cores, cpu, memoryGb, node, kernel, loadBefore }: Machine): string {
-  return `${cores} x ${cpu}, ${memoryGb} GB, Node ${node}, ${kernel}. Load average before the run: ${loadBefore}.`;
+export function machineText({ cores, cpu, memoryGb, node, kernel, build, loadBefore }: Machine): string {
+  return `Build ${build}. ${cores} x ${cpu}, ${memoryGb} GB, Node ${node}, ${kernel}. Load average before the run: ${loadBefore}.`;
 }
 
 /** In flight. */
 const LEVELS = [1, 16, 64, 256];
 
-/** The comparisons that can be made from what was measured. */
-export function ratios(rows: readonly Row[]): Claim[] {
+/** The tables of docs/benchmarks.md that can be made from what was measured. */
+export function tables(rows: readonly Row[]): string[][] {
   const find = (target: string, operation: string, inFlight: number) =>
-    rows.find(
-      (row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight,
-    );
-  const found: Claim[] = [];
-  /** Round by round, for what else runs on the machine changes; then the middle of it. */
-  const compare = (
-    what: string,
-    a: Row | undefined,
-    b: Row | undefined,
-    atLeast: number,
-    by: "rate" | "time",
-  ) => {
-    const ratios = (a?.rounds ?? []).flatMap((mine, i) => {
-      const other = b?.rounds?.[i];
-      if (other === undefined) return [];
-      return by === "rate" ? mine.opsPerSecond / other.opsPerSecond : other.p50Ms / mine.p50Ms;
-    });
-    if (ratios.length === 0) return;
-    const value = median(ratios);
-    const rates = by === "rate" ? `${a?.opsPerSecond.toFixed(0)} and ${b?.opsPerSecond.toFixed(0)}` : "";
-    found.push({ what, value, rates, wanted: `at least ${atLeast}`, met: value >= atLeast });
+    rows.find((row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight);
+  /** The ratio is taken round by round, because the machine's speed changes. */
+  const compare = (what: string, ours: Row | undefined, etcd: Row | undefined): string[][] => {
+    if (ours?.rounds === undefined || etcd === undefined) return [];
+    const ratios = ours.rounds.map((round, i) => round.opsPerSecond / (etcd.rounds?.[i]?.opsPerSecond ?? Number.NaN));
+    return [[what, figure(etcd.opsPerSecond, "ops/s"), figure(ours.opsPerSecond, "ops/s"), figure(median(ratios))]];
   };
-  const atMost = (what: string, ms: number | undefined, limitMs: number) => {
-    if (ms === undefined) return;
-    found.push({ what, value: ms, wanted: `at most ${limitMs}`, met: ms <= limitMs });
+  const latency = (what: string, row: Row | undefined): string[][] => {
+    const samples = row?.samples;
+    if (samples === undefined) return [];
+    return [[what, ...[0.5, 0.99, 0.999, 1].map((share) => figure(samples.percentile(share), "ms"))]];
   };
-  for (const level of LEVELS)
-    compare(
-      `operations/s at ${level} in flight, library stream against etcd`,
-      find("holdfast", "stream", level),
-      find("etcd", "grpc-js", level),
-      level === 64 ? 2 : 1,
-      "rate",
-    );
-  compare(
-    "etcd's p50 against ours at 1 in flight",
-    find("holdfast", "stream", 1),
-    find("etcd", "grpc-js", 1),
-    1,
-    "time",
-  );
-  for (const place of PLACES)
-    for (const level of LEVELS)
-      compare(
-        `operations/s at ${level} in flight, h2load against h2load, at ${place}`,
-        find("holdfast", `h2load unary at ${place}`, level),
-        find("etcd", `h2load unary at ${place}`, level),
-        1,
-        "rate",
-      );
-  for (const place of PLACES) {
-    const p50Ms = (pair: string) => find("holdfast", `${pair}, session at ${place}`, 1)?.p50Ms;
-    atMost(`open + close of a persistent handle, session at ${place}, p50 ms`, p50Ms("open + close"), 4);
-    atMost(`lock + unlock, session at ${place}, p50 ms`, p50Ms("lock + unlock"), 3);
-  }
-  return found;
+  const throughputs = LEVELS.flatMap((level) => [
+    ...compare(`client library, ${level} in flight`, find("holdfast", "stream", level), find("etcd", "grpc-js", level)),
+    ...PLACES.flatMap((place) => {
+      const operation = `h2load unary at ${place}`;
+      return compare(`h2load at the ${place}, ${level} in flight`, find("holdfast", operation, level), find("etcd", operation, level));
+    }),
+  ]);
+  const latencies = [
+    ...LEVELS.flatMap((level) => [
+      ...latency(`Holdfast, ${level} in flight`, find("holdfast", "stream", level)),
+      ...latency(`etcd, ${level} in flight`, find("etcd", "grpc-js", level)),
+    ]),
+    ...PLACES.flatMap((place) =>
+      ["open + close", "lock + unlock"].flatMap((pair) => latency(`${pair}, session at the ${place}`, find("holdfast", `${pair}, session at ${place}`, 1))),
+    ),
+  ];
+  return [
+    markdownTable(["throughput", "etcd", "Holdfast", "ratio"], throughputs),
+    markdownTable(["latency", "p50", "p99", "p99.9", "max"], latencies),
+  ];
 }
 
 /** For the terminal. */
-export function print(rows: readonly Row[], claims: readonly Claim[], where: Machine): void {
+export function print(rows: readonly Row[], where: Machine): void {
   const table = new Table({
     head: [
       "target",
@@ -132,10 +111,6 @@ export function print(rows: readonly Row[], claims: readonly Claim[], where: Mac
       row.errors,
     ]);
   console.log(table.toString());
-  for (const claim of claims)
-    console.log(
-      `${claim.met ? "met   " : "MISSED"}  ${claim.value.toFixed(2)}  ${claim.what} (${claim.wanted})`,
-    );
   console.log(`\n${machineText(where)} ${where.note}`);
   for (const row of rows) if (row.error) console.log(`${row.target} ${row.operation}: ${row.error}`);
 }

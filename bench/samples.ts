@@ -12,6 +12,10 @@ export class Samples {
     this.#values[this.#count++] = ms;
   }
 
+  addAll(other: Samples): void {
+    for (const ms of other.#values.subarray(0, other.#count)) this.add(ms);
+  }
+
   get count(): number {
     return this.#count;
   }

@@ -1,5 +1,5 @@
 import type { Row } from "./cpu-cost.js";
-import { median } from "./samples.js";
+import { median, Samples } from "./samples.js";
 
 /** One kind of load on one target, which can be measured again and again. */
 export interface Series {
@@ -28,8 +28,11 @@ function combined(runs: readonly Row[]): Row {
   if (first === undefined) throw new Error("nothing was measured");
   const failed = runs.find((row) => row.error !== undefined)?.error;
   const middle = (of: (row: Row) => number) => median(runs.map(of));
+  const samples = new Samples();
+  for (const row of runs) if (row.samples !== undefined) samples.addAll(row.samples);
   return {
     ...first,
+    samples,
     count: runs.reduce((sum, row) => sum + row.count, 0),
     errors: runs.reduce((sum, row) => sum + row.errors, 0),
     seconds: runs.reduce((sum, row) => sum + row.seconds, 0),

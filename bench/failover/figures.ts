@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { rewriteBetween } from "../markdown.js";
+import { publish, table } from "../markdown.js";
 import { type Machine, machineText } from "../report.js";
 
 /** One line of the table: milliseconds, order statistics of all runs. With 30 runs p99 is the maximum. */
@@ -18,40 +18,6 @@ export interface Calm {
   readonly seconds: number;
   readonly puts: number;
   readonly elections: number;
-}
-
-/** Percent of a core that a node may use while there is nothing to do. */
-const IDLE_PERCENT_MAX = 1.5;
-
-/** What is wanted of a row: its beginning, the statistic, and the limit in milliseconds. */
-const CLAIMS: readonly (readonly [what: string, statistic: "p50" | "p99" | "max", limitMs: number])[] = [
-  ["holdfast: leader kill -9", "p50", 100],
-  ["holdfast: leader kill -9", "p99", 400],
-  ["holdfast: leader kill -9, 64 puts in flight", "p50", 100],
-  ["holdfast: leader kill -9, 64 puts in flight", "p99", 400],
-  ["holdfast: leader SIGSTOP", "max", 2_000],
-  ["owner killed: longest gap, 64 writes in flight", "p50", 80],
-  ["owner killed: longest gap, 64 writes in flight", "p99", 150],
-  ["owner killed, and it led: longest gap, 64 writes in flight", "p99", 250],
-  ["owner restarted in order: longest gap, 64 writes in flight", "p99", 60],
-  ["planned transfer: longest gap of a busy client", "p99", 50],
-  ["SMB clients, node with their address killed", "p99", 2_500],
-];
-
-interface Judged {
-  readonly text: string;
-  readonly met: boolean;
-}
-
-/** What is wanted of a row, as it stands in its last cell. */
-function wantedOf(row: FigureRow): string {
-  const claims = CLAIMS.filter(([what]) => what === row.what);
-  return claims
-    .map(([, statistic, limitMs]) => {
-      const missed = row[statistic] > limitMs ? " (missed)" : "";
-      return `${statistic} ${limitMs}${missed}`;
-    })
-    .join(", ");
 }
 
 /** The figures of a benchmark that may run in parts: each part replaces its own rows in the file and leaves the rest. */
@@ -100,54 +66,14 @@ export class Figures {
     this.save();
   }
 
-  /** Prints what was wanted against what was measured; wants nothing of what was not. */
-  claims(): void {
-    for (const { text, met } of this.judged())
-      process.stdout.write(`${met ? "met   " : "MISSED"}  ${text}\n`);
-  }
-
-  /** Rewrites the table between the document's failover markers. */
-  writeMarkdown(document: string): void {
-    rewriteBetween(document, "failover", this.markdown());
-  }
-
-  private judged(): Judged[] {
-    const judged: Judged[] = [];
-    for (const [what, statistic, limitMs] of CLAIMS) {
-      const row = this.rows.find((each) => each.what === what);
-      if (row === undefined) continue;
-      const text = `${what}: ${statistic} ${row[statistic].toFixed(0)} ms, wanted at most ${limitMs}`;
-      judged.push({ text, met: row[statistic] <= limitMs });
-    }
-    return [...judged, ...this.others()];
-  }
-
-  /** What is no row of the table. */
-  private others(): Judged[] {
-    const judged: Judged[] = [];
-    if (this.calmTime !== null)
-      judged.push({ text: `${calmText(this.calmTime)}, wanted 0`, met: this.calmTime.elections === 0 });
-    if (this.idlePercent !== null)
-      judged.push({
-        text: `an idle node: ${this.idlePercent.toFixed(1)} % of a core, wanted at most ${IDLE_PERCENT_MAX}`,
-        met: this.idlePercent <= IDLE_PERCENT_MAX,
-      });
-    return judged;
-  }
-
-  private markdown(): string[] {
-    const cell = (ms: number) => ms.toFixed(0);
-    return [
-      machineText(this.where),
-      "",
-      "| target and event | runs | min ms | p50 | p90 | p99 | max | wanted |",
-      "| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |",
-      ...this.rows.map((row) => {
-        const cells = [row.min, row.p50, row.p90, row.p99, row.max].map(cell).join(" | ");
-        return `| ${row.what} | ${row.runs} | ${cells} | ${wantedOf(row)} |`;
-      }),
-      ...this.others().map(({ text, met }) => `\n${met ? "Met" : "Missed"}: ${text}.`),
-    ];
+  publish(): void {
+    const rows = this.rows.map(({ what, runs, min, p50, p90, p99, max }) => [what, String(runs), ...[min, p50, p90, p99, max].map((ms) => `${ms.toFixed(0)} ms`)]);
+    publish("failover", [
+      [machineText(this.where)],
+      table(["target and event", "runs", "min", "p50", "p90", "p99", "max"], rows),
+      ...(this.calmTime === null ? [] : [[`${calmText(this.calmTime)}.`]]),
+      ...(this.idlePercent === null ? [] : [[`An idle node takes ${this.idlePercent.toFixed(1)} % of a core.`]]),
+    ]);
   }
 
   private save(): void {

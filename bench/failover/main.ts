@@ -101,8 +101,7 @@ async function main(): Promise<void> {
   }
   if (wanted("calm")) await calm(calmSeconds);
   if (wanted("idle")) figures.idle(await idleNodes());
-  figures.claims();
-  if (process.env["MARKDOWN"]) figures.writeMarkdown(process.env["MARKDOWN"]);
+  figures.publish();
 }
 
 await main();

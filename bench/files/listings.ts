@@ -2,30 +2,21 @@ import { closeSync, mkdirSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { HoldfastCluster } from "../holdfast-cluster.js";
-import { type Claim, type Series, rate } from "./figures.js";
+import { figure } from "../markdown.js";
+import { rate, type Rounds } from "./figures.js";
 import { type Run, run } from "./run.js";
 
 const list = fileURLToPath(new URL("./list.js", import.meta.url));
 
-/** Sizes of the folders; the last but one has limits of its own. */
 export interface Listings {
   readonly counts: readonly number[];
   readonly cluster: HoldfastCluster;
   readonly cli: (...args: string[]) => Promise<Run>;
-  readonly add: (
-    target: string,
-    work: string,
-    amount: number,
-    unit: Series["unit"],
-    once: Series["run"],
-  ) => Series;
-  readonly inTurns: (series: readonly Series[]) => Promise<void>;
+  readonly rounds: Rounds;
 }
 
-const STATED = 100_000;
-
 /** Folders of empty files, listed through the library and as a table; and what the nodes went through meanwhile. */
-export async function listings({ counts, cluster, cli, add, inTurns }: Listings): Promise<Claim[]> {
+export async function listings({ counts, cluster, cli, rounds }: Listings): Promise<string[][]> {
   const before = await most(cluster, "elections_started_total");
   const all = counts.map((count) => {
     const name = `list-${count}`;
@@ -35,45 +26,26 @@ export async function listings({ counts, cluster, cli, add, inTurns }: Listings)
     const endpoints = cluster.addresses.join(",");
     return {
       count,
-      library: add("holdfast", `list ${count}, library`, count, "entries", () =>
+      library: rounds.add("holdfast", `list ${count}, library`, count, "entries", () =>
         run(process.execPath, [list, endpoints, `demo:/${name}`]),
       ),
-      table: add("holdfast", `list ${count}, table`, count, "entries", () =>
+      table: rounds.add("holdfast", `list ${count}, table`, count, "entries", () =>
         cli("files", "ls", `demo:/${name}`),
       ),
     };
   });
   let heldMs = 0;
   for (const { library, table } of all) {
-    await inTurns([library, table]);
+    await rounds.inTurns([library, table]);
     heldMs = Math.max(heldMs, await most(cluster, "event_loop_delay_max_ms"));
   }
-  const claim = (what: string, value: number, atMost: number): Claim => ({
-    what,
-    value,
-    wanted: `at most ${atMost}`,
-    met: value <= atMost,
-  });
-  const stated = all.find(({ count }) => count === STATED);
-  const [least, largest] = [all[0], all.at(-1)];
   return [
-    ...(stated
-      ? [
-          claim(`seconds to list ${STATED} entries, library`, STATED / rate(stated.library), 5),
-          claim(`seconds to list ${STATED} entries, table`, STATED / rate(stated.table), 10),
-        ]
-      : []),
-    ...(least && largest && least !== largest
-      ? [
-          claim(
-            "time of an entry, largest folder against smallest",
-            rate(least.library) / rate(largest.library),
-            1.5,
-          ),
-        ]
-      : []),
-    claim("longest hold of a node's event loop, ms", heldMs, 20),
-    claim("elections meanwhile", (await most(cluster, "elections_started_total")) - before, 0),
+    ...all.flatMap(({ count, library, table }) => [
+      [`list ${figure(count)} entries with the library`, figure(count / rate(library), "s")],
+      ["with `holdfast files ls`", figure(count / rate(table), "s")],
+    ]),
+    ["longest delay of a node's event loop meanwhile", figure(heldMs, "ms")],
+    ["elections meanwhile", String((await most(cluster, "elections_started_total")) - before)],
   ];
 }
 

@@ -1,76 +1,81 @@
 /**
- * `make bench-files`: a large file and a folder of small ones, put and fetched by the command line as people do it, beside one
- * plain stream of grpc-js and, where it is installed, Samba. All take turns, round by round. Environment: MEGABYTES (1000), FILES
- * (10000), ENTRIES (sizes of listed folders: 10000,100000), ROUNDS (3), ONLY (large, folder, smb or listing), PROFILE (folder for
- * processor profiles of nodes and clients), JSON (file), MARKDOWN
- * (document whose table between the markers is rewritten).
+ * `make bench-files`: Holdfast beside Samba, a plain grpc-js stream and `cp`. All take turns, round by round. Environment: ONLY (parts,
+ * comma-separated: large, folder, smb, windows, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in folder and smb,
+ * 1000 in windows, 300 in kernel and ceph), ENTRIES (sizes of listed directories: 10000,100000), PROFILE (directory for CPU profiles of
+ * nodes and clients), JSON (file for every run), MARKDOWN (document in which each part rewrites its tables).
  */
-import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { startHoldfast } from "../holdfast-cluster.js";
+import { type HoldfastCluster, startHoldfast } from "../holdfast-cluster.js";
+import { figure, publish, table } from "../markdown.js";
 import { Child, waitFor } from "../processes.js";
-import { machine } from "../report.js";
-import { against, type Claim, cpuPerGb, eachMs, print, type Series, writeMarkdown } from "./figures.js";
+import { machine, machineText } from "../report.js";
+import { usersFile } from "../users.js";
+import { clientCost, comparison, Rounds, type Series } from "./figures.js";
+import { cephRows, kernelRows } from "./in-lab.js";
 import { listings } from "./listings.js";
-import { opensAndCloses } from "./opens.js";
 import { type Run, run } from "./run.js";
-import { hashPassword, ntHash } from "../../src/auth/users/passwords.js";
-import { withAccount } from "../../src/auth/users/users-file.js";
-import { PASSWORD, type Samba, signedClient, startSamba } from "./samba.js";
+import { type Samba, smbclient, startSamba } from "./samba.js";
+import { HEAD, windowsRows } from "./windows.js";
+
+const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "listing"];
+const PARTS = [...LOOPBACK_PARTS, "kernel", "ceph"];
 
 const megabytes = Number(process.env["MEGABYTES"] || 1_000);
-const files = Number(process.env["FILES"] || 10_000);
+const filesOr = (usual: number) => Number(process.env["FILES"] || usual);
+const files = filesOr(10_000);
 const entries = (process.env["ENTRIES"] || "10000,100000").split(",").map(Number);
-const rounds = Number(process.env["ROUNDS"] || 3);
-const only = process.env["ONLY"] || "";
+const rounds = new Rounds(Number(process.env["ROUNDS"] || 3));
+const parts = new Set(process.env["ONLY"] ? process.env["ONLY"].split(",") : PARTS);
+for (const part of parts) if (!PARTS.includes(part)) throw new Error(`ONLY=${part}: choose among ${PARTS.join(", ")}`);
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
 if (profile !== null) mkdirSync(profile, { recursive: true });
 
 const FOLDERS = 10;
 const FILE_BYTES = 4_096;
-const OPENS = 1_000;
-/** Create and close of a persistent handle at Samba 4.25, which has them on one node. */
-const SAMBA_PERSISTENT_MS = 6.4;
 const holdfast = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
 const plainStream = fileURLToPath(new URL("./plain-stream.js", import.meta.url));
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-files-"));
 const where = machine();
-const series: Series[] = [];
-const claims: Claim[] = [];
-const cluster = await startHoldfast(join(folder, "holdfast"), profile, await usersFile());
-const samba = await startSamba(join(folder, "samba"));
-if (samba === null) console.log("Samba is not measured: it is not installed, or this user may not start it");
-try {
-  if (only === "" || only === "large") await largeFile(samba);
-  if (only === "" || only === "folder") await smallFiles(samba);
-  if (samba !== null && (only === "" || only === "smb")) await overSmb(samba);
-  if (only === "" || only === "listing")
-    claims.push(...(await listings({ counts: entries, cluster, cli, add, inTurns })));
-  print(series, claims, where);
-  if (process.env["JSON"])
-    writeFileSync(process.env["JSON"], `${JSON.stringify({ machine: where, series, claims }, null, 2)}\n`);
-  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "files", claims, where);
-} finally {
-  await samba?.stop();
-  await cluster.stop();
-  rmSync(folder, { recursive: true, force: true });
+let folder: string;
+let cluster: HoldfastCluster;
+if (LOOPBACK_PARTS.some((part) => parts.has(part))) await onLoopback();
+// Last, because this process stays in the network of a lab.
+for (const [part, measure] of Object.entries({ kernel: kernelRows, ceph: cephRows })) {
+  const rows = parts.has(part) ? await measure(rounds, filesOr(300)) : null;
+  if (rows !== null) report(part, table(HEAD, rows));
+}
+if (process.env["JSON"])
+  writeFileSync(process.env["JSON"], `${JSON.stringify({ machine: where, series: rounds.series }, null, 2)}\n`);
+
+function report(part: string, ...tables: string[][]): void {
+  publish(part, [[`${machineText(where)} Rounds: ${rounds.count}.`], ...tables]);
 }
 
-/** With one user, who may come over SMB. */
-async function usersFile(): Promise<string> {
-  const file = join(folder, "users");
-  const account = {
-    name: "bench",
-    ntHash: ntHash(PASSWORD),
-    password: await hashPassword(PASSWORD, randomBytes(16)),
-  };
-  writeFileSync(file, withAccount("", account), { mode: 0o600 });
-  return file;
+async function onLoopback(): Promise<void> {
+  folder = mkdtempSync(join(tmpdir(), "holdfast-files-"));
+  cluster = await startHoldfast(join(folder, "holdfast"), profile, await usersFile(folder));
+  let samba: Samba | null = null;
+  try {
+    samba = await startSamba(join(folder, "samba"));
+    if (samba === null) console.log("Samba is not measured: it is not installed, or this user may not start it");
+    if (parts.has("large")) await largeFile();
+    if (samba !== null && parts.has("folder")) await smallFiles(samba);
+    if (samba !== null && parts.has("smb")) await overSmb(samba);
+    if (samba !== null && parts.has("windows")) {
+      const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
+      report("windows", table(HEAD, await windowsRows(rounds, targets, filesOr(1_000))));
+    }
+    if (parts.has("listing"))
+      report("listing", table(["work", "measured"], await listings({ counts: entries, cluster, cli, rounds })));
+  } finally {
+    await samba?.stop();
+    await cluster.stop();
+    rmSync(folder, { recursive: true, force: true });
+  }
 }
 
 /** One command of the command line. */
@@ -79,75 +84,40 @@ function cli(...args: string[]) {
   return run(process.execPath, [...profiling, holdfast, "--endpoints", cluster.addresses.join(","), ...args]);
 }
 
-function add(
-  target: string,
-  work: string,
-  amount: number,
-  unit: Series["unit"],
-  once: Series["run"],
-): Series {
-  const one: Series = { target, work, amount, unit, run: once, runs: [] };
-  series.push(one);
-  return one;
-}
-
-async function inTurns(taking: readonly (Series | null)[]): Promise<void> {
-  for (let round = 0; round < rounds; round++)
-    for (const one of taking) {
-      if (one === null) continue;
-      // What the one before has left in the cache would be written in the time of this one.
-      execFileSync("sync");
-      const took = await one.run(round);
-      one.runs.push(took);
-      // Shows that it goes on, and is left when somebody breaks it off.
-      console.log(
-        `${one.target}, ${one.work}: ${took.seconds.toFixed(1)} s, ${took.cpuSeconds.toFixed(2)} s of processor time`,
-      );
-    }
-}
-
-async function largeFile(beside: Samba | null): Promise<void> {
+async function largeFile(): Promise<void> {
   const server = new Child("plain stream", process.execPath, [plainStream, "server"]);
   const port = await waitFor("the plain stream", [server], 10_000, async () => server.tail.trim() || null);
   const local = join(folder, "large");
   const back = join(folder, "back");
   writeLarge(local);
-  const bytes = String(megabytes * 1_000_000);
-  const plain = (way: string) => run(process.execPath, [plainStream, way, port, bytes]);
-  const size = `${megabytes} MB`;
-  const up = add("plain grpc-js stream", `send ${size}`, megabytes, "MB", () => plain("up"));
-  const put = add("holdfast", `put ${size}`, megabytes, "MB", () =>
-    cli("files", "put", local, "demo:/large"),
-  );
-  const smbPut =
-    beside && add("Samba", `put ${size}`, megabytes, "MB", () => beside.client(`put ${local} large`));
-  const down = add("plain grpc-js stream", `fetch ${size}`, megabytes, "MB", () => plain("down"));
-  // The memory of the file before is free then: else whoever fetches pays for memory that a virtual machine has to ask for.
-  const anew = (fetch: () => Promise<Run>) => () => {
-    rmSync(back, { force: true });
-    return fetch();
-  };
-  const fetching = anew(() => cli("files", "get", "demo:/large", back));
-  const get = add("holdfast", `get ${size}`, megabytes, "MB", fetching);
-  const smbGet =
-    beside &&
-    add(
-      "Samba",
-      `get ${size}`,
-      megabytes,
-      "MB",
-      anew(() => beside.client(`get large ${back}`)),
-    );
+  const add = (target: string, work: string, once: () => Promise<Run>) =>
+    rounds.add(target, `${work} ${megabytes} MB`, megabytes, "MB", () => {
+      // Frees the memory of the last copy: a virtual machine pays for memory that it has to ask its host for.
+      rmSync(back, { force: true });
+      return once();
+    });
+  const plain = (way: string) => run(process.execPath, [plainStream, way, port, String(megabytes * 1_000_000)]);
+  const up = add("plain grpc-js stream", "send", () => plain("up"));
+  const copy = add("cp and sync", "copy", () => run("sh", ["-c", 'cp --reflink=never "$0" "$1" && sync "$1"', local, back]));
+  const put = add("holdfast", "put", () => cli("files", "put", local, "demo:/large"));
+  const down = add("plain grpc-js stream", "fetch", () => plain("down"));
+  const get = add("holdfast", "get", () => cli("files", "get", "demo:/large", back));
   try {
-    await inTurns([up, put, smbPut, down, get, smbGet]);
+    await rounds.inTurns([up, copy, put, down, get]);
   } finally {
     await server.stop();
   }
-  claims.push(
-    against("put of a large file against a plain stream", put, up, 0.7),
-    against("get of a large file against a plain stream", get, down, 0.7),
-    cpuPerGb("client's processor seconds to put a gigabyte", put, 2),
-    cpuPerGb("client's processor seconds to get a gigabyte", get, 2),
+  report(
+    "large",
+    table(
+      [`${figure(megabytes)} MB`, "the other", "Holdfast", "ratio"],
+      [
+        comparison("`files put` beside a plain stream", up, put),
+        comparison("`files put` beside `cp` and `sync`", copy, put),
+        comparison("`files get` beside a plain stream", down, get),
+      ],
+    ),
+    table(["client", "CPU time", "peak memory"], [clientCost("`files put`", put), clientCost("`files get`", get)]),
   );
 }
 
@@ -167,7 +137,7 @@ function writeSmall(local: string): void {
   }
 }
 
-async function smallFiles(beside: Samba | null): Promise<void> {
+async function smallFiles(beside: Samba): Promise<void> {
   const local = join(folder, "small");
   writeSmall(local);
   const back = (who: string, round: number) => {
@@ -176,59 +146,47 @@ async function smallFiles(beside: Samba | null): Promise<void> {
     return into;
   };
   const what = `${files} files of 4 KB`;
-  const put = add("holdfast", `put -r ${what}`, files, "files", (round) =>
+  const put = rounds.add("holdfast", `put -r ${what}`, files, "files", (round) =>
     cli("files", "put", "-r", local, `demo:/small-${round}`),
   );
-  const get = add("holdfast", `get -r ${what}`, files, "files", (round) =>
+  const get = rounds.add("holdfast", `get -r ${what}`, files, "files", (round) =>
     cli("files", "get", "-r", `demo:/small-${round}`, back("holdfast-back", round)),
   );
   const smbPut =
-    beside &&
-    add("Samba", `mput ${what}`, files, "files", (round) =>
+    rounds.add("Samba", `mput ${what}`, files, "files", (round) =>
       beside.client(`prompt OFF; recurse ON; lcd ${local}; mkdir small-${round}; cd small-${round}; mput *`),
     );
   const smbGet =
-    beside &&
-    add("Samba", `mget ${what}`, files, "files", (round) =>
+    rounds.add("Samba", `mget ${what}`, files, "files", (round) =>
       beside.client(`prompt OFF; recurse ON; lcd ${back("samba-back", round)}; cd small-${round}; mget *`),
     );
-  await inTurns([put, smbPut, get, smbGet]);
-  if (smbPut) claims.push(against("small files put against Samba", put, smbPut, 1));
-  if (smbGet) claims.push(against("small files fetched against Samba", get, smbGet, 1));
+  await rounds.inTurns([put, smbPut, get, smbGet]);
+  const rows = [comparison("`files put -r` beside `mput`", smbPut, put), comparison("`files get -r` beside `mget`", smbGet, get)];
+  report("folder", table([what, "Samba", "Holdfast", "ratio"], rows));
 }
 
-/** The same client, signing alike, at a node and at Samba. */
+/** smbclient at a node and at Samba. */
 async function overSmb(samba: Samba): Promise<void> {
   const large = join(folder, "large-smb");
   const small = join(folder, "small-smb");
   writeLarge(large);
   writeSmall(small);
-  const holdfastClient = signedClient(samba.config, cluster.smbPort, "demo", `bench%${PASSWORD}`);
-  const each = (work: string, amount: number, unit: Series["unit"], commands: (round: number) => string) =>
+  const both = (work: string, amount: number, unit: Series["unit"], protection: "sign" | "encrypt", commands: (round: number) => string) =>
     [
-      add("holdfast over SMB", work, amount, unit, (round) => holdfastClient(commands(round))),
-      add("Samba", `${work}, signed`, amount, unit, (round) => samba.signed(commands(round))),
+      rounds.add("Samba", work, amount, unit, (round) => smbclient(samba.config, samba.durable, protection, commands(round))),
+      rounds.add("Holdfast", work, amount, unit, (round) => smbclient(samba.config, cluster.smb(0), protection, commands(round))),
     ] as const;
-  const put = each(`put ${megabytes} MB`, megabytes, "MB", () => `put ${large} smb-large`);
-  const get = each(`get ${megabytes} MB`, megabytes, "MB", () => "get smb-large /dev/null");
-  const mput = each(
-    `mput ${files} files of 4 KB`,
-    files,
-    "files",
+  const size = figure(megabytes, "MB");
+  const bulk = (["sign", "encrypt"] as const).flatMap((protection) => [
+    both(`put ${size}, ${protection}ed`, megabytes, "MB", protection, () => `put ${large} smb-large`),
+    both(`get ${size}, ${protection}ed`, megabytes, "MB", protection, () => "get smb-large /dev/null"),
+  ]);
+  const mput = both(`mput ${files} files of 4 KB, signed`, files, "files", "sign",
     (round) => `prompt OFF; recurse ON; lcd ${small}; mkdir smb-${round}; cd smb-${round}; mput *`,
   );
-  const opens = `open and close ${OPENS} files that outlive their connection`;
-  const own = { port: cluster.smbPort, share: "demo", user: "bench", password: PASSWORD };
-  const open = add("holdfast over SMB", opens, OPENS, "files", () => opensAndCloses(own, OPENS));
-  const sambaOpen = add("Samba", opens, OPENS, "files", () => opensAndCloses(samba.durable, OPENS));
-  await inTurns([...put, ...get]);
-  // Not counted: a server runs for weeks, and its compiler takes seconds.
-  for (const one of [...mput, open, sambaOpen]) await one.run(rounds);
-  await inTurns([...mput, open, sambaOpen]);
-  claims.push(
-    against("put over SMB against Samba", ...put, 0.6),
-    against("get over SMB against Samba", ...get, 0.6),
-    against("small files put over SMB against Samba", ...mput, 1),
-    eachMs("ms to open and close a file that outlives its node, over SMB", open, SAMBA_PERSISTENT_MS),
-  );
+  await rounds.inTurns(bulk.flat());
+  await rounds.warmUp(mput);
+  await rounds.inTurns(mput);
+  const rows = [...bulk, mput].map((pair) => comparison(pair[0].work, ...pair));
+  report("smb", table(["work", "Samba", "Holdfast", "ratio"], rows));
 }

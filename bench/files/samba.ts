@@ -5,10 +5,9 @@ import { join } from "node:path";
 import { isInstalled } from "../h2load.js";
 import { freeBasePort } from "../ports.js";
 import { Child, waitFor } from "../processes.js";
-import type { SmbPlace } from "./opens.js";
+import { PASSWORD } from "../users.js";
 import { type Run, run } from "./run.js";
-
-export const PASSWORD = "pass-word";
+import type { SmbPlace } from "./windows-client.js";
 
 /** A Samba server of its own on loopback, with one share that everybody may write to. */
 export interface Samba {
@@ -16,26 +15,20 @@ export interface Samba {
   readonly config: string;
   /** Runs commands of smbclient on the share. */
   client(commands: string): Promise<Run>;
-  /** The same as somebody with a password, with everything signed. */
-  signed: SmbClient;
   /** A share whose handles outlive their connections. */
   durable: SmbPlace;
   stop(): Promise<void>;
 }
 
-/** Runs commands of smbclient on a share. */
-export type SmbClient = (commands: string) => Promise<Run>;
-
-/** `who`: name and password with a "%" in between. */
-export function signedClient(config: string, port: number, share: string, who: string): SmbClient {
-  const always = ["-s", config, "-p", String(port), "-U", who, "--client-protection=sign"];
-  return (commands) => run("smbclient", [...always, `//127.0.0.1/${share}`, "-c", commands]);
+/** Runs commands of smbclient on a share, with every message signed or encrypted. */
+export function smbclient(config: string, place: SmbPlace, protection: "sign" | "encrypt", commands: string): Promise<Run> {
+  const { host, port, share, user, password } = place;
+  const options = ["-s", config, "-p", String(port), "-U", `${user}%${password}`, `--client-protection=${protection}`];
+  return run("smbclient", [...options, `//${host}/${share}`, "-c", commands]);
 }
 
-/** Null where Samba is not installed, or this user may not start it. */
-export async function startSamba(folder: string): Promise<Samba | null> {
-  if (process.getuid?.() !== 0 || !isInstalled("smbd") || !isInstalled("smbclient")) return null;
-  const port = await freeBasePort([0]);
+/** Writes the configuration and the one user of a server that shares `path`. */
+export function configureSamba(folder: string, host: string, port: number, path: string): Pick<Samba, "config" | "durable"> {
   const at = (name: string) => {
     mkdirSync(join(folder, name), { recursive: true });
     return join(folder, name);
@@ -49,7 +42,7 @@ export async function startSamba(folder: string): Promise<Samba | null> {
     [
       "[global]",
       "server role = standalone server",
-      "interfaces = 127.0.0.1/8",
+      `interfaces = ${host}/24`,
       "bind interfaces only = yes",
       `smb ports = ${port}`,
       "disable netbios = yes",
@@ -60,7 +53,7 @@ export async function startSamba(folder: string): Promise<Samba | null> {
       `ncalrpc dir = ${at("ncalrpc")}`,
       `log file = ${join(folder, "log")}`,
       "[share]",
-      `path = ${at("share")}`,
+      `path = ${path}`,
       "read only = no",
       "guest ok = yes",
       "force user = root",
@@ -73,15 +66,18 @@ export async function startSamba(folder: string): Promise<Samba | null> {
   // A user of this host, as Samba wants it.
   const user = userInfo().username;
   spawnSync("pdbedit", ["-s", config, "-a", "-t", "-u", user], { input: `${PASSWORD}\n${PASSWORD}\n` });
+  return { config, durable: { host, port, share: "durable", user, password: PASSWORD } };
+}
+
+/** Null where Samba is not installed, or this user may not start it. */
+export async function startSamba(folder: string): Promise<Samba | null> {
+  if (process.getuid?.() !== 0 || !isInstalled("smbd") || !isInstalled("smbclient")) return null;
+  const port = await freeBasePort([0]);
+  mkdirSync(join(folder, "share"), { recursive: true });
+  const { config, durable } = configureSamba(folder, "127.0.0.1", port, join(folder, "share"));
   const server = new Child("smbd", "smbd", ["--foreground", "-s", config]);
   const client = (commands: string) =>
     run("smbclient", ["-s", config, "-p", String(port), "-N", "//127.0.0.1/share", "-c", commands]);
   await waitFor("Samba", [server], 20_000, () => client("ls"));
-  return {
-    config,
-    client,
-    signed: signedClient(config, port, "share", `${user}%${PASSWORD}`),
-    durable: { port, share: "durable", user, password: PASSWORD },
-    stop: () => server.stop(),
-  };
+  return { config, client, durable, stop: () => server.stop() };
 }

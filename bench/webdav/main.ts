@@ -10,19 +10,18 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
-  readFileSync,
   rmSync,
   writeFileSync,
   writeSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { hashPassword } from "../../src/auth/users/passwords.js";
-import { withAccount } from "../../src/auth/users/users-file.js";
-import { against, print, type Series, writeMarkdown } from "../files/figures.js";
+import { comparison, type Series } from "../files/figures.js";
 import { run } from "../files/run.js";
 import { startHoldfast } from "../holdfast-cluster.js";
-import { machine } from "../report.js";
+import { figure, publish, table } from "../markdown.js";
+import { machine, machineText } from "../report.js";
+import { PASSWORD, USER, usersFile } from "../users.js";
 import { startApache } from "./apache.js";
 
 const megabytes = Number(process.env["MEGABYTES"] || 1_000);
@@ -31,16 +30,10 @@ const rounds = Number(process.env["ROUNDS"] || 3);
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
 if (profile !== null) mkdirSync(profile, { recursive: true });
 
-const PASSWORD = "bench";
-/** Pieces on their way to the disk and to clients, and what the collector has not come to yet. */
-const GROWTH_MB_MAX = 200;
-
 const folder = mkdtempSync(join(tmpdir(), "holdfast-webdav-"));
 // Apache's user has to get to its part.
 chmodSync(folder, 0o711);
-const users = join(folder, "users");
-const password = await hashPassword(PASSWORD, randomBytes(16));
-writeFileSync(users, withAccount("", { name: "anna", ntHash: null, password }), { mode: 0o600 });
+const users = await usersFile(folder);
 const where = machine();
 const apache = await startApache(join(folder, "apache"));
 const holdfast = await startHoldfast(join(folder, "holdfast"), profile, users);
@@ -53,7 +46,7 @@ try {
     mkdirSync(join(share, "many"));
     for (let i = 0; i < entries; i++) writeFileSync(join(share, "many", `file-${i}`), "");
   }
-  const mine = [`http://${holdfast.webdav}/demo`, "--user", `anna:${PASSWORD}`] as const;
+  const mine = [`http://${holdfast.webdav}/demo`, "--user", `${USER}:${PASSWORD}`] as const;
   const theirs = [apache.url] as const;
   const size = `${megabytes} MB`;
   const series = (work: string, amount: number, unit: Series["unit"], of: (url: string) => string[]) =>
@@ -83,36 +76,27 @@ try {
       `${url}/many/`,
     ]),
   ];
-  const before = memoryMb();
+  const before = holdfast.leader.memoryMb("VmHWM");
   for (let round = 0; round < rounds; round++)
     for (const one of all.flat()) {
       const took = await one.run(round);
       one.runs.push(took);
       console.log(`${one.target}, ${one.work}: ${took.seconds.toFixed(2)} s`);
     }
-  const grown = memoryMb() - before;
-  const claims = [0.6, 0.6, 0.5].map((atLeast, i) => {
-    const [ours, other] = all[i] as [Series, Series];
-    return against(`${ours.work.split(" ")[0]} against mod_dav`, ours, other, atLeast);
+  const grownMb = holdfast.leader.memoryMb("VmHWM") - before;
+  const rows = all.map((pair) => {
+    const [ours, other] = pair as [Series, Series];
+    return comparison(ours.work, other, ours);
   });
-  claims.push({
-    what: "growth of the node's memory, MB",
-    value: grown,
-    wanted: `at most ${GROWTH_MB_MAX}`,
-    met: grown <= GROWTH_MB_MAX,
-  });
-  print(all.flat(), claims, where);
-  if (process.env["MARKDOWN"]) writeMarkdown(process.env["MARKDOWN"], "webdav", claims, where);
+  publish("webdav", [
+    [`${machineText(where)} Rounds: ${rounds}.`],
+    table(["work", "mod_dav", "Holdfast", "ratio"], rows),
+    [`The node's peak memory grew by ${figure(grownMb, "MB")}.`],
+  ]);
 } finally {
   await apache?.stop();
   await holdfast.stop();
   rmSync(folder, { recursive: true, force: true });
-}
-
-/** The most that the serving node has held at once. */
-function memoryMb(): number {
-  const status = readFileSync(`/proc/${holdfast.leader.process.pid}/status`, "utf8");
-  return Number(/^VmHWM:\s*(\d+)/m.exec(status)?.[1]) / 1_024;
 }
 
 /** Chance, a piece of it over and over: no zeros that a file system might leave out. */

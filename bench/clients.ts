@@ -1,0 +1,184 @@
+/**
+ * `make bench-clients`: many SMB connections with open files on three nodes, a tenth of them busy; then one node is killed. Before
+ * that, the CPU time of each operation by the role of the node, from which docs/sizing.md is derived. Environment: CLIENTS (1000),
+ * FILES (open at each client: 100), SECONDS_MAX (of the busy time: 10), OPERATIONS (of each kind, for its CPU time: 4000), ONLY (cost
+ * or clients), PROFILE (directory for CPU profiles of the nodes), MARKDOWN (document whose tables are rewritten).
+ */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { STATUS_OBJECT_NAME_NOT_FOUND } from "../src/protocols/smb/wire/status.js";
+import { type SmbFile, StatusError, WindowsClient } from "./files/windows-client.js";
+import { FILE_BYTES, STEPS } from "./files/windows.js";
+import { startHoldfast } from "./holdfast-cluster.js";
+import { figure, publish, table } from "./markdown.js";
+import { machine, machineText } from "./report.js";
+import { Samples } from "./samples.js";
+import { usersFile } from "./users.js";
+
+const clientCount = Number(process.env["CLIENTS"] || 1_000);
+const fileCount = Number(process.env["FILES"] || 100);
+const busySeconds = Number(process.env["SECONDS_MAX"] || 10);
+const operations = Number(process.env["OPERATIONS"] || 4_000);
+const only = process.env["ONLY"] || "";
+
+/** Clients that work at the same time while CPU time is measured, and while files are opened. */
+const IN_FLIGHT = 16;
+/** A busy client begins an operation this often. */
+const BUSY_EVERY_MS = 100;
+const RETRY_MS = 50;
+const BACK_WITHIN_MS = 120_000;
+const DATA = Buffer.alloc(FILE_BYTES, 1);
+
+interface User {
+  client: WindowsClient;
+  readonly node: number;
+  readonly directory: string;
+  readonly files: SmbFile[];
+}
+
+const directory = mkdtempSync(join(tmpdir(), "holdfast-clients-"));
+const where = [machineText(machine())];
+const cluster = await startHoldfast(directory, process.env["PROFILE"] || null, await usersFile(directory));
+const nodes = [cluster.leader, ...cluster.followers];
+const users: User[] = [];
+try {
+  if (only !== "clients") await cost();
+  if (only !== "cost") await manyClients();
+} finally {
+  for (const { client } of users) client.end();
+  await cluster.stop();
+  rmSync(directory, { recursive: true, force: true });
+}
+
+async function inParallel(
+  count: number,
+  work: (index: number, worker: number) => Promise<unknown>,
+): Promise<void> {
+  let next = 0;
+  const worker = async (_: unknown, number: number) => {
+    while (next < count) await work(next++, number);
+  };
+  await Promise.all(Array.from({ length: IN_FLIGHT }, worker));
+}
+
+/** All clients are at one follower, so that each node has one role. */
+async function cost(): Promise<void> {
+  const clients = await Promise.all(
+    Array.from({ length: IN_FLIGHT }, () => WindowsClient.connect(cluster.smb(1))),
+  );
+  const rows: string[][] = [];
+  for (const pass of ["warm-up", "measured"]) {
+    for (let i = 0; i < IN_FLIGHT; i++) mkdirSync(join(cluster.share, `${pass}-${i}`));
+    for (const [work, step] of Object.entries(STEPS)) {
+      const before = nodes.map((node) => node.cpuMs());
+      await inParallel(operations, (i, worker) =>
+        step(clients[worker] as WindowsClient, `${pass}-${i % IN_FLIGHT}\\file-${i}`),
+      );
+      const each = (at: number) => figure(((nodes[at]?.cpuMs() ?? 0) - (before[at] ?? 0)) / operations, "ms");
+      if (pass === "measured") rows.push([work, each(1), each(0), each(2)]);
+    }
+  }
+  for (const client of clients) client.end();
+  publish("cost", [
+    where,
+    table(["CPU time of", "the follower that serves it", "the leader", "the other follower"], rows),
+  ]);
+}
+
+async function manyClients(): Promise<void> {
+  const residentKb = () => nodes.reduce((sum, node) => sum + node.memoryMb("VmRSS") * 1_024, 0);
+  const empty = residentKb();
+  await inParallel(clientCount, async (i) => {
+    const node = i % nodes.length;
+    users[i] = {
+      client: await WindowsClient.connect(cluster.smb(node)),
+      node,
+      directory: `user-${i}`,
+      files: [],
+    };
+  });
+  const connected = residentKb();
+  await inParallel(clientCount, (i) => openFiles(users[i] as User));
+  const opened = residentKb();
+  const latency = await busyTime(users.filter((_, i) => i % 10 === 0));
+  const peakMb = Math.max(...nodes.map((node) => node.memoryMb("VmHWM")));
+  const { moved, firstSeconds, allSeconds } = await killLeader();
+  publish("clients", [
+    where,
+    table(
+      [`${clientCount} connections with ${fileCount} open files each`, "measured"],
+      [
+        [
+          "memory of all nodes for a connection without files",
+          figure((connected - empty) / clientCount, "KB"),
+        ],
+        ["the same with its files", figure((opened - empty) / clientCount, "KB")],
+        ["peak memory of a node", figure(peakMb, "MB")],
+        ["operations of the busy tenth", figure(latency.count / busySeconds, "a second")],
+        ["their p50", figure(latency.percentile(0.5), "ms")],
+        ["their p99", figure(latency.percentile(0.99), "ms")],
+        [
+          `leader killed: until each of its ${moved} clients has its first file back`,
+          figure(firstSeconds, "s"),
+        ],
+        [`until they have all ${moved * fileCount} files back`, figure(allSeconds, "s")],
+      ],
+    ),
+  ]);
+}
+
+async function openFiles(user: User): Promise<void> {
+  mkdirSync(join(cluster.share, user.directory));
+  for (const name of ["document", ...Array.from({ length: fileCount }, (_, i) => `file-${i}`)])
+    writeFileSync(join(cluster.share, user.directory, name), name === "document" ? DATA : "");
+  for (let i = 0; i < fileCount; i++) user.files.push(await user.client.open(`${user.directory}\\file-${i}`));
+}
+
+/** Each client alternates between a write to an open file and reading another file. Latency counts from when an operation was due. */
+async function busyTime(busy: readonly User[]): Promise<Samples> {
+  const samples = new Samples();
+  const began = performance.now();
+  const work = async ({ client, files, directory }: User, number: number) => {
+    for (let i = 0; performance.now() - began < busySeconds * 1_000; i++) {
+      const dueMs = began + (i + number / busy.length) * BUSY_EVERY_MS;
+      if (dueMs > performance.now()) await sleep(dueMs - performance.now());
+      const fromMs = Math.min(dueMs, performance.now());
+      if (i % 2 === 0) await client.write(files[i % files.length] as SmbFile, DATA);
+      else await client.readFile(`${directory}\\document`, FILE_BYTES);
+      samples.add(performance.now() - fromMs);
+    }
+  };
+  await Promise.all(busy.map(work));
+  return samples;
+}
+
+/** There is no watchdog, so the node's lease has to expire. Its clients connect to the other two at once. */
+async function killLeader() {
+  const moved = users.filter(({ node }) => node === 0);
+  const began = performance.now();
+  const sinceKill = () => performance.now() - began;
+  const retrying = async <T>(attempt: () => Promise<T>): Promise<T> => {
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        const isLost = error instanceof StatusError && error.status === STATUS_OBJECT_NAME_NOT_FOUND;
+        if (isLost || sinceKill() > BACK_WITHIN_MS) throw error;
+        await sleep(RETRY_MS);
+      }
+    }
+  };
+  cluster.leader.process.kill("SIGKILL");
+  let firstMs = 0;
+  const comeBack = async (user: User, number: number) => {
+    user.client = await retrying(() => WindowsClient.connect(cluster.smb(1 + (number % 2)), user.client));
+    for (const [i, file] of user.files.entries()) {
+      await retrying(() => user.client.reclaim(file));
+      if (i === 0) firstMs = sinceKill();
+    }
+  };
+  await Promise.all(moved.map(comeBack));
+  return { moved: moved.length, firstSeconds: firstMs / 1_000, allSeconds: sinceKill() / 1_000 };
+}
