@@ -73,7 +73,13 @@ export async function startHoldfast(
     leaderFirst.unshift(...leaderFirst.splice(at, 1));
     return {
       addresses: leaderFirst.map((node) => node.grpc),
-      smb: (node, name = "demo") => ({ host: "127.0.0.1", port: Number(leaderFirst[node]?.smb?.split(":")[1]), share: name, user: USER, password: PASSWORD }),
+      smb: (node, name = "demo") => ({
+        host: "127.0.0.1",
+        port: Number(leaderFirst[node]?.smb?.split(":")[1]),
+        share: name,
+        user: USER,
+        password: PASSWORD,
+      }),
       http: nodes.map((node) => node.http),
       share,
       leader: children[at] as Child,

@@ -18,12 +18,19 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 /** Whole from 100 on, and with three digits below. */
 export function figure(value: number, unit = ""): string {
   const digits = Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2;
-  const text = value.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits });
+  const text = value.toLocaleString("en-US", {
+    minimumFractionDigits: digits,
+    maximumFractionDigits: digits,
+  });
   return unit === "" ? text : `${text} ${unit}`;
 }
 
 /** Prints a section of docs/benchmarks.md, and writes it into `document` if there is one. Paragraphs are lists of lines. */
-export function publish(name: string, paragraphs: readonly (readonly string[])[], document = process.env["MARKDOWN"]): void {
+export function publish(
+  name: string,
+  paragraphs: readonly (readonly string[])[],
+  document = process.env["MARKDOWN"],
+): void {
   const lines = paragraphs.flatMap((paragraph, i) => (i === 0 ? paragraph : ["", ...paragraph]));
   console.log(["", `<!-- ${name}: begin -->`, "", ...lines, "", `<!-- ${name}: end -->`, ""].join("\n"));
   if (document) rewriteBetween(document, name, lines);

@@ -27,7 +27,8 @@ export function machine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     node: process.version,
     kernel: execFileSync("uname", ["-sr"]).toString().trim(),
-    build: spawnSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).stdout?.trim() || "unknown",
+    build:
+      spawnSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).stdout?.trim() || "unknown",
     loadBefore: Number((loadavg()[0] ?? 0).toFixed(2)),
     note: "client, three nodes and whatever else runs share these cores",
   };
@@ -44,12 +45,18 @@ const LEVELS = [1, 16, 64, 256];
 /** The tables of docs/benchmarks.md that can be made from what was measured. */
 export function tables(rows: readonly Row[]): string[][] {
   const find = (target: string, operation: string, inFlight: number) =>
-    rows.find((row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight);
+    rows.find(
+      (row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight,
+    );
   /** The ratio is taken round by round, because the machine's speed changes. */
   const compare = (what: string, ours: Row | undefined, etcd: Row | undefined): string[][] => {
     if (ours?.rounds === undefined || etcd === undefined) return [];
-    const ratios = ours.rounds.map((round, i) => round.opsPerSecond / (etcd.rounds?.[i]?.opsPerSecond ?? Number.NaN));
-    return [[what, figure(etcd.opsPerSecond, "ops/s"), figure(ours.opsPerSecond, "ops/s"), figure(median(ratios))]];
+    const ratios = ours.rounds.map(
+      (round, i) => round.opsPerSecond / (etcd.rounds?.[i]?.opsPerSecond ?? Number.NaN),
+    );
+    return [
+      [what, figure(etcd.opsPerSecond, "ops/s"), figure(ours.opsPerSecond, "ops/s"), figure(median(ratios))],
+    ];
   };
   const latency = (what: string, row: Row | undefined): string[][] => {
     const samples = row?.samples;
@@ -57,10 +64,18 @@ export function tables(rows: readonly Row[]): string[][] {
     return [[what, ...[0.5, 0.99, 0.999, 1].map((share) => figure(samples.percentile(share), "ms"))]];
   };
   const throughputs = LEVELS.flatMap((level) => [
-    ...compare(`client library, ${level} in flight`, find("holdfast", "stream", level), find("etcd", "grpc-js", level)),
+    ...compare(
+      `client library, ${level} in flight`,
+      find("holdfast", "stream", level),
+      find("etcd", "grpc-js", level),
+    ),
     ...PLACES.flatMap((place) => {
       const operation = `h2load unary at ${place}`;
-      return compare(`h2load at the ${place}, ${level} in flight`, find("holdfast", operation, level), find("etcd", operation, level));
+      return compare(
+        `h2load at the ${place}, ${level} in flight`,
+        find("holdfast", operation, level),
+        find("etcd", operation, level),
+      );
     }),
   ]);
   const latencies = [
@@ -69,7 +84,9 @@ export function tables(rows: readonly Row[]): string[][] {
       ...latency(`etcd, ${level} in flight`, find("etcd", "grpc-js", level)),
     ]),
     ...PLACES.flatMap((place) =>
-      ["open + close", "lock + unlock"].flatMap((pair) => latency(`${pair}, session at the ${place}`, find("holdfast", `${pair}, session at ${place}`, 1))),
+      ["open + close", "lock + unlock"].flatMap((pair) =>
+        latency(`${pair}, session at the ${place}`, find("holdfast", `${pair}, session at ${place}`, 1)),
+      ),
     ),
   ];
   return [

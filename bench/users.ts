@@ -10,7 +10,11 @@ export const PASSWORD = "pass-word";
 /** Writes a users file with that one user into `directory`; returns its path. */
 export async function usersFile(directory: string): Promise<string> {
   const file = join(directory, "users");
-  const account = { name: USER, ntHash: ntHash(PASSWORD), password: await hashPassword(PASSWORD, randomBytes(16)) };
+  const account = {
+    name: USER,
+    ntHash: ntHash(PASSWORD),
+    password: await hashPassword(PASSWORD, randomBytes(16)),
+  };
   writeFileSync(file, withAccount("", account), { mode: 0o600 });
   return file;
 }

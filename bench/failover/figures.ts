@@ -67,12 +67,18 @@ export class Figures {
   }
 
   publish(): void {
-    const rows = this.rows.map(({ what, runs, min, p50, p90, p99, max }) => [what, String(runs), ...[min, p50, p90, p99, max].map((ms) => `${ms.toFixed(0)} ms`)]);
+    const rows = this.rows.map(({ what, runs, min, p50, p90, p99, max }) => [
+      what,
+      String(runs),
+      ...[min, p50, p90, p99, max].map((ms) => `${ms.toFixed(0)} ms`),
+    ]);
     publish("failover", [
       [machineText(this.where)],
       table(["target and event", "runs", "min", "p50", "p90", "p99", "max"], rows),
       ...(this.calmTime === null ? [] : [[`${calmText(this.calmTime)}.`]]),
-      ...(this.idlePercent === null ? [] : [[`An idle node takes ${this.idlePercent.toFixed(1)} % of a core.`]]),
+      ...(this.idlePercent === null
+        ? []
+        : [[`An idle node takes ${this.idlePercent.toFixed(1)} % of a core.`]]),
     ]);
   }
 

@@ -52,7 +52,8 @@ export function rate({ amount, runs }: Series): number {
 /** A row with their rate, then for each of ours its rate and the median of the rounds' ratios. */
 export function comparison(what: string, theirs: Series, ...ours: Series[]): string[] {
   const rateOf = (series: Series) => figure(rate(series), `${series.unit}/s`);
-  const ratioOf = ({ runs }: Series) => median(runs.map((run, i) => (theirs.runs[i]?.seconds ?? Number.NaN) / run.seconds));
+  const ratioOf = ({ runs }: Series) =>
+    median(runs.map((run, i) => (theirs.runs[i]?.seconds ?? Number.NaN) / run.seconds));
   return [what, rateOf(theirs), ...ours.flatMap((series) => [rateOf(series), figure(ratioOf(series))])];
 }
 

@@ -36,7 +36,13 @@ async function inLab(
       (await WindowsClient.connect(samba.durable)).end();
       return true;
     });
-    const ours = (share: string): SmbPlace => ({ host: host.address, port: PORTS.smb, share, user: USERS[0], password: PASSWORD });
+    const ours = (share: string): SmbPlace => ({
+      host: host.address,
+      port: PORTS.smb,
+      share,
+      user: USERS[0],
+      password: PASSWORD,
+    });
     return await measure(lab, [samba.durable, ours("demo"), ours("office")]);
   } finally {
     await lab.close();
@@ -69,7 +75,9 @@ export function kernelRows(rounds: Rounds, files: number): Promise<string[][] | 
     for (const [at, { host, port, share, user, password }] of targets.entries()) {
       const options = `username=${user},port=${port},vers=3.1.1,sign,hard,nosharesock${share === "demo" ? ",persistenthandles" : ""}`;
       await guest.must(["mkdir", `/mount-${at}`]);
-      await guest.must(["mount", "-t", "cifs", `//${host}/${share}`, `/mount-${at}`, "-o", options], { env: { PASSWD: password } });
+      await guest.must(["mount", "-t", "cifs", `//${host}/${share}`, `/mount-${at}`, "-o", options], {
+        env: { PASSWD: password },
+      });
     }
     const steps = Object.entries(COMMANDS).map(([work, command]) => {
       const check = command.startsWith("find") ? `test "$(wc -l </found)" = ${files}` : "";

@@ -30,7 +30,8 @@ const files = filesOr(10_000);
 const entries = (process.env["ENTRIES"] || "10000,100000").split(",").map(Number);
 const rounds = new Rounds(Number(process.env["ROUNDS"] || 3));
 const parts = new Set(process.env["ONLY"] ? process.env["ONLY"].split(",") : PARTS);
-for (const part of parts) if (!PARTS.includes(part)) throw new Error(`ONLY=${part}: choose among ${PARTS.join(", ")}`);
+for (const part of parts)
+  if (!PARTS.includes(part)) throw new Error(`ONLY=${part}: choose among ${PARTS.join(", ")}`);
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
 if (profile !== null) mkdirSync(profile, { recursive: true });
 
@@ -49,7 +50,10 @@ for (const [part, measure] of Object.entries({ kernel: kernelRows, ceph: cephRow
   if (rows !== null) report(part, table(HEAD, rows));
 }
 if (process.env["JSON"])
-  writeFileSync(process.env["JSON"], `${JSON.stringify({ machine: where, series: rounds.series }, null, 2)}\n`);
+  writeFileSync(
+    process.env["JSON"],
+    `${JSON.stringify({ machine: where, series: rounds.series }, null, 2)}\n`,
+  );
 
 function report(part: string, ...tables: string[][]): void {
   publish(part, [[`${machineText(where)} Rounds: ${rounds.count}.`], ...tables]);
@@ -61,7 +65,8 @@ async function onLoopback(): Promise<void> {
   let samba: Samba | null = null;
   try {
     samba = await startSamba(join(folder, "samba"));
-    if (samba === null) console.log("Samba is not measured: it is not installed, or this user may not start it");
+    if (samba === null)
+      console.log("Samba is not measured: it is not installed, or this user may not start it");
     if (parts.has("large")) await largeFile();
     if (samba !== null && parts.has("folder")) await smallFiles(samba);
     if (samba !== null && parts.has("smb")) await overSmb(samba);
@@ -70,7 +75,10 @@ async function onLoopback(): Promise<void> {
       report("windows", table(HEAD, await windowsRows(rounds, targets, filesOr(1_000))));
     }
     if (parts.has("listing"))
-      report("listing", table(["work", "measured"], await listings({ counts: entries, cluster, cli, rounds })));
+      report(
+        "listing",
+        table(["work", "measured"], await listings({ counts: entries, cluster, cli, rounds })),
+      );
   } finally {
     await samba?.stop();
     await cluster.stop();
@@ -96,9 +104,12 @@ async function largeFile(): Promise<void> {
       rmSync(back, { force: true });
       return once();
     });
-  const plain = (way: string) => run(process.execPath, [plainStream, way, port, String(megabytes * 1_000_000)]);
+  const plain = (way: string) =>
+    run(process.execPath, [plainStream, way, port, String(megabytes * 1_000_000)]);
   const up = add("plain grpc-js stream", "send", () => plain("up"));
-  const copy = add("cp and sync", "copy", () => run("sh", ["-c", 'cp --reflink=never "$0" "$1" && sync "$1"', local, back]));
+  const copy = add("cp and sync", "copy", () =>
+    run("sh", ["-c", 'cp --reflink=never "$0" "$1" && sync "$1"', local, back]),
+  );
   const put = add("holdfast", "put", () => cli("files", "put", local, "demo:/large"));
   const down = add("plain grpc-js stream", "fetch", () => plain("down"));
   const get = add("holdfast", "get", () => cli("files", "get", "demo:/large", back));
@@ -117,7 +128,10 @@ async function largeFile(): Promise<void> {
         comparison("`files get` beside a plain stream", down, get),
       ],
     ),
-    table(["client", "CPU time", "peak memory"], [clientCost("`files put`", put), clientCost("`files get`", get)]),
+    table(
+      ["client", "CPU time", "peak memory"],
+      [clientCost("`files put`", put), clientCost("`files get`", get)],
+    ),
   );
 }
 
@@ -152,16 +166,17 @@ async function smallFiles(beside: Samba): Promise<void> {
   const get = rounds.add("holdfast", `get -r ${what}`, files, "files", (round) =>
     cli("files", "get", "-r", `demo:/small-${round}`, back("holdfast-back", round)),
   );
-  const smbPut =
-    rounds.add("Samba", `mput ${what}`, files, "files", (round) =>
-      beside.client(`prompt OFF; recurse ON; lcd ${local}; mkdir small-${round}; cd small-${round}; mput *`),
-    );
-  const smbGet =
-    rounds.add("Samba", `mget ${what}`, files, "files", (round) =>
-      beside.client(`prompt OFF; recurse ON; lcd ${back("samba-back", round)}; cd small-${round}; mget *`),
-    );
+  const smbPut = rounds.add("Samba", `mput ${what}`, files, "files", (round) =>
+    beside.client(`prompt OFF; recurse ON; lcd ${local}; mkdir small-${round}; cd small-${round}; mput *`),
+  );
+  const smbGet = rounds.add("Samba", `mget ${what}`, files, "files", (round) =>
+    beside.client(`prompt OFF; recurse ON; lcd ${back("samba-back", round)}; cd small-${round}; mget *`),
+  );
   await rounds.inTurns([put, smbPut, get, smbGet]);
-  const rows = [comparison("`files put -r` beside `mput`", smbPut, put), comparison("`files get -r` beside `mget`", smbGet, get)];
+  const rows = [
+    comparison("`files put -r` beside `mput`", smbPut, put),
+    comparison("`files get -r` beside `mget`", smbGet, get),
+  ];
   report("folder", table([what, "Samba", "Holdfast", "ratio"], rows));
 }
 
@@ -171,17 +186,31 @@ async function overSmb(samba: Samba): Promise<void> {
   const small = join(folder, "small-smb");
   writeLarge(large);
   writeSmall(small);
-  const both = (work: string, amount: number, unit: Series["unit"], protection: "sign" | "encrypt", commands: (round: number) => string) =>
+  const both = (
+    work: string,
+    amount: number,
+    unit: Series["unit"],
+    protection: "sign" | "encrypt",
+    commands: (round: number) => string,
+  ) =>
     [
-      rounds.add("Samba", work, amount, unit, (round) => smbclient(samba.config, samba.durable, protection, commands(round))),
-      rounds.add("Holdfast", work, amount, unit, (round) => smbclient(samba.config, cluster.smb(0), protection, commands(round))),
+      rounds.add("Samba", work, amount, unit, (round) =>
+        smbclient(samba.config, samba.durable, protection, commands(round)),
+      ),
+      rounds.add("Holdfast", work, amount, unit, (round) =>
+        smbclient(samba.config, cluster.smb(0), protection, commands(round)),
+      ),
     ] as const;
   const size = figure(megabytes, "MB");
   const bulk = (["sign", "encrypt"] as const).flatMap((protection) => [
     both(`put ${size}, ${protection}ed`, megabytes, "MB", protection, () => `put ${large} smb-large`),
     both(`get ${size}, ${protection}ed`, megabytes, "MB", protection, () => "get smb-large /dev/null"),
   ]);
-  const mput = both(`mput ${files} files of 4 KB, signed`, files, "files", "sign",
+  const mput = both(
+    `mput ${files} files of 4 KB, signed`,
+    files,
+    "files",
+    "sign",
     (round) => `prompt OFF; recurse ON; lcd ${small}; mkdir smb-${round}; cd smb-${round}; mput *`,
   );
   await rounds.inTurns(bulk.flat());

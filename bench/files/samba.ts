@@ -21,14 +21,32 @@ export interface Samba {
 }
 
 /** Runs commands of smbclient on a share, with every message signed or encrypted. */
-export function smbclient(config: string, place: SmbPlace, protection: "sign" | "encrypt", commands: string): Promise<Run> {
+export function smbclient(
+  config: string,
+  place: SmbPlace,
+  protection: "sign" | "encrypt",
+  commands: string,
+): Promise<Run> {
   const { host, port, share, user, password } = place;
-  const options = ["-s", config, "-p", String(port), "-U", `${user}%${password}`, `--client-protection=${protection}`];
+  const options = [
+    "-s",
+    config,
+    "-p",
+    String(port),
+    "-U",
+    `${user}%${password}`,
+    `--client-protection=${protection}`,
+  ];
   return run("smbclient", [...options, `//${host}/${share}`, "-c", commands]);
 }
 
 /** Writes the configuration and the one user of a server that shares `path`. */
-export function configureSamba(folder: string, host: string, port: number, path: string): Pick<Samba, "config" | "durable"> {
+export function configureSamba(
+  folder: string,
+  host: string,
+  port: number,
+  path: string,
+): Pick<Samba, "config" | "durable"> {
   const at = (name: string) => {
     mkdirSync(join(folder, name), { recursive: true });
     return join(folder, name);

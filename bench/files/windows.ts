@@ -35,7 +35,8 @@ export async function windowsRows(rounds: Rounds, targets: Targets, files: numbe
         client.end();
       }
     };
-    const on = (at: 0 | 1 | 2) => rounds.add(TARGET_NAMES[at], work, files, "files", (round) => run(targets[at], round));
+    const on = (at: 0 | 1 | 2) =>
+      rounds.add(TARGET_NAMES[at], work, files, "files", (round) => run(targets[at], round));
     return [on(0), on(1), on(2)] as const;
   });
   await rounds.warmUp(steps.flat());

@@ -5,6 +5,7 @@ import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { neverReuse } from "../wire/piece.js";
 
 /** The node cannot say yet what becomes of the call: it is asked again, under the same request id. */
 export const ASK_AGAIN: ReadonlySet<ErrorCode> = new Set([
@@ -98,6 +99,8 @@ export class Caller {
       const context = { request, channelSequence: options.channelSequence ?? 0, replay };
       const answer = await this.send(body, context, options.cancellation);
       if (!answer.error) return answer;
+      // The success of a later attempt says nothing of a write that this one has left running.
+      if (body.write?.data) neverReuse(body.write.data);
       const error = HoldfastError.fromDetail(answer.error);
       sinceMs ??= clock.monotonicMs();
       const again = ASK_AGAIN.has(error.code) && clock.monotonicMs() - sinceMs < PATIENCE_MS;

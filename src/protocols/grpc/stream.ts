@@ -2,6 +2,7 @@ import type { ServerDuplexStream } from "@grpc/grpc-js";
 import { realScheduler } from "../../runtime/scheduler.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { doneWith } from "../../wire/piece.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { Turns } from "../turns.js";
 
@@ -52,6 +53,8 @@ export function serveStream(
     bytesUnderWay += bytes;
     void channel.call(request).then((response) => {
       underWay -= 1;
+      // After an error, a deadline for one, the write may still be running.
+      if (response.write) releaseData(request);
       send(response, () => {
         bytesUnderWay -= bytes;
         regulate();
@@ -78,6 +81,12 @@ export function serveStream(
   stream.on("cancelled", close);
   stream.on("error", close);
   stream.on("close", close);
+}
+
+/** The data of a write that has succeeded is in the file. An append may keep its data for another attempt. */
+function releaseData({ write, stage }: v1.IFileRequest): void {
+  const data = stage?.data ?? write?.data;
+  if (data && !write?.append) doneWith(data);
 }
 
 /** Bytes of files that a call brings or asks for. */

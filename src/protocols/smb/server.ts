@@ -1,8 +1,10 @@
 import type { Socket } from "node:net";
 import { RefusalLog } from "../../auth/users/refusal-log.js";
 import type { Runtime } from "../../runtime/api.js";
+import { readInto } from "../../runtime/read-into.js";
 import { sleep } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
+import { doneWith } from "../../wire/piece.js";
 import type { Door, Protocol } from "../api.js";
 import { Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
@@ -77,7 +79,11 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
       // One write is cheaper than a few, up to where copying costs more.
       if (head.readUInt32BE() <= COPIED_MAX) return void socket.write(Buffer.concat([head, ...message]));
       socket.cork();
-      for (const piece of [head, ...message]) socket.write(piece);
+      for (const piece of [head, ...message])
+        socket.write(
+          piece,
+          piece.length < limits.pieceBytesMax ? undefined : (error) => error ?? doneWith(piece),
+        );
       socket.uncork();
     },
     // Responses that were given still go out, if the client reads them. After a graceful close it closes its side first: a request
@@ -108,7 +114,7 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
     flow();
   });
   socket.on("error", () => {});
-  socket.on("data", (chunk: Buffer) => {
+  const take = (chunk: Buffer) => {
     if (!connection.isReading) return;
     try {
       framer.take(chunk);
@@ -116,7 +122,8 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
       connection.abort(thrown);
     }
     flow();
-  });
+  };
+  readInto(socket, { rest: () => framer.rest(), take });
   return connection;
 }
 

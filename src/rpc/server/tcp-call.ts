@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { TcpStream, PREFACE, KEEPALIVE_MS } from "../tcp-stream.js";
+import { readInto } from "../../runtime/read-into.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
 import { type Carrier, MessageStream } from "./calls.js";
@@ -33,7 +34,7 @@ export class TcpCall implements Carrier {
       onMalformed: (why) => this.end(why),
     });
     this.stream.keepAlive(KEEPALIVE_MS, silenceMsMax);
-    socket.on("data", (data: Buffer) => this.stream.take(data));
+    readInto(socket, { rest: () => this.stream.reader.rest(), take: (bytes) => this.stream.take(bytes) });
     socket.on("end", () => socket.destroy());
     socket.on("close", () => this.end(null));
     socket.write(PREFACE);

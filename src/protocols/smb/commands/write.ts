@@ -1,5 +1,6 @@
 import { fromBigInt } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
+import { doneWith } from "../../../wire/piece.js";
 import type { Body, Request } from "../request.js";
 import { SmbError } from "../wire/errors.js";
 import { part } from "../wire/layout.js";
@@ -21,6 +22,8 @@ export async function write(request: Request): Promise<Body> {
       await request.changeData(open, () =>
         request.call({ write: { handle: open.handle, offset: fromBigInt(Offset), data } }, { waits: true }),
       );
+    // The buffer is that of the whole message, which the other requests of a compound may still need.
+    if (request.header.NextCommand === 0 && request.message.byteOffset === 0) doneWith(data);
   }
   return WriteResponse.write({ Count: Length });
 }

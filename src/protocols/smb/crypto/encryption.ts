@@ -1,4 +1,5 @@
 import { type CipherCCMTypes, createCipheriv, createDecipheriv } from "node:crypto";
+import { doneWith } from "../../../wire/piece.js";
 import { MalformedMessage } from "../wire/errors.js";
 import { ProtocolId } from "../wire/header.js";
 import { SMB2_TRANSFORM_HEADER } from "../wire/messages.js";
@@ -8,6 +9,8 @@ const TAG = 16;
 const ENCRYPTED = 1;
 /** The transform header is authenticated from its Nonce on. */
 const PROTECTED_AT = 20;
+/** Up to here, copying the pieces together costs less than encrypting each. */
+const JOINED_MAX = 16 * 1024;
 
 export const AES_128_CCM = 0x1;
 const AES_128_GCM = 0x2;
@@ -45,14 +48,15 @@ export class Encryption {
     private readonly sessionId: bigint,
   ) {}
 
+  /** The buffer of a large piece is reused afterwards. */
   encrypt(pieces: readonly Uint8Array[]): Buffer[] {
-    const plaintext = Buffer.concat(pieces);
+    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
     const nonce = Buffer.alloc(16);
     nonce.writeBigUInt64LE(++this.sent);
     const head = SMB2_TRANSFORM_HEADER.write({
       ProtocolId: ProtocolId.TRANSFORM,
       Nonce: nonce,
-      OriginalMessageSize: plaintext.length,
+      OriginalMessageSize: length,
       Flags: ENCRYPTED,
       SessionId: this.sessionId,
     });
@@ -66,14 +70,17 @@ export class Encryption {
         authTagLength: TAG,
       },
     );
-    cipher.setAAD(head.subarray(PROTECTED_AT), { plaintextLength: plaintext.length });
-    const ciphertext = cipher.update(plaintext);
+    cipher.setAAD(head.subarray(PROTECTED_AT), { plaintextLength: length });
+    // CCM takes its input in one call.
+    const inputs = length > JOINED_MAX && name.endsWith("gcm") ? pieces : [Buffer.concat(pieces)];
+    const ciphertext = inputs.map((input) => cipher.update(input));
+    for (const piece of pieces) doneWith(piece);
     cipher.final();
     cipher.getAuthTag().copy(head, 4);
-    return [head, ciphertext];
+    return [head, ...ciphertext];
   }
 
-  /** Throws MalformedMessage unless it was encrypted with this session's key. */
+  /** Throws MalformedMessage unless it was encrypted with this session's key. The buffer of a large message is reused afterwards. */
   decrypt(message: Buffer): Buffer {
     const { Signature, Nonce, OriginalMessageSize, Flags } = SMB2_TRANSFORM_HEADER.read(message);
     const ciphertext = message.subarray(SMB2_TRANSFORM_HEADER.length);
@@ -93,6 +100,7 @@ export class Encryption {
     try {
       const plaintext = cipher.update(ciphertext);
       cipher.final();
+      doneWith(message);
       return plaintext;
     } catch {
       throw new MalformedMessage("a message cannot be decrypted");

@@ -1,4 +1,5 @@
 import { limits } from "../../../wire/limits.js";
+import { frameMemory } from "../../../wire/piece.js";
 import { MalformedMessage } from "./errors.js";
 
 /** The Direct TCP transport header (MS-SMB2 2.1): a zero, and the length in three bytes. */
@@ -15,7 +16,12 @@ export class Framer {
 
   constructor(private readonly onMessage: (message: Buffer) => void) {}
 
-  /** Throws MalformedMessage for an excessive length, before memory is allocated for it. */
+  /** Where the rest of a message belongs that has begun: what is read there, and then taken, is not copied. */
+  rest(): Buffer | undefined {
+    return this.message?.subarray(this.messageBytes);
+  }
+
+  /** Keeps nothing of `chunk`. Throws MalformedMessage for an excessive length, before memory is allocated for it. */
   take(chunk: Buffer): void {
     for (let rest = chunk; rest.length > 0; )
       rest = this.message === null ? this.begin(rest) : this.append(rest);
@@ -31,18 +37,17 @@ export class Framer {
     if (length > MESSAGE_MAX) throw new MalformedMessage(`a message of ${length} bytes`);
     const rest = chunk.subarray(copied);
     if (length === 0) return rest;
-    if (rest.length >= length) {
-      this.onMessage(rest.subarray(0, length));
-      return rest.subarray(length);
-    }
-    this.message = Buffer.allocUnsafeSlow(length);
+    // Not from Node's pool: an open that keeps a few bytes of its CREATE would keep 8 KiB.
+    this.message = length < limits.pieceBytesMax ? Buffer.allocUnsafeSlow(length) : frameMemory(length);
     this.messageBytes = 0;
     return rest;
   }
 
   private append(chunk: Buffer): Buffer {
     const message = this.message as Buffer;
-    const copied = chunk.copy(message, this.messageBytes);
+    const isInPlace =
+      chunk.buffer === message.buffer && chunk.byteOffset === message.byteOffset + this.messageBytes;
+    const copied = isInPlace ? chunk.length : chunk.copy(message, this.messageBytes);
     this.messageBytes += copied;
     if (this.messageBytes === message.length) {
       this.message = null;
