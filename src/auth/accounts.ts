@@ -27,7 +27,7 @@ export interface AccountSources {
   readonly principals?: () => Iterable<string>;
   /** `domain.administrators`. */
   readonly administrators?: readonly string[] | undefined;
-  readonly domain?: Accounts | undefined;
+  readonly domain?: () => Accounts | undefined;
 }
 
 /** Members of the local group of this name are administrators. */
@@ -100,7 +100,7 @@ export class ClusterAccounts implements Accounts {
 
   async lookupSid(sid: string): Promise<Account | null> {
     const local = WELL_KNOWN.find((account) => account.sid === sid) ?? this.namesNow().bySid.get(sid);
-    return local ?? this.sources.domain?.lookupSid(sid) ?? null;
+    return local ?? this.sources.domain?.()?.lookupSid(sid) ?? null;
   }
 
   async lookupName(text: string): Promise<Account | null> {
@@ -120,7 +120,7 @@ export class ClusterAccounts implements Accounts {
     const wellKnown = WELL_KNOWN.find(
       (account) => account.name.toLowerCase() === key && (domain === "" || domain === account.domain),
     );
-    return wellKnown ?? this.sources.domain?.lookupName(rest) ?? null;
+    return wellKnown ?? this.sources.domain?.()?.lookupName(rest) ?? null;
   }
 
   private userSid(principal: string): string {

@@ -1,36 +1,54 @@
+/** The server's side of NTLMv2 (MS-NLMP). Local users are verified here, users of a domain by its controller. */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import { bytes, part, struct, u16, u32, utf16 } from "../protocols/smb/layout.js";
+import type { Runtime } from "../runtime/api.js";
+import {
+  AuthenticationError,
+  type Continued,
+  type DomainLogin,
+  type Established,
+  type Login,
+  type Mechanism,
+  NO_BYTES,
+  type SecurityContext,
+} from "./mechanism.js";
 import { rc4 } from "./rc4.js";
+import type { GuessGuard } from "./users/guess-guard.js";
+import { byNtlm } from "./users/logins.js";
+import type { Users } from "./users/users.js";
+
+export const NTLM_OID = "2b06010401823702020a";
 
 const SIGNATURE = Buffer.from("NTLMSSP\0", "latin1");
-const MIC_AT = 72;
-/** Proof and the fixed part of what it is over: a shorter response is one of NTLM 1, which is not taken. */
+const MessageType = { CHALLENGE: 2, AUTHENTICATE: 3 } as const;
+
+/** Offsets in a CHALLENGE_MESSAGE (2.2.1.2) and an AUTHENTICATE_MESSAGE (2.2.1.3). */
+const Challenge = {
+  TARGET_NAME: 12,
+  FLAGS: 20,
+  SERVER_CHALLENGE: 24,
+  TARGET_INFO: 40,
+  VERSION: 48,
+  PAYLOAD: 56,
+} as const;
+const Authenticate = {
+  NT_RESPONSE: 20,
+  DOMAIN: 28,
+  USER: 36,
+  WORKSTATION: 44,
+  SESSION_KEY: 52,
+  FLAGS: 60,
+  MIC: 72,
+} as const;
+const SERVER_CHALLENGE_BYTES = 8;
+const MIC_BYTES = 16;
+/** NTProofStr and the fixed part of NTLMv2_CLIENT_CHALLENGE. A shorter response is NTLMv1. */
 const RESPONSE_MIN = 44;
+/** Windows 6.1, NTLM revision 15: some clients require a version. */
+const VERSION = Buffer.from("060100000000000f", "hex");
+/** From 1601 to 1970. */
+const FILETIME_EPOCH_MS = 11_644_473_600_000n;
 
-/** A field of a message points to its text or bytes. */
-const pointer = struct(8, { length: u16(0), room: u16(2), offset: u32(4) });
-const field = (at: number) => bytes(at, 8);
-
-const challengeLayout = struct(56, {
-  signature: bytes(0, 8),
-  type: u32(8),
-  target: field(12),
-  flags: u32(20),
-  challenge: bytes(24, 8),
-  info: field(40),
-  version: bytes(48, 8),
-});
-const authenticateLayout = struct(64, {
-  signature: bytes(0, 8),
-  type: u32(8),
-  response: field(20),
-  domain: field(28),
-  user: field(36),
-  workstation: field(44),
-  key: field(52),
-  flags: u32(60),
-});
-
+/** 2.2.2.5 */
 const Negotiate = {
   UNICODE: 0x1,
   REQUEST_TARGET: 0x4,
@@ -62,93 +80,213 @@ const IF_ASKED =
   Negotiate.KEY_EXCHANGE |
   Negotiate.KEY_56;
 
-/** Kinds of facts about the server in a challenge, and about the client in its answer. */
-const Info = { END: 0, COMPUTER: 1, DOMAIN: 2, DNS_COMPUTER: 3, DNS_DOMAIN: 4, FLAGS: 6, TIME: 7 } as const;
-const HAS_MIC = 2;
+/** 2.2.2.1 */
+const AvId = {
+  EOL: 0,
+  NB_COMPUTER_NAME: 1,
+  NB_DOMAIN_NAME: 2,
+  DNS_COMPUTER_NAME: 3,
+  DNS_DOMAIN_NAME: 4,
+  FLAGS: 6,
+  TIMESTAMP: 7,
+} as const;
+const AV_FLAG_MIC = 2;
 
-export function messageType(message: Buffer): number {
-  return message.length >= 12 && message.subarray(0, 8).equals(SIGNATURE) ? message.readUInt32LE(8) : 0;
+/** What the server calls itself in a challenge. A domain controller rejects responses to any names but those of its member. */
+export interface TargetNames {
+  readonly computer: string;
+  readonly domain: string;
+  readonly dnsComputer: string;
+  readonly dnsDomain: string;
 }
 
-/** The server's answer to the first message. `now`: Windows time; clients take no challenge without one. */
-export function challengeMessage(first: Buffer, name: string, random: Uint8Array, now: bigint): Buffer {
-  const asked = first.length >= 16 ? first.readUInt32LE(12) : 0;
-  const target = utf16(name.toUpperCase());
-  const time = Buffer.alloc(8);
-  time.writeBigUInt64LE(now);
-  const info = Buffer.concat([
-    fact(Info.DOMAIN, target),
-    fact(Info.COMPUTER, target),
-    fact(Info.DNS_DOMAIN, utf16(name)),
-    fact(Info.DNS_COMPUTER, utf16(name)),
-    fact(Info.TIME, time),
-    fact(Info.END, Buffer.alloc(0)),
-  ]);
-  const head = challengeLayout.write({
-    signature: SIGNATURE,
-    type: 2,
-    target: pointer.write({ length: target.length, room: target.length, offset: 56 }),
-    flags: (ALWAYS | (asked & IF_ASKED)) >>> 0,
-    challenge: Buffer.from(random),
-    info: pointer.write({ length: info.length, room: info.length, offset: 56 + target.length }),
-    // Windows 6.1, revision 15: some clients want a number here.
-    version: Buffer.from("060100000000000f", "hex"),
-  });
-  return Buffer.concat([head, target, info]);
-}
-
-const factHead = struct(4, { kind: u16(0), length: u16(2) });
-
-function fact(kind: number, value: Buffer): Buffer {
-  return Buffer.concat([factHead.write({ kind, length: value.length }), value]);
-}
-
-/** Who wants to log on, and how that is proved. */
-export interface Authentication {
+/** A client's response to a challenge. */
+export interface NtlmResponse {
   readonly user: string;
   readonly domain: string;
   readonly workstation: string;
-  /** Null when the NT hash is not the one by which the client has made its answer. */
-  keyOf(ntHash: Buffer): Buffer | null;
+  readonly serverChallenge: Buffer;
+  readonly ntResponse: Buffer;
 }
 
-/** The three messages of a logon. */
-export interface Exchange {
-  readonly first: Buffer;
+/** Pass-through authentication (MS-APDS 3.1.5): the domain verifies the response. */
+export interface PassThrough {
+  /** Null while they are not known. */
+  targetNames(): TargetNames | null;
+  /** True if the client has named this domain. */
+  isNamedBy(response: NtlmResponse): boolean;
+  /** Rejects with AuthenticationError. */
+  verify(response: NtlmResponse): Promise<{ readonly login: DomainLogin; readonly sessionBaseKey: Buffer }>;
+}
+
+/** What NTLM depends on. */
+export interface NtlmParts {
+  /** Of the node. */
+  readonly name: string;
+  readonly runtime: Pick<Runtime, "clock" | "random">;
+  readonly users: Pick<Users, "find">;
+  readonly guard: GuessGuard;
+  readonly passThrough?: PassThrough | null | undefined;
+}
+
+export function ntlm(parts: NtlmParts): Mechanism {
+  return { oids: [NTLM_OID], begin: (address) => new NtlmContext(parts, address) };
+}
+
+export function isNtlmMessage(token: Buffer): boolean {
+  return token.subarray(0, SIGNATURE.length).equals(SIGNATURE);
+}
+
+/** The three messages of an exchange. */
+export interface NtlmMessages {
+  readonly negotiate: Buffer;
   readonly challenge: Buffer;
-  readonly last: Buffer;
+  readonly authenticate: Buffer;
 }
 
-/** Reads the last message of a logon. Throws SmbError where it is not well formed; null: not NTLM 2, or without a name. */
-export function readAuthentication(exchange: Exchange): Authentication | null {
-  const { last } = exchange;
-  const { response, domain, user, workstation, key, flags } = authenticateLayout.read(last);
-  const at = (field: Buffer) => {
-    const { offset, length } = pointer.read(field);
-    return part(last, offset, length);
+class NtlmContext implements SecurityContext {
+  private sent: Omit<NtlmMessages, "authenticate"> | null = null;
+
+  constructor(
+    private readonly parts: NtlmParts,
+    private readonly address: string,
+  ) {}
+
+  async step(token: Buffer): Promise<Continued | Established> {
+    const message = Buffer.from(token);
+    if (
+      !isNtlmMessage(message) ||
+      message.length < 12 ||
+      message.readUInt32LE(8) !== MessageType.AUTHENTICATE
+    ) {
+      this.sent = { negotiate: message, challenge: challengeMessage(this.parts, message) };
+      return { login: null, token: this.sent.challenge };
+    }
+    if (this.sent === null) throw malformed("an AUTHENTICATE_MESSAGE came before the challenge");
+    const response = readAuthenticateMessage({ ...this.sent, authenticate: message });
+    this.sent = null;
+    const { login, sessionKey, verified } = await this.parts.guard.attempt(this.address, async () => {
+      if (response === null)
+        throw new AuthenticationError("rejected", "anonymous or NTLMv1: a user name and NTLMv2 are required");
+      return { ...(await this.verify(response)), verified: response };
+    });
+    const mic: Established["mic"] = (data, sender) =>
+      firstSignature(sessionKey, data, sender, verified.exchangesKey);
+    return { login, token: NO_BYTES, sessionKey, workstation: verified.workstation, mic };
+  }
+
+  /** `OFFICE\anna` is the domain's user even if there is a local anna. Any other name is the domain's only if it is not local. */
+  private async verify(response: AuthenticateMessage): Promise<{ login: Login; sessionKey: Buffer }> {
+    const { users, passThrough } = this.parts;
+    const rejected = (reason: string) => new AuthenticationError("rejected", reason, response.user);
+    const user = users.find(response.user);
+    if (passThrough && (!user || passThrough.isNamedBy(response))) {
+      const { login, sessionBaseKey } = await passThrough.verify(response);
+      const sessionKey = response.sessionKeyFromBase(sessionBaseKey);
+      if (sessionKey === null) throw rejected("the NTLM MIC is wrong");
+      return { login, sessionKey };
+    }
+    if (!user) throw rejected("unknown user");
+    if (!user.ntHash)
+      throw rejected("the user has no NT hash: set the password with `holdfast users passwd`");
+    const sessionKey = response.sessionKeyFromHash(user.ntHash);
+    if (sessionKey === null) throw rejected("wrong password");
+    return { login: byNtlm(user, user.ntHash), sessionKey };
+  }
+}
+
+/** 3.2.5.1.1 */
+function challengeMessage({ name, runtime, passThrough }: NtlmParts, negotiate: Buffer): Buffer {
+  const requested = negotiate.length >= 16 ? negotiate.readUInt32LE(12) : 0;
+  const own = {
+    computer: name.toUpperCase(),
+    domain: name.toUpperCase(),
+    dnsComputer: name,
+    dnsDomain: name,
   };
-  const text = (field: Buffer) => at(field).toString(flags & Negotiate.UNICODE ? "utf16le" : "latin1");
-  const answer = at(response);
-  const name = text(user);
-  if (answer.length < RESPONSE_MIN || name === "") return null;
-  const wrapped = at(key);
+  const names = passThrough?.targetNames() ?? own;
+  const timestamp = Buffer.alloc(8);
+  timestamp.writeBigUInt64LE((BigInt(Math.floor(runtime.clock.wallMs())) + FILETIME_EPOCH_MS) * 10_000n);
+  const targetName = utf16(names.domain);
+  const targetInfo = Buffer.concat([
+    avPair(AvId.NB_DOMAIN_NAME, targetName),
+    avPair(AvId.NB_COMPUTER_NAME, utf16(names.computer)),
+    avPair(AvId.DNS_DOMAIN_NAME, utf16(names.dnsDomain)),
+    avPair(AvId.DNS_COMPUTER_NAME, utf16(names.dnsComputer)),
+    avPair(AvId.TIMESTAMP, timestamp),
+    avPair(AvId.EOL, NO_BYTES),
+  ]);
+  const header = Buffer.alloc(Challenge.PAYLOAD);
+  const point = (at: number, { length }: Buffer, offset: number) => {
+    header.writeUInt16LE(length, at);
+    header.writeUInt16LE(length, at + 2);
+    header.writeUInt32LE(offset, at + 4);
+  };
+  header.set(SIGNATURE);
+  header.writeUInt32LE(MessageType.CHALLENGE, SIGNATURE.length);
+  point(Challenge.TARGET_NAME, targetName, Challenge.PAYLOAD);
+  header.writeUInt32LE((ALWAYS | (requested & IF_ASKED)) >>> 0, Challenge.FLAGS);
+  header.set(runtime.random.bytes(SERVER_CHALLENGE_BYTES), Challenge.SERVER_CHALLENGE);
+  point(Challenge.TARGET_INFO, targetInfo, Challenge.PAYLOAD + targetName.length);
+  header.set(VERSION, Challenge.VERSION);
+  return Buffer.concat([header, targetName, targetInfo]);
+}
+
+function avPair(id: number, value: Buffer): Buffer {
+  const header = Buffer.alloc(4);
+  header.writeUInt16LE(id);
+  header.writeUInt16LE(value.length, 2);
+  return Buffer.concat([header, value]);
+}
+
+/** The last message of an exchange. */
+export interface AuthenticateMessage extends NtlmResponse {
+  /** NTLMSSP_NEGOTIATE_KEY_EXCH. */
+  readonly exchangesKey: boolean;
+  /** Null if the client has used another password, or the MIC is wrong. */
+  sessionKeyFromHash(ntHash: Buffer): Buffer | null;
+  /** Null if the MIC is wrong. */
+  sessionKeyFromBase(sessionBaseKey: Buffer): Buffer | null;
+}
+
+/** 3.2.5.1.2. Null for an anonymous client and for NTLMv1. Throws AuthenticationError if the message is malformed. */
+export function readAuthenticateMessage(messages: NtlmMessages): AuthenticateMessage | null {
+  const { authenticate, challenge } = messages;
+  const flags = slice(authenticate, Authenticate.FLAGS, 4).readUInt32LE();
+  const payload = (at: number) =>
+    slice(authenticate, authenticate.readUInt32LE(at + 4), authenticate.readUInt16LE(at));
+  const text = (at: number) => payload(at).toString(flags & Negotiate.UNICODE ? "utf16le" : "latin1");
+  const ntResponse = payload(Authenticate.NT_RESPONSE);
+  const user = text(Authenticate.USER);
+  if (ntResponse.length < RESPONSE_MIN || user === "") return null;
+  const domain = text(Authenticate.DOMAIN);
+  const encryptedKey = payload(Authenticate.SESSION_KEY);
+  const serverChallenge = slice(challenge, Challenge.SERVER_CHALLENGE, SERVER_CHALLENGE_BYTES);
+  const exchangesKey = (flags & Negotiate.KEY_EXCHANGE) !== 0;
+  const sessionKeyFromBase = (base: Buffer) => {
+    const key = exchangesKey && encryptedKey.length === 16 ? rc4(base, encryptedKey) : base;
+    return isMicValid(messages, ntResponse, key) ? key : null;
+  };
+  const sessionKeyFromHash = (ntHash: Buffer) => {
+    const proof = ntResponse.subarray(0, 16);
+    // Some clients leave the domain out of NTOWFv2.
+    for (const name of new Set(uppercaseForms(user).flatMap((upper) => [upper + domain, upper]))) {
+      const responseKey = hmac(ntHash, utf16(name));
+      if (timingSafeEqual(hmac(responseKey, serverChallenge, ntResponse.subarray(16)), proof))
+        return sessionKeyFromBase(hmac(responseKey, proof));
+    }
+    return null;
+  };
+  const workstation = text(Authenticate.WORKSTATION);
   return {
-    user: name,
-    domain: text(domain),
-    workstation: text(workstation),
-    keyOf(ntHash) {
-      // Some clients leave the domain out of the sum.
-      const identities = uppercaseForms(name).flatMap((upper) => [upper + text(domain), upper]);
-      for (const identity of new Set(identities)) {
-        const owner = hmac(ntHash, utf16(identity));
-        const base = baseKey(owner, exchange.challenge, answer);
-        if (base === null) continue;
-        const exchanged = (flags & Negotiate.KEY_EXCHANGE) !== 0 && wrapped.length === 16;
-        const sessionKey = exchanged ? rc4(base, wrapped) : base;
-        return isWhole(exchange, answer, sessionKey) ? sessionKey : null;
-      }
-      return null;
-    },
+    user,
+    domain,
+    workstation,
+    serverChallenge,
+    ntResponse,
+    exchangesKey,
+    sessionKeyFromHash,
+    sessionKeyFromBase,
   };
 }
 
@@ -181,49 +319,63 @@ function uppercaseForms(name: string): string[] {
   ];
 }
 
-function baseKey(owner: Buffer, challenge: Buffer, answer: Buffer): Buffer | null {
-  const proof = answer.subarray(0, 16);
-  const right = hmac(owner, challenge.subarray(24, 32), answer.subarray(16));
-  return timingSafeEqual(right, proof) ? hmac(owner, proof) : null;
+/** The MIC covers all three messages. The client announces it inside its response, where that cannot be removed. */
+function isMicValid(
+  { negotiate, challenge, authenticate }: NtlmMessages,
+  ntResponse: Buffer,
+  key: Buffer,
+): boolean {
+  if ((avFlags(ntResponse.subarray(RESPONSE_MIN)) & AV_FLAG_MIC) === 0) return true;
+  const end = Authenticate.MIC + MIC_BYTES;
+  if (authenticate.length < end) return false;
+  const zeroed = Buffer.from(authenticate).fill(0, Authenticate.MIC, end);
+  return timingSafeEqual(
+    hmac(key, negotiate, challenge, zeroed),
+    authenticate.subarray(Authenticate.MIC, end),
+  );
 }
 
-/** Where the client says that it has made a sum over all three messages, none may have been changed. */
-function isWhole({ first, challenge, last }: Exchange, answer: Buffer, key: Buffer): boolean {
-  if ((clientFlags(answer.subarray(RESPONSE_MIN)) & HAS_MIC) === 0) return true;
-  if (last.length < MIC_AT + 16) return false;
-  const without = Buffer.from(last).fill(0, MIC_AT, MIC_AT + 16);
-  return timingSafeEqual(hmac(key, first, challenge, without), last.subarray(MIC_AT, MIC_AT + 16));
-}
-
-/** Throws INVALID_PARAMETER where the list of facts does not end as it has to. */
-function clientFlags(facts: Buffer): number {
+function avFlags(pairs: Buffer): number {
   let flags = 0;
   for (let at = 0; ; ) {
-    const { kind, length } = factHead.read(part(facts, at, 4));
-    const value = part(facts, at + 4, length);
-    if (kind === Info.END) return flags;
-    if (kind === Info.FLAGS && length === 4) flags = value.readUInt32LE(0);
-    at += 4 + length;
+    const header = slice(pairs, at, 4);
+    const [id, value] = [header.readUInt16LE(), slice(pairs, at + 4, header.readUInt16LE(2))];
+    if (id === AvId.EOL) return flags;
+    if (id === AvId.FLAGS && value.length === 4) flags = value.readUInt32LE();
+    at += 4 + value.length;
   }
 }
 
-/** The sum over the ways to log on that SPNEGO carries, made under the key of an NTLM logon. */
-export function mechanismChecksum(
+/** The signature of a side's first message (3.4.4.2). SPNEGO needs no further one. */
+function firstSignature(
   key: Buffer,
-  mechanisms: Buffer,
-  from: "client-to-server" | "server-to-client",
-  exchanged: boolean,
+  data: Buffer,
+  sender: "client" | "server",
+  exchangesKey: boolean,
 ): Buffer {
-  const under = (use: string) =>
-    createHash("md5").update(key).update(`session key to ${from} ${use} key magic constant\0`).digest();
-  const zero = Buffer.alloc(4);
-  const sum = hmac(under("signing"), zero, mechanisms).subarray(0, 8);
-  return Buffer.concat([Buffer.from([1, 0, 0, 0]), exchanged ? rc4(under("sealing"), sum) : sum, zero]);
+  const direction = sender === "client" ? "client-to-server" : "server-to-client";
+  const derive = (use: string) =>
+    createHash("md5").update(key).update(`session key to ${direction} ${use} key magic constant\0`).digest();
+  const sequence = Buffer.alloc(4);
+  const checksum = hmac(derive("signing"), sequence, data).subarray(0, 8);
+  return Buffer.concat([
+    Buffer.of(1, 0, 0, 0),
+    exchangesKey ? rc4(derive("sealing"), checksum) : checksum,
+    sequence,
+  ]);
 }
 
-/** Whether the client has sent a session key of its own. */
-export function exchangesKey(last: Buffer): boolean {
-  return (authenticateLayout.read(last).flags & Negotiate.KEY_EXCHANGE) !== 0;
+function slice(bytes: Buffer, offset: number, length: number): Buffer {
+  if (length > 0 && offset + length > bytes.length) throw malformed("an NTLM message is truncated");
+  return bytes.subarray(offset, offset + length);
+}
+
+function malformed(reason: string): AuthenticationError {
+  return new AuthenticationError("malformed", reason);
+}
+
+function utf16(text: string): Buffer {
+  return Buffer.from(text, "utf16le");
 }
 
 function hmac(key: Buffer, ...data: readonly Uint8Array[]): Buffer {

@@ -1,80 +1,199 @@
-import { der, downDer, readDer } from "./der.js";
+/** SPNEGO (RFC 4178, MS-SPNG): agrees on a mechanism with the client, and carries its tokens. */
+import {
+  AuthenticationError,
+  type Continued,
+  type Established,
+  type Mechanism,
+  NO_BYTES,
+  type SecurityContext,
+} from "./mechanism.js";
+import { isNtlmMessage, NTLM_OID } from "./ntlm.js";
 
-const OID = 0x06;
-const OCTETS = 0x04;
-const SEQUENCE = 0x30;
-const ENUMERATED = 0x0a;
-const GENERAL_STRING = 0x1b;
-const APPLICATION = 0x60;
+/** Windows sends tickets of up to 48,000 bytes. SMB cannot carry more than this. */
+export const TOKEN_BYTES_MAX = 65_535;
+const MECHANISMS_MAX = 32;
 
-const SPNEGO = Buffer.from("2b0601050502", "hex");
-const NTLM = Buffer.from("2b06010401823702020a", "hex");
-/** The hint that servers give by custom; clients look for this very text. */
+const SPNEGO_OID = "2b0601050502";
+/** Clients look for this very text (MS-SPNG 3.2.5.2). */
 const HINT = Buffer.from("not_defined_in_RFC4178@please_ignore");
 
-/** What the server says of itself before anybody has logged on: that it takes NTLM. */
-export const offer = der(
-  APPLICATION,
-  der(OID, SPNEGO),
-  der(
-    0xa0,
-    der(
-      SEQUENCE,
-      der(0xa0, der(SEQUENCE, der(OID, NTLM))),
-      der(0xa3, der(SEQUENCE, der(0xa0, der(GENERAL_STRING, HINT)))),
-    ),
-  ),
-);
+const Tag = {
+  OCTET_STRING: 0x04,
+  OID: 0x06,
+  ENUMERATED: 0x0a,
+  GENERAL_STRING: 0x1b,
+  SEQUENCE: 0x30,
+  APPLICATION: 0x60,
+} as const;
+const field = (index: number) => 0xa0 + index;
+const NegState = { ACCEPT_COMPLETED: 0, ACCEPT_INCOMPLETE: 1, REQUEST_MIC: 3 } as const;
 
-/** What a client's token holds. */
-export interface ClientToken {
-  /** Of NTLM; null: the client began with another way to log on. */
-  readonly ntlm: Buffer | null;
-  /** The ways to log on that the first token offers, as they stood there: what the checksum is over. */
-  readonly mechanisms: Buffer | null;
-  readonly checksum: Buffer | null;
-  /** NTLM came by itself, and is answered so. */
-  readonly bare: boolean;
+/** The NegTokenInit2 by which a server announces its mechanisms. */
+export function spnegoOffer(mechanisms: readonly Mechanism[]): Buffer {
+  const mechTypes = der(Tag.SEQUENCE, ...mechanisms.flatMap(({ oids }) => oids.map(derOid)));
+  const negHints = der(Tag.SEQUENCE, der(field(0), der(Tag.GENERAL_STRING, HINT)));
+  const init = der(Tag.SEQUENCE, der(field(0), mechTypes), der(field(3), negHints));
+  return der(Tag.APPLICATION, derOid(SPNEGO_OID), der(field(0), init));
 }
 
-/** Null for what is no logon token. */
-export function readToken(token: Buffer): ClientToken | null {
-  if (token.subarray(0, 8).toString("latin1") === "NTLMSSP\0")
-    return { ntlm: token, mechanisms: null, checksum: null, bare: true };
-  const outer = readDer(token);
-  if (outer?.tag === APPLICATION) {
-    const first = downDer(outer.content, 0xa0, SEQUENCE);
-    const list = downDer(first, 0xa0);
-    const preferred = downDer(list, SEQUENCE, OID);
-    if (list === null || preferred === null) return null;
-    const ntlm = preferred.equals(NTLM) ? downDer(first, 0xa2, OCTETS) : null;
-    return { ntlm, mechanisms: list, checksum: null, bare: false };
+/** Negotiates one of the mechanisms. A token of one of them that comes without SPNEGO gets a response without. */
+export function spnego(mechanisms: readonly Mechanism[]): Mechanism {
+  return { oids: [], begin: (address) => new Negotiation(mechanisms, address) };
+}
+
+type ClientToken =
+  | { readonly kind: "bare"; readonly oid: string }
+  | {
+      readonly kind: "init";
+      readonly oids: readonly string[];
+      /** The encoded list, which the mechListMIC is over. */
+      readonly mechTypes: Buffer;
+      readonly mechToken: Buffer | null;
+    }
+  | { readonly kind: "response"; readonly mechToken: Buffer | null; readonly mechListMic: Buffer | null };
+
+class Negotiation implements SecurityContext {
+  private chosen: { readonly oid: string; readonly context: SecurityContext } | null = null;
+  private mechTypes: Buffer | null = null;
+  private requiresMic = false;
+
+  constructor(
+    private readonly mechanisms: readonly Mechanism[],
+    private readonly address: string,
+  ) {}
+
+  async step(bytes: Buffer): Promise<Continued | Established> {
+    if (bytes.length > TOKEN_BYTES_MAX)
+      throw new AuthenticationError("malformed", `the security token has more than ${TOKEN_BYTES_MAX} bytes`);
+    const token = readToken(bytes);
+    if (token === null)
+      throw new AuthenticationError("malformed", "the security token is neither SPNEGO nor NTLM");
+    if (token.kind === "bare") return this.choose(token.oid).context.step(bytes);
+    if (token.kind === "response") {
+      const { oid, context } = this.chosen ?? this.choose(NTLM_OID);
+      if (token.mechToken === null) return continued(NegState.REQUEST_MIC, oid, NO_BYTES);
+      const mechListMic = token.mechListMic && Buffer.from(token.mechListMic);
+      return this.wrap(await context.step(token.mechToken), oid, mechListMic, false);
+    }
+    // NTLM is the only fallback, since it alone has a MIC by which a downgrade shows.
+    const [preferred = ""] = token.oids;
+    const isPreferred = this.mechanismOf(preferred) !== undefined;
+    const { oid, context } = this.choose(
+      isPreferred || !token.oids.includes(NTLM_OID) ? preferred : NTLM_OID,
+    );
+    this.mechTypes = Buffer.from(token.mechTypes);
+    this.requiresMic = !isPreferred && this.mechanisms.length > 1;
+    if (!isPreferred) return continued(NegState.REQUEST_MIC, oid, NO_BYTES);
+    if (token.mechToken === null) return continued(NegState.ACCEPT_INCOMPLETE, oid, NO_BYTES);
+    return this.wrap(await context.step(token.mechToken), oid, null, true);
   }
-  if (outer?.tag !== 0xa1) return null;
-  const next = downDer(outer.content, SEQUENCE);
-  return {
-    ntlm: downDer(next, 0xa2, OCTETS),
-    mechanisms: null,
-    checksum: downDer(next, 0xa3, OCTETS),
-    bare: false,
-  };
+
+  private mechanismOf(oid: string): Mechanism | undefined {
+    return this.mechanisms.find(({ oids }) => oids.includes(oid));
+  }
+
+  private choose(oid: string): NonNullable<Negotiation["chosen"]> {
+    if (this.chosen?.oid === oid) return this.chosen;
+    const mechanism = this.mechanismOf(oid);
+    if (mechanism !== undefined) return (this.chosen = { oid, context: mechanism.begin(this.address) });
+    throw new AuthenticationError(
+      "rejected",
+      oid === NTLM_OID
+        ? "the client offers NTLM, which is accepted only over SMB"
+        : "the client offers no mechanism that is available here; Kerberos requires a working domain.keytab",
+    );
+  }
+
+  private wrap(
+    step: Continued | Established,
+    oid: string,
+    clientMic: Buffer | null,
+    isFirst: boolean,
+  ): Continued | Established {
+    if (step.login === null) return continued(NegState.ACCEPT_INCOMPLETE, oid, step.token);
+    const { mechTypes } = this;
+    const malformed = (how: string) =>
+      new AuthenticationError("malformed", `the SPNEGO mechListMIC is ${how}`, step.login.name);
+    let serverMic: Buffer = NO_BYTES;
+    if (clientMic !== null && mechTypes !== null && step.mic !== undefined) {
+      if (!step.mic(mechTypes, "client").equals(clientMic)) throw malformed("wrong");
+      serverMic = step.mic(mechTypes, "server");
+    } else if (this.requiresMic) throw malformed("missing");
+    return {
+      ...step,
+      token: negTokenResp(NegState.ACCEPT_COMPLETED, isFirst ? oid : null, step.token, serverMic),
+    };
+  }
 }
 
-const State = { DONE: 0, GOES_ON: 1, CHECKSUM_WANTED: 3 } as const;
-
-/** Asks the client to go on with NTLM, which was not its first choice. */
-export function chooseNtlm(): Buffer {
-  return answer(State.CHECKSUM_WANTED, der(0xa1, der(OID, NTLM)));
+/** The response names the mechanism by the OID that the client used: Windows has its own for Kerberos. */
+function continued(state: number, oid: string, token: Buffer): Continued {
+  return { login: null, token: negTokenResp(state, oid, token, NO_BYTES) };
 }
 
-export function challengeToken(ntlm: Buffer): Buffer {
-  return answer(State.GOES_ON, der(0xa1, der(OID, NTLM)), der(0xa2, der(OCTETS, ntlm)));
+function negTokenResp(state: number, oid: string | null, token: Buffer, mic: Buffer): Buffer {
+  const fields = [
+    der(field(0), der(Tag.ENUMERATED, Buffer.of(state))),
+    oid === null ? NO_BYTES : der(field(1), derOid(oid)),
+    token.length === 0 ? NO_BYTES : der(field(2), der(Tag.OCTET_STRING, token)),
+    mic.length === 0 ? NO_BYTES : der(field(3), der(Tag.OCTET_STRING, mic)),
+  ];
+  return der(field(1), der(Tag.SEQUENCE, ...fields));
 }
 
-export function doneToken(checksum: Buffer | null): Buffer {
-  return checksum === null ? answer(State.DONE) : answer(State.DONE, der(0xa3, der(OCTETS, checksum)));
+function readToken(bytes: Buffer): ClientToken | null {
+  if (isNtlmMessage(bytes)) return { kind: "bare", oid: NTLM_OID };
+  const [outer] = values(bytes);
+  if (outer?.tag === field(1)) {
+    const response = descend(outer.content, Tag.SEQUENCE);
+    return {
+      kind: "response",
+      mechToken: descend(response, field(2), Tag.OCTET_STRING),
+      mechListMic: descend(response, field(3), Tag.OCTET_STRING),
+    };
+  }
+  const oid = outer?.tag === Tag.APPLICATION ? descend(outer.content, Tag.OID)?.toString("hex") : undefined;
+  if (outer === undefined || oid === undefined) return null;
+  if (oid !== SPNEGO_OID) return { kind: "bare", oid };
+  const init = descend(outer.content, field(0), Tag.SEQUENCE);
+  const mechTypes = descend(init, field(0));
+  const oids: string[] = [];
+  for (const { tag, content } of values(descend(mechTypes, Tag.SEQUENCE) ?? NO_BYTES))
+    if (tag !== Tag.OID || oids.push(content.toString("hex")) > MECHANISMS_MAX) return null;
+  if (mechTypes === null || oids.length === 0) return null;
+  return { kind: "init", oids, mechTypes, mechToken: descend(init, field(2), Tag.OCTET_STRING) };
 }
 
-function answer(state: number, ...more: readonly Buffer[]): Buffer {
-  return der(0xa1, der(SEQUENCE, der(0xa0, der(ENUMERATED, Buffer.from([state]))), ...more));
+/** The DER values that follow each other in `bytes`, up to the first that is malformed or truncated. */
+function* values(bytes: Buffer): Generator<{ readonly tag: number; readonly content: Buffer }> {
+  for (let at = 0; at + 2 <= bytes.length; ) {
+    const [tag, first] = [bytes.readUInt8(at), bytes.readUInt8(at + 1)];
+    const lengthBytes = first & 0x80 ? first & 0x7f : 0;
+    const begin = at + 2 + lengthBytes;
+    if (first === 0x80 || lengthBytes > 4 || begin > bytes.length) return;
+    const end = begin + (lengthBytes === 0 ? first : bytes.readUIntBE(at + 2, lengthBytes));
+    if (end > bytes.length) return;
+    yield { tag, content: bytes.subarray(begin, end) };
+    at = end;
+  }
+}
+
+/** The content at the end of a path of nested tags. */
+function descend(bytes: Buffer | null, ...[wanted, ...rest]: number[]): Buffer | null {
+  if (bytes === null || wanted === undefined) return bytes;
+  for (const { tag, content } of values(bytes)) if (tag === wanted) return descend(content, ...rest);
+  return null;
+}
+
+/** A DER value of up to 65,535 bytes. */
+export function der(tag: number, ...contents: readonly Uint8Array[]): Buffer {
+  const content = Buffer.concat(contents);
+  const { length } = content;
+  const size =
+    length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
+  return Buffer.concat([Buffer.of(tag, ...size), content]);
+}
+
+function derOid(oid: string): Buffer {
+  return der(Tag.OID, Buffer.from(oid, "hex"));
 }

@@ -14,6 +14,7 @@ import { addLists } from "./program/lists.js";
 import { addLock } from "./program/lock.js";
 import { addMembers } from "./program/members.js";
 import { addProcesses } from "./program/processes.js";
+import { addDomain } from "./program/domain.js";
 import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
 
@@ -52,6 +53,7 @@ export function buildProgram(): Command {
   addDebug(program);
   addFiles(program);
   addUsers(program);
+  addDomain(program);
   addLock(program);
   addSchedule(program);
   addMoves(program);

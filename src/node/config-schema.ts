@@ -2,6 +2,7 @@ import { z } from "zod";
 import { limits } from "../wire/limits.js";
 import { optionsSchema } from "./options.js";
 import { davSchema } from "./schema/dav.js";
+import { domainSchema } from "./schema/domain.js";
 import { fenceSchema } from "./schema/fence.js";
 import { address, name } from "./schema/fields.js";
 import { shareSchema } from "./schema/share.js";
@@ -111,8 +112,9 @@ export const configSchema = z.strictObject({
     .describe(
       "A users file, in addition to the users in the cluster; the same on every node. See [users.md](users.md).",
     ),
-  smb: smbSchema.optional().describe("Serves the shares over SMB too, to users with a password."),
-  dav: davSchema.optional().describe("Serves the shares over WebDAV too, to users with a password or token."),
+  domain: domainSchema.optional().describe("Lets the users of an Active Directory domain in."),
+  smb: smbSchema.optional().describe("Serves the shares over SMB too."),
+  dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
   console: consoleSchema
     .optional()
     .describe("Serves the web console, as `holdfast console` does on an operator's own computer."),

@@ -226,6 +226,8 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   const { users, dav, tls, audit } = config;
   if (audit !== undefined) audit.file = absolute(audit.file, "audit.file");
   if (users !== undefined) config.users = absolute(users, "users");
+  if (config.domain?.keytab !== undefined)
+    config.domain.keytab = absolute(config.domain.keytab, "domain.keytab");
   if (dav?.certificate !== undefined) dav.certificate = absolute(dav.certificate, "dav.certificate");
   if (dav?.key !== undefined) dav.key = absolute(dav.key, "dav.key");
   if (tls !== undefined)
@@ -251,7 +253,9 @@ export function unguardedAddress({
 }
 
 function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
-  const door = (["smb", "dav", "console"] as const).find((field) => config[field] !== undefined);
+  const forLocalUsers =
+    config.domain === undefined ? (["smb", "dav", "console"] as const) : (["console"] as const);
+  const door = forLocalUsers.find((field) => config[field] !== undefined);
   if (door === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
   refuse(
     `configuration: ${door} is set without users or tls: nobody could log in, since only a cluster with tls keeps users beyond loopback`,

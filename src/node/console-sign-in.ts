@@ -4,13 +4,13 @@ import { type Entry, isOwnPage, refuse, type Visitor } from "../console/entry.js
 import { plainName } from "../auth/users/users-file.js";
 import type { LoggedIn, Users } from "../auth/users/users.js";
 import { DavError } from "../protocols/webdav/errors.js";
-import { Login } from "../protocols/webdav/login.js";
+import { HttpAuthenticator } from "../protocols/webdav/login.js";
 import type { Clock } from "../runtime/index.js";
 import { GOOD_FOR_MS, holderOf, passFor } from "./console-pass.js";
 
 /** Admits operators: by their password, or by a pass that a node has given for it. */
 export class SignIn implements Entry {
-  private readonly login: Login;
+  private readonly authenticator: HttpAuthenticator;
   /** By principal. */
   private readonly admitted = new Map<string, LoggedIn>();
 
@@ -19,14 +19,14 @@ export class SignIn implements Entry {
     private readonly operators: () => readonly string[],
     private readonly clock: Clock,
   ) {
-    this.login = new Login(users, users.guard, "console");
+    this.authenticator = new HttpAuthenticator({ users, guard: users.guard, clock, protocol: "console" });
   }
 
   async admit(request: IncomingMessage, response: ServerResponse, url: URL): Promise<Visitor | null> {
     const pass = url.searchParams.get("pass");
     if (pass !== null) return this.byPass(pass, request, response, url);
     try {
-      const user = await this.login.of(request);
+      const user = await this.authenticator.of(request, response);
       if (user.by !== "password") {
         this.noteRefusal(request, user.name, "a token is for WebDAV only");
         throw new DavError(401, "a token is for WebDAV only: sign in with the password", null, CHALLENGE);

@@ -25,6 +25,7 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     runtime,
     users,
     guard: users.guard,
+    domain: parts.domain,
     view: clusterView(config.name, replica, runtime.clock),
     certificate: certificate && key ? new Certificate({ certificate, key }, runtime) : null,
   };

@@ -1,6 +1,7 @@
 import type { FileNode } from "../filenode/api.js";
 import type { Vfs } from "../vfs/api.js";
 import type { Door } from "../protocols/api.js";
+import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
@@ -22,6 +23,7 @@ export interface ProtocolParts {
   readonly security: ChannelSecurity;
   /** People with names and passwords. */
   readonly users: Users;
+  readonly domain: Domain | undefined;
 }
 
 /** Where clients of a protocol connect, as the configuration says. */

@@ -3,6 +3,7 @@ import { DISK_LOW, NO_LEADER } from "../replica/health.js";
 import { levelOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
 import { memberName } from "../admin-server/members.js";
+import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
@@ -24,6 +25,7 @@ export interface NodeView
   readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
   readonly companion: Pick<Companionship, "problem">;
   readonly users: Pick<Users, "digest" | "problem" | "inFile">;
+  readonly domain?: Pick<Domain, "problems"> | undefined;
   readonly rights: Pick<Rights, "digest" | "problem">;
   stopping(): boolean;
 }
@@ -99,7 +101,7 @@ function ownProblems(view: NodeView): string[] {
   if (companion !== "") problems.push(companion);
   problems.push(...view.shareDoubts());
   const ofAccess = [view.users.problem, view.rights.problem, ignoredUsers(config, view.replica.state)];
-  problems.push(...ofAccess.filter((problem) => problem !== ""));
+  problems.push(...ofAccess.filter((problem) => problem !== ""), ...(view.domain?.problems ?? []));
   const loopP99Ms = loopDelay.percentileMs(99);
   if (loopP99Ms > config.options.loopDelayDegradedMs)
     problems.push(`the event loop runs ${Math.round(loopP99Ms)} ms late`);

@@ -20,7 +20,7 @@ import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "../admin-server/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
 import { openNodeStorage } from "./open-storage.js";
-import { closeStoreToOthers, followUsers, openUsers } from "./open-users.js";
+import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { Rights } from "./rights.js";
@@ -138,7 +138,9 @@ async function assemble(
   const loopDelay = new LoopDelay(meter);
   const users = await openUsers(config, runtime);
   undo.add("watching the users file", () => users.close());
-  rights.follow(users);
+  const domain = await openDomain(config, runtime);
+  undo.add("watching the domain", () => domain?.close());
+  rights.follow(users, domain);
   undo.add("watching the configuration file", rights.watch(realScheduler));
   const health = new HealthChecks();
   let started = false;
@@ -201,6 +203,7 @@ async function assemble(
       replica,
       companionship: companion,
       users,
+      domain,
       rights,
       security,
       nextIncarnation: (above) => storage.nextFileNodeIncarnation(above),
@@ -217,6 +220,7 @@ async function assemble(
     certificates,
     companion,
     users,
+    domain,
     rights,
     stopping: () => stopping,
   };

@@ -1,5 +1,6 @@
 import { chmodSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { Domain, type DomainSettings } from "../auth/domain/domain.js";
 import { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Log, Runtime } from "../runtime/api.js";
@@ -16,6 +17,19 @@ export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<U
     const error = HoldfastError.from(thrown);
     throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "fix it", error);
   }
+}
+
+/** Undefined without the section `domain`. */
+export function domainSettings({ domain, smb, dav }: NodeConfig): DomainSettings | undefined {
+  return (
+    domain && { ...domain, services: [...(smb ? ["cifs" as const] : []), ...(dav ? ["HTTP" as const] : [])] }
+  );
+}
+
+/** The domain of the configuration, if any. What is wrong with it does not stop the node. */
+export async function openDomain(config: NodeConfig, runtime: Runtime): Promise<Domain | undefined> {
+  const settings = domainSettings(config);
+  return settings && Domain.open(settings, runtime);
 }
 
 /** The store holds the users' hashes, and a data directory that an operator made may be open to all users of the host. */

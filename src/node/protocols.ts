@@ -1,7 +1,7 @@
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
 import { FileServiceForwarder, principalOf } from "../protocols/grpc/pass-on.js";
-import { DIALECTS } from "../protocols/smb/dialects.js";
+import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
@@ -14,7 +14,7 @@ export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
 }
 
 /** For Windows, macOS and Linux, where it is configured. */
-function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): readonly Protocol[] {
+function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolParts): readonly Protocol[] {
   if (config.smb === undefined) return [];
   const { listen, encrypt, minDialect, multichannel } = config.smb;
   const names = new Set(config.shares.map((share) => share.name));
@@ -24,6 +24,7 @@ function smb({ config, runtime, replica, fileNode, users }: ProtocolParts): read
     node: fileNode,
     users,
     guard: users.guard,
+    domain,
     shares: () => replica.state.cluster().shares.filter(({ name }) => names.has(name ?? "")),
     isDrained: () => replica.state.node(config.name)?.draining === true,
     encrypt,

@@ -1,6 +1,6 @@
 import { statSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import { ClusterAccounts } from "../auth/accounts.js";
+import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
 import type { ShareRight } from "../filenode/api.js";
@@ -33,6 +33,7 @@ export class Rights {
   /** Users, groups and certificates, with their SIDs. */
   readonly accounts: ClusterAccounts;
   private users: Pick<Users, "members"> | null = null;
+  private domain: Accounts | undefined;
   private readonly hasTls: boolean;
   /** Null: there is no file that could be read twice. */
   private readonly sources: (ConfigSources & { readonly file: string }) | null;
@@ -46,6 +47,8 @@ export class Rights {
     this.accounts = new ClusterAccounts({
       clusterId: config.cluster.id,
       members: () => this.users?.members() ?? [],
+      administrators: config.domain?.administrators,
+      domain: () => this.domain,
       principals: () => [
         ...(tls === undefined ? ["anonymous"] : []),
         ...(this.rules.operators ?? []),
@@ -62,7 +65,8 @@ export class Rights {
   }
 
   /** From now on the groups of these users count, and a change of the users is a change of permissions. */
-  follow(users: Pick<Users, "members" | "onChange">): void {
+  follow(users: Pick<Users, "members" | "onChange">, domain?: Accounts): void {
+    this.domain = domain;
     this.users = users;
     users.onChange(() => this.subscribers.tell());
     this.accounts.refresh();

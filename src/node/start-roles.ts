@@ -13,6 +13,7 @@ import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
 import type { RefusedOpen } from "../filenode/files/refused-opens.js";
 import { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
+import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
@@ -40,6 +41,7 @@ export interface RoleParts {
   readonly replica: Replica;
   readonly companionship: Companionship;
   readonly users: Users;
+  readonly domain: Domain | undefined;
   readonly rights: Rights;
   /** For connections to other nodes. */
   readonly security: ChannelSecurity;
@@ -213,7 +215,7 @@ async function startFileNode(
       },
       "fence by copies: files that several sessions have open, and files with several hard links, are not covered",
     );
-  const { replica, security, users, rights } = parts;
+  const { replica, security, users, domain, rights } = parts;
   const fileNode = createFileNode({
     node: config.name,
     runtime,
@@ -228,7 +230,17 @@ async function startFileNode(
     },
   });
   const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
-  const protocols = protocolsOf({ config, runtime, replica, fileNode, shares, grpc, security, users });
+  const protocols = protocolsOf({
+    config,
+    runtime,
+    replica,
+    fileNode,
+    shares,
+    grpc,
+    security,
+    users,
+    domain,
+  });
   if (fence !== null) lease.onLost(() => protocols.forEach((protocol) => protocol.abandon?.()));
   return {
     coordinator,

@@ -74,7 +74,10 @@ describe("local accounts", () => {
       lookupSid: async (sid: string) => (sid === carl.sid ? carl : null),
       lookupName: async (name: string) => (["AD\\carl", "AD\\anna"].includes(name) ? carl : null),
     };
-    const accounts = accountsOf(() => FILE, { domain, principals: () => ["backup", "user:gone"] });
+    const accounts = accountsOf(() => FILE, {
+      domain: () => domain,
+      principals: () => ["backup", "user:gone"],
+    });
     const expected: Record<string, string | undefined> = {
       ANNA: "OFFICE\\anna",
       "user:ben": "OFFICE\\ben",

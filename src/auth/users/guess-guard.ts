@@ -1,30 +1,31 @@
 import { sleep } from "../../runtime/wait.js";
 import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { AuthenticationError } from "../mechanism.js";
 
-/** Wrong logins of one address within `WINDOW_MS` before each further one waits. */
+/** Failed logins of one address within `WINDOW_MS` before each further one waits. */
 const FREE_FAILURES = 5;
 const WINDOW_MS = 60_000;
 const PAUSE_MS = 1_000;
-/** Logins of one address that may wait; more are refused unseen. */
+/** Logins of one address that may wait; more are rejected unverified. */
 const WAITING_MAX = 64;
 const ADDRESSES_MAX = 10_000;
 
 interface Caller {
-  /** When its latest wrong logins were, oldest first. */
+  /** When its latest failures were, oldest first. */
   failures: number[];
   waiting: number;
   last: Promise<void>;
 }
 
-/** Makes guessing of passwords slow: logins of one address are judged one after the other, and after five wrong ones a second apart. */
+/** Throttles password guessing: logins from one address are verified one at a time, and a second apart after five failures. */
 export class GuessGuard {
   private readonly callers = new Map<string, Caller>();
 
   constructor(private readonly runtime: Runtime) {}
 
-  /** Runs `login`, which answers null for a wrong one, in its turn. Throws OVERLOADED when too many of the address wait. */
-  async judge<T>(address: string, login: () => Promise<T | null> | T | null): Promise<T | null> {
+  /** Runs `verify` in its turn; an AuthenticationError counts as a failure. Rejects with OVERLOADED if too many of the address wait. */
+  async attempt<T>(address: string, verify: () => Promise<T> | T): Promise<T> {
     const caller = this.callerAt(network(address));
     if (caller.waiting >= WAITING_MAX)
       throw new HoldfastError(ErrorCode.OVERLOADED, `too many logins from ${address} at a time`, {
@@ -39,12 +40,11 @@ export class GuessGuard {
     await before;
     try {
       if (this.recent(caller).length >= FREE_FAILURES) await sleep(this.runtime.scheduler, PAUSE_MS);
-      const result = await login();
-      if (result === null) {
-        const failures = [...caller.failures, this.runtime.clock.monotonicMs()];
-        caller.failures = failures.slice(-FREE_FAILURES);
-      }
-      return result;
+      return await verify();
+    } catch (error) {
+      if (error instanceof AuthenticationError && error.kind === "rejected")
+        caller.failures = [...caller.failures, this.runtime.clock.monotonicMs()].slice(-FREE_FAILURES);
+      throw error;
     } finally {
       caller.waiting -= 1;
       done();

@@ -57,7 +57,7 @@ export function addUsers(program: Command): void {
       ),
     );
   addCommand(users, "sid <name> <sid>", {
-    does: 'Give a user the SID that existing ACLs name; "derived" restores the default',
+    does: 'Set a user\'s SID to one that existing ACLs name; "derived" restores the default',
     examples: ["holdfast users sid alice S-1-5-21-1-2-3-1104"],
   })
     .addOption(file())

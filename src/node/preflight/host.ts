@@ -7,6 +7,8 @@ import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataFolder } from "../data-folder.js";
 import { checkFence } from "../fence/check.js";
+import { domainSettings } from "../open-users.js";
+import { checkDomain } from "./domain.js";
 import { checkShare, type Finding } from "./share.js";
 
 const SYNCS = 50;
@@ -37,7 +39,7 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
   for (const member of config.cluster.members)
     if (member.name !== config.name) findings.push(await peer(member));
   for (const share of config.shares) findings.push(...(await checkShare(config, share)));
-  return [...findings, ...(await checkFence(config))];
+  return [...findings, ...(await checkDomain(domainSettings(config))), ...(await checkFence(config))];
 }
 
 const found = (check: string, result: Finding["result"], text: string): Finding => ({ check, result, text });

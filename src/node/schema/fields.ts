@@ -1,5 +1,21 @@
 import { z } from "zod";
 import { NODE_NAME, NODE_NAME_WORDS, parseAddress } from "../../wire/address.js";
+import { limits } from "../../wire/limits.js";
+import { parseSid } from "../../wire/sid.js";
 
 export const name = z.string().regex(NODE_NAME, NODE_NAME_WORDS);
 export const address = z.string().refine((text) => parseAddress(text) !== null, "host:port, port 0 to 65535");
+
+/** A principal, `group:NAME`, `group:SID` or `sid:SID`. The domain's names are not taken: they would need its controller at each start. */
+export const principalEntry = z
+  .string()
+  .min(1)
+  .max(limits.labelBytesMax)
+  .refine(
+    (text) => !/^group:.*[\\@]/s.test(text),
+    "a domain's group by its SID, which `holdfast domain sid NAME` prints",
+  )
+  .refine(
+    (text) => !/^(sid:|group:S-1-)/.test(text) || parseSid(text.replace(/^\w+:/, "")) !== null,
+    "a SID such as S-1-5-21-1-2-3-1104 after the colon",
+  );

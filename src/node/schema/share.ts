@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { limits } from "../../wire/limits.js";
+import { principalEntry } from "./fields.js";
 
 /** MS-FSCC 2.1.6. The limit counts UTF-16 code units. */
 const NAME_LENGTH_MAX = 80;
@@ -48,13 +49,13 @@ export const shareSchema = z.strictObject({
       "Serves a directory whose root or first level has Samba's Windows ACLs (`security.NTACL`). They are kept and not enforced: only `users` and `writers` count.",
     ),
   users: z
-    .array(z.string().min(1).max(limits.labelBytesMax))
+    .array(principalEntry)
     .optional()
     .describe(
-      "Who may use the share: users as `user:NAME`, programs by the common name of their certificate. If unset, all.",
+      "Who may use the share: `user:NAME`, `group:NAME`, of a domain `sid:SID` and `group:SID`, and programs by the common name of their certificate. If unset, all.",
     ),
   writers: z
-    .array(z.string().min(1).max(limits.labelBytesMax))
+    .array(principalEntry)
     .optional()
     .describe("Which of them may write. If unset, all of them; `[]`: none."),
   leases: z

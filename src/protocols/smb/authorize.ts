@@ -1,4 +1,5 @@
 import { SMB_COMMANDS, type Who, whoMay } from "../../access/table.js";
+import { identityOfLogin } from "../../auth/mechanism.js";
 import type { ShareRight } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
 import type { Session, Tree } from "./model.js";
@@ -14,9 +15,7 @@ export function maySend(session: Session, tree: Tree | null, command: number): b
   const who = whoMaySend(command);
   if (who !== "reader" && who !== "writer") return who === "client";
   if (tree === null) return false;
-  const { node } = session.connection.server;
-  const right =
-    tree.share === null ? "write" : node.rightOf(session.user?.principal ?? "", tree.share.name ?? "");
+  const right = tree.share === null ? "write" : rightOf(session, tree.share);
   if (right === "write" || (right === "read" && who === "reader")) return true;
   noteRefusal(session, tree.share?.name ?? "", command);
   return false;
@@ -38,5 +37,6 @@ export function noteRefusal({ connection, user }: Session, share: string, comman
 
 /** What the session's user may do with a share. */
 export function rightOf({ connection, user }: Session, share: v1.IShareRecord): ShareRight {
-  return connection.server.node.rightOf(user?.principal ?? "", share.name ?? "");
+  const { node } = connection.server;
+  return user === null ? "none" : node.rightOf(identityOfLogin(user) ?? user.principal, share.name ?? "");
 }

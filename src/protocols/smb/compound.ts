@@ -17,6 +17,7 @@ import {
   type Packet,
   ProtocolId,
   SMB2_CANCEL,
+  SMB2_CLOSE,
   SMB2_CREATE,
   SMB2_ECHO,
   SMB2_FLAGS_ASYNC_COMMAND,
@@ -24,6 +25,7 @@ import {
   SMB2_FLAGS_RELATED_OPERATIONS,
   SMB2_FLAGS_SERVER_TO_REDIR,
   SMB2_FLAGS_SIGNED,
+  SMB2_LOCK,
   SMB2_LOGOFF,
   SMB2_NEGOTIATE,
   SMB2_OPLOCK_BREAK,
@@ -39,6 +41,7 @@ import {
   STATUS_INTERNAL_ERROR,
   STATUS_INVALID_PARAMETER,
   STATUS_NETWORK_NAME_DELETED,
+  STATUS_NETWORK_SESSION_EXPIRED,
   STATUS_PENDING,
   STATUS_SUCCESS,
   STATUS_USER_SESSION_DELETED,
@@ -53,6 +56,9 @@ const INTERIM_AFTER_MS = 20;
 export const INTERIM_IN_COMPOUND_AFTER_MS = 5_000;
 
 const NEVER_ASYNC: ReadonlySet<number> = new Set([SMB2_NEGOTIATE, SMB2_SESSION_SETUP]);
+
+/** A client whose session has expired can still release what it holds (MS-SMB2 3.3.5.2.9). */
+const ALLOWED_AFTER_EXPIRY: ReadonlySet<number> = new Set([SMB2_LOGOFF, SMB2_CLOSE, SMB2_LOCK]);
 
 /** A lease break acknowledgment has no tree connect; that of an oplock fails later without one. */
 const NEEDS_NO_TREE: ReadonlySet<number> = new Set([
@@ -155,6 +161,7 @@ export class CompoundProcessor {
     if (whoMaySend(header.Command) === "anybody") return STATUS_SUCCESS;
     if (!session?.user) return STATUS_USER_SESSION_DELETED;
     if (!encryptedBy && (!request.signed || connection.server.encrypt)) return STATUS_ACCESS_DENIED;
+    if (session.isExpired && !ALLOWED_AFTER_EXPIRY.has(header.Command)) return STATUS_NETWORK_SESSION_EXPIRED;
     if (compound.tree === null && !NEEDS_NO_TREE.has(header.Command)) return STATUS_NETWORK_NAME_DELETED;
     return maySend(session, compound.tree, header.Command) ? STATUS_SUCCESS : STATUS_ACCESS_DENIED;
   }

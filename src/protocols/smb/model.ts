@@ -1,11 +1,11 @@
 // The server's abstract data model (MS-SMB2 3.3.1), as far as one node keeps it. Its parts refer to each other, so they share a file.
 // What has to survive a failover (handles, locks, leases) is in the replicated state, behind `SmbServer.node`.
 
-import type { Exchange } from "../../auth/ntlm.js";
+import type { Login, SecurityContext } from "../../auth/mechanism.js";
+import type { DomainMechanisms } from "../../auth/mechanisms.js";
 import type { GuessGuard } from "../../auth/users/guess-guard.js";
-import type { LoggedIn } from "../../auth/users/logins.js";
 import type { RefusalLog } from "../../auth/users/refusal-log.js";
-import type { User, Users } from "../../auth/users/users.js";
+import type { Users } from "../../auth/users/users.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import type { v1 } from "../../wire/index.js";
@@ -27,6 +27,7 @@ export interface SmbServer {
   readonly node: FileNode;
   readonly users: Pick<Users, "find">;
   readonly guard: GuessGuard;
+  readonly domain?: DomainMechanisms | undefined;
   readonly shares: () => readonly v1.IShareRecord[];
   /** Rejects clients that do not encrypt. */
   readonly encrypt: boolean;
@@ -125,9 +126,7 @@ export interface SessionSetup {
   /** Session binding: it adds a channel to an existing session. */
   readonly isBinding: boolean;
   preauthHash: Buffer;
-  /** The SPNEGO mechanism list that the client has offered. */
-  mechanisms: Buffer | null;
-  exchange: Omit<Exchange, "last"> | null;
+  readonly context: SecurityContext;
 }
 
 /** 3.3.1.8. With multichannel it has several connections, all to this node. Implemented in session.ts. */
@@ -140,13 +139,17 @@ export interface Session {
   lastTreeId: number;
   readonly opens: Opens;
   /** Null until it is authenticated. */
-  readonly user: User | null;
+  readonly user: Login | null;
+  /** Its Kerberos ticket has expired. It keeps its opens until the client authenticates again. */
+  readonly isExpired: boolean;
   encryption: Encryption | null;
   /** Calls the file node as this session. */
   readonly caller: Caller;
   readonly hasMaxChannels: boolean;
   /** Opens the user's session at the file node. Rejects with its HoldfastError. */
-  open(user: LoggedIn, workstation: string, previousSessionId: number): Promise<void>;
+  open(user: Login, workstation: string, previousSessionId: number): Promise<void>;
+  /** The same user has authenticated again, perhaps with a later expiry and other groups. */
+  reauthenticate(user: Login): void;
   /** Each channel has a signing key of its own. A connection that is still binding uses the session's. */
   signerOf(connection: Connection): Signer | null;
   addChannel(connection: Connection, signer: Signer): void;

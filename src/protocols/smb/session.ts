@@ -1,5 +1,6 @@
-import { type LoggedIn, sealLogin } from "../../auth/users/logins.js";
-import type { User } from "../../auth/users/users.js";
+import { identityOfLogin, type Login } from "../../auth/mechanism.js";
+import { sealLogin } from "../../auth/users/logins.js";
+import type { Identity } from "../../auth/identity.js";
 import type { FileChannel } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -8,13 +9,15 @@ import type { Encryption } from "./crypto/encryption.js";
 import type { Signer } from "./crypto/signing.js";
 import { onLeaseBreak } from "./leases.js";
 import { type Client, type Connection, Opens, persistentOf, type Session, type Tree } from "./model.js";
+import { SmbError } from "./wire/errors.js";
+import { STATUS_USER_SESSION_DELETED } from "./wire/status.js";
 
 /** Ties an SMB session to a session at the file node, and acts on the notices that come from there. */
 export class ServerSession implements Session {
   readonly trees = new Map<number, Tree>();
   readonly opens: Opens;
   lastTreeId = 0;
-  user: User | null = null;
+  user: Login | null = null;
   encryption: Encryption | null = null;
   /** The oldest first. */
   private connections: readonly Connection[];
@@ -23,6 +26,8 @@ export class ServerSession implements Session {
   private closed = false;
   /** It has named a PreviousSessionId. */
   private hasReconnected = false;
+  /** The part of the file node's PeerInfo that a reauthentication changes. */
+  private readonly peer: { identity: Identity | undefined } = { identity: undefined };
   private channel: FileChannel | null = null;
   private openCaller: Caller | null = null;
 
@@ -60,11 +65,32 @@ export class ServerSession implements Session {
     return this.openCaller;
   }
 
-  async open(user: LoggedIn, workstation: string, previousSessionId: number): Promise<void> {
+  get isExpired(): boolean {
+    return (
+      this.user?.by === "domain" && this.user.expiresMs <= this.connection.server.runtime.clock.monotonicMs()
+    );
+  }
+
+  reauthenticate(user: Login): void {
+    this.user = user;
+    this.peer.identity = identityOfLogin(user);
+    this.connection.server.node.identityChanged(Number(this.id));
+  }
+
+  async open(user: Login, workstation: string, previousSessionId: number): Promise<void> {
     const { server, address, negotiated } = this.connection;
-    const login = (resumeToken: Uint8Array) => sealLogin(user, resumeToken);
-    // An authenticated client may name any session of the same user as its previous one.
-    const peer = { principal: user.principal, address, protocol: "smb", previousOfPrincipal: true, login };
+    // While this authentication waited, the session may have ended, or a concurrent one may have opened it.
+    if (this.closed || this.channel !== null) throw new SmbError(STATUS_USER_SESSION_DELETED);
+    const peer = Object.assign(this.peer, {
+      principal: user.principal,
+      identity: identityOfLogin(user),
+      address,
+      protocol: "smb",
+      // An authenticated client may name any session of the same user as its previous one.
+      previousOfPrincipal: true,
+      ...(user.by === "domain" ? {} : { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) }),
+    });
+    const host = workstation === "" ? address : `${workstation} (${address})`;
     this.channel = server.node.connect(peer, ({ notice }) => {
       if (notice) this.onNotice(notice);
     });
@@ -77,7 +103,8 @@ export class ServerSession implements Session {
     });
     const open: v1.IOpenSessionRequest = {
       clientGuid: negotiated.clientGuid,
-      clientName: workstation === "" ? address : `${workstation} (${address})`,
+      // A domain user's principal is a SID, which tells an operator little.
+      clientName: user.by === "domain" ? `${user.name} at ${host}` : host,
       // SMB sessions are not resumed: clients open a new one, and reconnect their handles in it.
       timeoutMs: 1,
       protocolVersion: 1,

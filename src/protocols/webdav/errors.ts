@@ -16,7 +16,7 @@ export class DavError extends Error {
     readonly status: number,
     message: string,
     readonly reason: { readonly element: string; readonly roots?: readonly LockRoot[] } | null = null,
-    readonly headers: Readonly<Record<string, string>> = {},
+    readonly headers: Readonly<Record<string, string | string[]>> = {},
   ) {
     super(message);
   }

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Runtime } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
-import type { LoggedIn } from "../../auth/users/users.js";
+import type { Login } from "../../auth/mechanism.js";
 import type { ClusterView } from "./cluster-view.js";
 import { checkConditions, currentOf, etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";
@@ -25,9 +25,9 @@ export interface Server {
   readonly locks: LockKeeper;
   readonly properties: PropertyStore;
   /** The file node holds its calls to it by itself; properties are kept past it. */
-  readonly mayWrite: (principal: string, share: string) => boolean;
+  readonly mayWrite: (user: Login, share: string) => boolean;
   /** The shares that a principal may use now. */
-  readonly sharesOf: (principal: string) => readonly string[];
+  readonly sharesOf: (user: Login) => readonly string[];
 }
 
 /** One request of a user who has logged in, and its answer. */
@@ -40,7 +40,7 @@ export class Exchange {
     readonly server: Server,
     readonly request: IncomingMessage,
     readonly response: ServerResponse,
-    readonly user: LoggedIn,
+    readonly user: Login,
     readonly urls: Urls,
     readonly files: Files,
   ) {
@@ -122,7 +122,7 @@ export class Exchange {
 
   /** Judges, in this order, rights, the conditions of HTTP, those of `If`, and locks (throws 403, 412, 412, 423). */
   async admit(info: Info | null, changes: readonly Change[]): Promise<void> {
-    const closed = changes.find(({ place }) => !this.server.mayWrite(this.user.principal, place.share));
+    const closed = changes.find(({ place }) => !this.server.mayWrite(this.user, place.share));
     if (closed !== undefined) throw new DavError(403, `you may only read share ${closed.place.share}`);
     checkConditions(this.request.headers, info === null ? null : currentOf(info));
     await this.checkIf(info);

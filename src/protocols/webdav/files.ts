@@ -51,7 +51,7 @@ export class Files {
 
   constructor(
     private readonly sessions: Sessions,
-    private readonly client: Client,
+    readonly client: Client,
     private readonly runtime: Runtime,
     /** True once the request must not get another session. */
     private readonly isAbandoned: () => boolean = () => false,

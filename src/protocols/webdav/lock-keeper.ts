@@ -89,7 +89,10 @@ export class LockKeeper {
   async sessionOf(lock: Lock, files: Files): Promise<DavSession> {
     for (;;) {
       const session = this.sessions.at(lock.handle.sessionId ?? 0);
-      if (session !== undefined) return session;
+      if (session !== undefined) {
+        this.sessions.useFor(session, files.client);
+        return session;
+      }
       await files.pause(new NoAnswer("the lock is being taken over"));
     }
   }

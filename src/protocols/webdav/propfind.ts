@@ -80,7 +80,7 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
   const { files, server } = exchange;
   if (place.share === "") {
     const shares = server
-      .sharesOf(exchange.user.principal)
+      .sharesOf(exchange.user)
       .map((share) => shareResponse(exchange, question, { share, path: "" }));
     return yield (await Promise.all(shares)).join("");
   }

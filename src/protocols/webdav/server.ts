@@ -16,7 +16,9 @@ import type { Door, Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
 import { limitPipelining } from "../pipelining.js";
 import type { GuessGuard } from "../../auth/users/guess-guard.js";
-import type { LoggedIn, Users } from "../../auth/users/users.js";
+import type { Login } from "../../auth/mechanism.js";
+import type { DomainMechanisms } from "../../auth/mechanisms.js";
+import type { Users } from "../../auth/users/users.js";
 import { auditRequest, authorize, needsNoLogin } from "./access.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
@@ -27,7 +29,7 @@ import { Files } from "./files.js";
 import { LockKeeper } from "./lock-keeper.js";
 import { lock, unlock } from "./lock-requests.js";
 import { withHolder } from "./locks.js";
-import { Login } from "./login.js";
+import { HttpAuthenticator } from "./login.js";
 import { Origins, type ProxySettings } from "./origin.js";
 import { hasLockHere, ownerElsewhere } from "./owner.js";
 import { NotReached, PASSED_ON, passOn } from "./pass-on.js";
@@ -71,6 +73,8 @@ const DRAIN_MS = 5_000;
 const READ_ON_MS = 2_000;
 /** How often a forwarded request checks that its target is up. */
 const TARGET_LOOK_MS = 100;
+/** A ticket of 48,000 bytes, the most that Windows sends, in Base64, beside the usual 16 KiB. */
+const HEADER_BYTES_WITH_TICKET = 80 * 1024;
 const RETRY_AFTER_SECONDS = 5;
 /** Finder takes 503 for "the file is gone", but sends a request again whose connection was closed. */
 const FINDER = /^WebDAVFS\//;
@@ -81,6 +85,7 @@ export interface DavParts extends ProxySettings {
   readonly runtime: Runtime;
   readonly users: Users;
   readonly guard: GuessGuard;
+  readonly domain?: DomainMechanisms | undefined;
   readonly view: ClusterView;
   /** Null: without TLS. */
   readonly certificate: Certificate | null;
@@ -111,7 +116,7 @@ export function webdavProtocol(parts: DavParts, door: Door): Protocol {
 class WebDav {
   private readonly http: HttpServer;
   private readonly server: Server;
-  private readonly login: Login;
+  private readonly authenticator: HttpAuthenticator;
   private readonly origins: Origins;
   /** The configured name of each share, by `shareKey`. */
   private readonly shareNames: ReadonlyMap<string, string>;
@@ -120,7 +125,7 @@ class WebDav {
   /** By connection: the response that is being worked on. */
   private readonly pending = new Map<Socket, ServerResponse>();
   /** Whose each running request is. Pipelined requests of one connection may be of several logins. */
-  private readonly logins = new Map<IncomingMessage, { readonly socket: Socket; readonly user: LoggedIn }>();
+  private readonly logins = new Map<IncomingMessage, { readonly socket: Socket; readonly user: Login }>();
   private endRevoking = (): void => {};
   private running = 0;
   private quiet = (): void => {};
@@ -132,15 +137,26 @@ class WebDav {
     const sessions = new Sessions(node, runtime);
     const properties = new PropertyStore(node);
     const locks = new LockKeeper(runtime, view, sessions, properties);
-    const mayWrite = (principal: string, share: string) => node.rightOf(principal, share) === "write";
-    const sharesOf = (principal: string) =>
-      node.shareNames.filter((share) => node.rightOf(principal, share) !== "none");
+    const mayWrite = (user: Login, share: string) => node.rightOf(node.identityOf(user), share) === "write";
+    const sharesOf = (user: Login) =>
+      node.shareNames.filter((share) => node.rightOf(node.identityOf(user), share) !== "none");
     this.server = { runtime, view, sessions, locks, properties, mayWrite, sharesOf };
-    this.login = new Login(parts.users, parts.guard, "webdav");
+    const { users, guard, domain } = parts;
+    this.authenticator = new HttpAuthenticator({
+      users,
+      guard,
+      domain,
+      clock: runtime.clock,
+      protocol: "webdav",
+    });
     this.origins = new Origins(parts);
     this.shareNames = new Map(node.shareNames.map((name) => [shareKey(name), name]));
     // Uploads take as long as they take; silence ends them.
-    const options = { requestTimeout: 0, keepAliveTimeout: KEPT_MS };
+    const options = {
+      requestTimeout: 0,
+      keepAliveTimeout: KEPT_MS,
+      ...(domain ? { maxHeaderSize: HEADER_BYTES_WITH_TICKET } : {}),
+    };
     this.http = certificate === null ? createServer(options) : certificate.serve(createTlsServer(options));
     this.http.timeout = silenceMs;
     this.http.on("timeout", (socket) => this.fellSilent(socket));
@@ -192,7 +208,7 @@ class WebDav {
   /** An upload, a download or a copy of a tree may go on for hours. */
   private cutRevoked(): void {
     for (const { socket, user } of this.logins.values()) {
-      if (this.parts.users.honours(user)) continue;
+      if (user.by === "domain" || this.parts.users.honours(user)) continue;
       this.abandoned.add(socket);
       socket.destroy();
     }
@@ -218,7 +234,7 @@ class WebDav {
       allowOrigins(this.parts.corsOrigins ?? [], ALLOW, request, response);
       if (needsNoLogin(method)) return options(response);
       const origin = this.origins.of(request);
-      const user = await this.login.of(request, origin.address);
+      const user = await this.authenticator.of(request, response, origin.address);
       this.logins.set(request, { socket, user });
       const handler = handlerOf(method);
       urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
@@ -232,7 +248,7 @@ class WebDav {
         () => !view.takesSessions() && view.addressOf() !== undefined,
       );
       exchange = new Exchange(this.server, request, response, user, urls, files);
-      authorize(exchange, this.parts.node.rightOf(user.principal, urls.place.share));
+      authorize(exchange, this.parts.node.rightOf(this.parts.node.identityOf(user), urls.place.share));
       await this.run(exchange, handler);
     } catch (thrown) {
       this.refuse(request, response, thrown, urls);

@@ -1,3 +1,5 @@
+import { absentDomainUser, type Identity } from "../../auth/identity.js";
+import { identityOfLogin, type Login } from "../../auth/mechanism.js";
 import type { FileChannel, FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -5,7 +7,7 @@ import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
-import { type LoggedIn, sealLogin } from "../../auth/users/logins.js";
+import { sealLogin } from "../../auth/users/logins.js";
 
 /** A session of this adapter at the file node. */
 export interface DavSession {
@@ -14,6 +16,8 @@ export interface DavSession {
   readonly key: string;
   readonly caller: Caller;
   readonly channel: FileChannel;
+  /** As the file node sees the client. */
+  readonly peer: { readonly principal: string; identity: Identity | undefined };
   /** On the monotonic clock. */
   usedMs: number;
 }
@@ -23,7 +27,9 @@ export interface Client {
   readonly principal: string;
   readonly address: string;
   /** Absent: the node itself acts for the user. */
-  readonly user?: LoggedIn;
+  readonly user?: Login;
+  /** Without `user`: the principal is a local user's, even if it has the form of a domain user's. */
+  readonly isLocal?: boolean;
 }
 
 /** Each password and token has its own session, so that its locks end with it and no others. */
@@ -65,7 +71,15 @@ export class Sessions {
     return this.open.get(id);
   }
 
-  has(user: LoggedIn): boolean {
+  /** A lock's session outlasts the ticket that opened it, and its node: it acts with the groups of the latest request. */
+  useFor({ id, peer }: DavSession, { user }: Client): void {
+    if (user?.principal !== peer.principal) return;
+    const before = peer.identity;
+    peer.identity = identityOfLogin(user);
+    if (before?.sids.join() !== peer.identity?.sids.join()) this.node.identityChanged(id);
+  }
+
+  has(user: Login): boolean {
     return this.working.has(keyOf({ principal: user.principal, user }));
   }
 
@@ -91,7 +105,7 @@ export class Sessions {
         persistent: true,
       }),
     );
-    const client = { principal: session.principal ?? "", address: "" };
+    const client = { principal: session.principal ?? "", address: "", isLocal: !!session.login };
     const first = reconnects.slice(0, HANDLES_AT_ONCE);
     const reconnected: v1.IFileResponse[] = [];
     const taken = await this.attach(client, { resume: { context }, reconnects: first }, reconnected);
@@ -136,9 +150,16 @@ export class Sessions {
   ): Promise<DavSession> {
     let session: DavSession | null = null;
     let over = false;
-    const { principal, address, user } = client;
-    const login = user && { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) };
-    const channel = this.node.connect({ principal, address, ...login }, ({ notice }) => {
+    const { principal, address, user, isLocal } = client;
+    const peer = {
+      principal,
+      address,
+      identity: user || isLocal ? identityOfLogin(user) : absentDomainUser(principal),
+      ...(user && user.by !== "domain"
+        ? { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) }
+        : {}),
+    };
+    const channel = this.node.connect(peer, ({ notice }) => {
       if (!notice?.closing && !notice?.moveTo) return;
       over = true;
       if (session !== null) this.lose(session);
@@ -156,6 +177,7 @@ export class Sessions {
       id: info.sessionId ?? 0,
       key: keyOf(client),
       channel,
+      peer,
       caller: new Caller(channel, runtime, () => this.lose(opened), (info.connection ?? 0) * CALLS_MAX),
       usedMs: runtime.clock.monotonicMs(),
     };

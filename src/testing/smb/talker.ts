@@ -266,6 +266,22 @@ export class SmbTalker {
     return status;
   }
 
+  /** Authenticates with a Kerberos token, for a new session or again for the one it has. `finish` gives the session key. */
+  async logonWithTicket(
+    exchange: { readonly token: Buffer; finish(reply: Buffer): Promise<Buffer> },
+    previous = 0n,
+  ): Promise<number> {
+    const head = fixed(25, { u16_12: HEADER + 24, u16_14: exchange.token.length, u64_16: previous });
+    const asked = this.one(SMB2_SESSION_SETUP, Buffer.concat([head, exchange.token]));
+    const hash = updatePreauthHash(this.hash, [this.sent]);
+    const { status, header, body } = await asked;
+    if (status !== 0) return status;
+    const key = await exchange.finish(body.subarray(8));
+    this.sessionId = header.SessionId;
+    this.sign ??= SIGNING_ALGORITHMS.get(this.signing)?.(sessionKeys(key, hash, 16).signing) ?? null;
+    return status;
+  }
+
   async connectTree(share = "demo"): Promise<Answer> {
     const path = utf16(`\\\\server\\${share}`);
     const answer = await this.one(

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readAuthentication } from "../../../src/auth/ntlm.js";
+import { readAuthenticateMessage } from "../../../src/auth/ntlm.js";
 import { rc4 } from "../../../src/auth/rc4.js";
 import { cmacUnder } from "../../../src/protocols/smb/crypto/cmac.js";
 import { CIPHERS, Encryption } from "../../../src/protocols/smb/crypto/encryption.js";
@@ -64,10 +64,10 @@ describe("SMB: signatures and keys have the published values", () => {
       flags: 0xe2888235,
     });
     const challenge = Buffer.concat([Buffer.alloc(24), hex("0123456789abcdef"), Buffer.alloc(24)]);
-    const claim = readAuthentication({ first: Buffer.alloc(0), challenge, last });
+    const claim = readAuthenticateMessage({ negotiate: Buffer.alloc(0), challenge, authenticate: last });
     assert.equal(claim?.user, "User");
-    assert.equal(claim?.keyOf(ntHash("Password"))?.toString("hex"), "55".repeat(16));
-    assert.equal(claim?.keyOf(ntHash("password")), null);
+    assert.equal(claim?.sessionKeyFromHash(ntHash("Password"))?.toString("hex"), "55".repeat(16));
+    assert.equal(claim?.sessionKeyFromHash(ntHash("password")), null);
   });
 
   it("each way to sign takes a message in pieces", () => {

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { openToAnybody, usersDiffer } from "../../../src/cli/commands/status.js";
 import type { StatusRow } from "../../../src/admin/status.js";
 import { demoPassword } from "../../../src/cli/demo-user.js";
+import { AuthenticationError } from "../../../src/auth/mechanism.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
 import { ntHash, tokenDigest } from "../../../src/auth/users/passwords.js";
 import { readUsersFile } from "../../../src/auth/users/read-file.js";
@@ -125,15 +126,16 @@ describe("people with passwords", () => {
 });
 
 describe("guessing passwords", () => {
+  const wrong = () => Promise.reject(new AuthenticationError("rejected", "wrong password"));
   const tick = () => new Promise((resolve) => setImmediate(resolve));
 
   it("waits a second for each answer after five wrong ones of an address, others do not", async () => {
     const time = new TestTime();
     const guard = new GuessGuard(time.runtime(1));
-    for (let i = 0; i < 5; i++) assert.equal(await guard.judge("10.0.0.1", () => null), null);
+    for (let i = 0; i < 5; i++) await assert.rejects(guard.attempt("10.0.0.1", wrong));
     const judged: string[] = [];
     const login = (address: string) =>
-      guard.judge(address, () => {
+      guard.attempt(address, () => {
         judged.push(address);
         return "right";
       });
@@ -152,10 +154,10 @@ describe("guessing passwords", () => {
   it("takes one network of IPv6 for one address, and lets no crowd wait", async () => {
     const time = new TestTime();
     const guard = new GuessGuard(time.runtime(1));
-    for (let i = 0; i < 5; i++) await guard.judge(`2001:db8::${i}`, () => null);
-    const waiting = Array.from({ length: 64 }, () => guard.judge("2001:db8:0:0:9::1", () => "right"));
+    for (let i = 0; i < 5; i++) await assert.rejects(guard.attempt(`2001:db8::${i}`, wrong));
+    const waiting = Array.from({ length: 64 }, () => guard.attempt("2001:db8:0:0:9::1", () => "right"));
     await assert.rejects(
-      guard.judge("2001:db8::7", () => "right"),
+      guard.attempt("2001:db8::7", () => "right"),
       /too many logins/,
     );
     for (let i = 0; i < 64; i++) {

@@ -15,7 +15,11 @@ import {
   SMB2_LOCKFLAG_SHARED_LOCK,
   SMB2_LOCKFLAG_UNLOCK,
 } from "../wire/messages.js";
-import { STATUS_INVALID_PARAMETER, STATUS_RANGE_NOT_LOCKED } from "../wire/status.js";
+import {
+  STATUS_INVALID_PARAMETER,
+  STATUS_NETWORK_SESSION_EXPIRED,
+  STATUS_RANGE_NOT_LOCKED,
+} from "../wire/status.js";
 
 const LOCKS_AT = 24;
 const LOCK_FLAGS: ReadonlySet<number> = new Set([
@@ -48,6 +52,7 @@ async function lockAll(
   elements: readonly LockElement[],
   sequence: v1.ILockRequest,
 ): Promise<void> {
+  if (request.session.isExpired) throw new SmbError(STATUS_NETWORK_SESSION_EXPIRED);
   const waits = elements.some(({ Flags }) => (Flags & SMB2_LOCKFLAG_FAIL_IMMEDIATELY) === 0);
   if (!elements.every(({ Flags }) => LOCK_FLAGS.has(Flags)) || (waits && elements.length > 1))
     throw new SmbError(STATUS_INVALID_PARAMETER);

@@ -1,3 +1,5 @@
+import { smbMechanisms } from "../../../auth/mechanisms.js";
+import { spnegoOffer } from "../../../auth/spnego.js";
 import { limits } from "../../../wire/limits.js";
 import { AES_128_CCM, CIPHERS } from "../crypto/encryption.js";
 import { NO_HASH, updatePreauthHash } from "../crypto/keys.js";
@@ -31,7 +33,7 @@ import {
   STATUS_NOT_SUPPORTED,
 } from "../wire/status.js";
 import { windowsTime } from "../wire/times.js";
-import { offer as spnegoOffer } from "../../../auth/spnego.js";
+
 /** MaxTransactSize, MaxReadSize and MaxWriteSize without LARGE_MTU. */
 const SINGLE_CREDIT_BYTES = 65_536;
 const SECURITY_MODE = SMB2_NEGOTIATE_SIGNING_ENABLED | SMB2_NEGOTIATE_SIGNING_REQUIRED;
@@ -152,7 +154,8 @@ function response(
   const { guid, runtime } = connection.server;
   // The contexts follow the security buffer, 8-byte aligned.
   const list = Buffer.concat(contexts.map((each, i) => (i < contexts.length - 1 ? padded(each) : each)));
-  const token = contexts.length > 0 ? padded(spnegoOffer) : spnegoOffer;
+  const mechanisms = spnegoOffer(smbMechanisms(connection.server));
+  const token = contexts.length > 0 ? padded(mechanisms) : mechanisms;
   const bytesMax = capabilities & SMB2_GLOBAL_CAP_LARGE_MTU ? limits.pieceBytesMax : SINGLE_CREDIT_BYTES;
   const at = HEADER + NegotiateResponse.length;
   const head = NegotiateResponse.write({
@@ -166,7 +169,7 @@ function response(
     MaxWriteSize: bytesMax,
     SystemTime: windowsTime(runtime.clock.wallMs()),
     SecurityBufferOffset: at,
-    SecurityBufferLength: spnegoOffer.length,
+    SecurityBufferLength: mechanisms.length,
     NegotiateContextOffset: contexts.length > 0 ? at + token.length : 0,
   });
   return Buffer.concat([head, token, list]);

@@ -1,17 +1,10 @@
-import {
-  type Authentication,
-  challengeMessage,
-  exchangesKey,
-  mechanismChecksum,
-  messageType,
-  readAuthentication,
-} from "../../../auth/ntlm.js";
-import { challengeToken, chooseNtlm, type ClientToken, doneToken, readToken } from "../../../auth/spnego.js";
-import { byNtlm } from "../../../auth/users/logins.js";
+import { AuthenticationError, type Continued, type Established } from "../../../auth/mechanism.js";
+import { smbMechanisms } from "../../../auth/mechanisms.js";
+import { spnego } from "../../../auth/spnego.js";
 import { limits } from "../../../wire/limits.js";
 import { cmacUnder } from "../crypto/cmac.js";
 import { Encryption } from "../crypto/encryption.js";
-import { sessionKeys, updatePreauthHash } from "../crypto/keys.js";
+import { sessionKeys, shortSessionKey, updatePreauthHash } from "../crypto/keys.js";
 import { SIGNING_ALGORITHMS } from "../crypto/signing.js";
 import type { Connection, Session, SessionSetup } from "../model.js";
 import type { Body, Request } from "../request.js";
@@ -31,13 +24,16 @@ import {
   STATUS_INVALID_PARAMETER,
   STATUS_LOGON_FAILURE,
   STATUS_MORE_PROCESSING_REQUIRED,
+  STATUS_NO_LOGON_SERVERS,
   STATUS_REQUEST_NOT_ACCEPTED,
   STATUS_USER_SESSION_DELETED,
 } from "../wire/status.js";
-import { windowsTime } from "../wire/times.js";
 
-const CHALLENGE_BYTES = 8;
-const NTLM_AUTHENTICATE = 3;
+const STATUS_OF_FAILURE = {
+  malformed: STATUS_INVALID_PARAMETER,
+  rejected: STATUS_LOGON_FAILURE,
+  unavailable: STATUS_NO_LOGON_SERVERS,
+};
 /** A terminal server sends the sessions of all its users over one connection (MS-SMB2 3.2.4.2). */
 export const SESSIONS_PER_CONNECTION_MAX = 2_048;
 
@@ -47,7 +43,7 @@ export async function sessionSetup(request: Request): Promise<Body> {
   const { Flags, SecurityBufferOffset, SecurityBufferLength, PreviousSessionId } = SessionSetupRequest.read(
     request.body,
   );
-  const token = readToken(part(message, SecurityBufferOffset, SecurityBufferLength));
+  const token = part(message, SecurityBufferOffset, SecurityBufferLength);
   const isBinding = (Flags & SMB2_SESSION_FLAG_BINDING) !== 0;
   if (isBinding) validateBinding(request);
   const session = sessionFor(request, isBinding);
@@ -56,28 +52,22 @@ export async function sessionSetup(request: Request): Promise<Body> {
   const setup = connection.setups.get(session.id) ?? {
     isBinding,
     preauthHash,
-    mechanisms: null,
-    exchange: null,
+    context: spnego(smbMechanisms(connection.server)).begin(connection.address),
   };
   connection.setups.set(session.id, setup);
   setup.preauthHash = updatePreauthHash(setup.preauthHash, [message]);
   try {
-    if (token === null)
-      reject(request, STATUS_INVALID_PARAMETER, "the security token is neither SPNEGO nor NTLM");
-    setup.mechanisms = token.mechanisms ?? setup.mechanisms;
-    const type = token.ntlm === null ? 0 : messageType(token.ntlm);
-    if (type === NTLM_AUTHENTICATE) {
+    const step = await authenticate(request, setup, token);
+    if (step.login !== null) {
       connection.setups.delete(session.id);
-      return await finish(request, setup, token, Number(PreviousSessionId));
+      await establish(request, setup, step, Number(PreviousSessionId));
+      return response(connection.server.encrypt ? SMB2_SESSION_FLAG_ENCRYPT_DATA : 0, step.token);
     }
     request.status = STATUS_MORE_PROCESSING_REQUIRED;
     request.onResponse = (pieces) => {
       setup.preauthHash = updatePreauthHash(setup.preauthHash, pieces);
     };
-    return response(
-      0,
-      token.ntlm === null ? chooseNtlm() : challenge(request, setup, token.ntlm, token.bare),
-    );
+    return response(0, step.token);
   } catch (thrown) {
     connection.setups.delete(session.id);
     // A failed reauthentication ends the session too.
@@ -134,80 +124,51 @@ function newSession({ connection }: Request): Session {
   return session;
 }
 
-function challenge({ connection }: Request, setup: SessionSetup, first: Buffer, bare: boolean): Buffer {
-  const { runtime, name } = connection.server;
-  const now = windowsTime(runtime.clock.wallMs());
-  const made = challengeMessage(first, name, runtime.random.bytes(CHALLENGE_BYTES), now);
-  // Both outlive their messages, whose memory the socket may use again.
-  setup.exchange = { first: Buffer.from(first), challenge: made };
-  return bare ? made : challengeToken(made);
+async function authenticate(
+  request: Request,
+  { context }: SessionSetup,
+  token: Buffer,
+): Promise<Continued | Established> {
+  try {
+    return await context.step(token);
+  } catch (error) {
+    if (!(error instanceof AuthenticationError)) throw error;
+    return reject(request, STATUS_OF_FAILURE[error.kind], error.message, error.user);
+  }
 }
 
-async function finish(
+/** MS-SMB2 3.3.5.5.3, once the client is authenticated. */
+async function establish(
   request: Request,
-  { isBinding, preauthHash, exchange, mechanisms }: SessionSetup,
-  token: ClientToken,
+  { isBinding, preauthHash }: SessionSetup,
+  { login, sessionKey, workstation = "" }: Established,
   previousSession: number,
-): Promise<Body> {
+): Promise<void> {
   const { connection, session } = request;
-  const { server, address, negotiated } = connection;
-  if (exchange === null || token.ntlm === null) throw new SmbError(STATUS_INVALID_PARAMETER);
-  const last = token.ntlm;
-  const claim = readAuthentication({ ...exchange, last });
-  const proven = await server.guard.judge(address, () => (claim === null ? null : prove(request, claim)));
-  if (claim === null)
-    reject(request, STATUS_LOGON_FAILURE, "anonymous or NTLMv1: a user name and NTLMv2 are required");
-  if (proven === null) reject(request, STATUS_LOGON_FAILURE, whyNotProven(request, claim), claim.user);
+  const { server, negotiated } = connection;
   if (server.encrypt && negotiated.cipher === null)
-    reject(request, STATUS_ACCESS_DENIED, "smb.encrypt is set, and the client cannot encrypt", claim.user);
-  const { user, key } = proven;
-  if (session.user !== null && session.user.principal !== user.principal)
-    reject(request, STATUS_ACCESS_DENIED, "the session belongs to another user", claim.user);
+    reject(request, STATUS_ACCESS_DENIED, "smb.encrypt is set, and the client cannot encrypt", login.name);
+  if (session.user !== null && session.user.principal !== login.principal)
+    reject(request, STATUS_ACCESS_DENIED, "the session belongs to another user", login.name);
   const isNew = session.user === null;
+  // A reauthentication keeps the keys.
+  if (!isNew && !isBinding) return session.reauthenticate(login);
   if (isNew) {
     const previous = previousSession < limits.proposedSessionIdMin ? 0 : previousSession;
-    await session.open(user, claim.workstation, Number.isSafeInteger(previous) ? previous : 0);
+    await session.open(login, workstation, Number.isSafeInteger(previous) ? previous : 0);
   }
-  if (isNew || isBinding) {
-    const keys = sessionKeys(
-      key,
-      negotiated.hasPreauthIntegrity ? preauthHash : null,
-      negotiated.cipher?.keyBytes ?? 16,
-    );
-    // SMB 2.x signs with the session key itself (MS-SMB2 3.1.4.1).
-    const signingKey = request.isSmb3 ? keys.signing : key;
-    session.addChannel(
-      connection,
-      SIGNING_ALGORITHMS.get(negotiated.signingAlgorithm)?.(signingKey) ?? cmacUnder(signingKey),
-    );
-    if (isNew)
-      session.encryption =
-        negotiated.cipher === null ? null : new Encryption(negotiated.cipher, keys, session.id);
-    request.signed = true;
-  }
-  const flags = server.encrypt ? SMB2_SESSION_FLAG_ENCRYPT_DATA : 0;
-  if (token.bare) return response(flags, Buffer.alloc(0));
-  const wanted = mechanisms !== null && token.checksum !== null;
-  const sum = (from: "client-to-server" | "server-to-client") =>
-    mechanismChecksum(key, mechanisms ?? Buffer.alloc(0), from, exchangesKey(last));
-  if (wanted && !sum("client-to-server").equals(token.checksum))
-    reject(request, STATUS_INVALID_PARAMETER, "the SPNEGO mechListMIC is wrong", claim.user);
-  return response(flags, doneToken(wanted ? sum("server-to-client") : null));
-}
-
-function prove({ connection }: Request, claim: Authentication) {
-  const user = connection.server.users.find(claim.user);
-  const key = user?.ntHash ? claim.keyOf(user.ntHash) : null;
-  return user?.ntHash && key ? { user: byNtlm(user, user.ntHash), key } : null;
-}
-
-/** Only for the log: the client gets one status for all of these. */
-function whyNotProven({ connection }: Request, claim: Authentication): string {
-  const user = connection.server.users.find(claim.user);
-  if (!user) return "unknown user";
-  return user.ntHash
-    ? "wrong password"
-    : "the user has no NT hash: set the password with `holdfast users passwd`";
+  const hash = negotiated.hasPreauthIntegrity ? preauthHash : null;
+  const keys = sessionKeys(sessionKey, hash, negotiated.cipher?.keyBytes ?? 16);
+  // SMB 2.x signs with the session key itself (MS-SMB2 3.1.4.1).
+  const signingKey = request.isSmb3 ? keys.signing : shortSessionKey(sessionKey);
+  session.addChannel(
+    connection,
+    SIGNING_ALGORITHMS.get(negotiated.signingAlgorithm)?.(signingKey) ?? cmacUnder(signingKey),
+  );
+  if (isNew)
+    session.encryption =
+      negotiated.cipher === null ? null : new Encryption(negotiated.cipher, keys, session.id);
+  request.signed = true;
 }
 
 function reject({ connection }: Request, status: number, reason: string, user = ""): never {

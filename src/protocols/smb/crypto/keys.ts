@@ -30,13 +30,20 @@ export interface SessionKeys {
   readonly decryption: Buffer;
 }
 
+/** Session.SessionKey: 16 bytes of the mechanism's key, which has 32 with Kerberos and AES-256. */
+export function shortSessionKey(fullKey: Buffer): Buffer {
+  return Buffer.concat([fullKey], 16);
+}
+
 /** MS-SMB2 3.3.5.5.3. `hash` is the preauthentication integrity hash, or null before SMB 3.1.1. */
-export function sessionKeys(key: Buffer, hash: Buffer | null, cipherBytes: number): SessionKeys {
+export function sessionKeys(fullKey: Buffer, hash: Buffer | null, cipherBytes: number): SessionKeys {
+  const key = shortSessionKey(fullKey);
+  const cipherKey = cipherBytes === 32 ? fullKey : key;
   if (hash !== null)
     return {
       signing: derive(key, "SMBSigningKey", hash, 16),
-      encryption: derive(key, "SMBS2CCipherKey", hash, cipherBytes),
-      decryption: derive(key, "SMBC2SCipherKey", hash, cipherBytes),
+      encryption: derive(cipherKey, "SMBS2CCipherKey", hash, cipherBytes),
+      decryption: derive(cipherKey, "SMBC2SCipherKey", hash, cipherBytes),
     };
   const named = (label: string, use: string) => derive(key, label, Buffer.from(`${use}\0`), 16);
   return {

@@ -1,0 +1,281 @@
+/** An Active Directory domain as a node uses it. Whatever is wrong with it is reported, and never keeps local users out. */
+import { createHash } from "node:crypto";
+import type { Runtime } from "../../runtime/api.js";
+import { every } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { WellKnownSid } from "../../wire/sid.js";
+import type { Account, Accounts } from "../accounts.js";
+import { IMPLICIT_SIDS, PrincipalList } from "../identity.js";
+import { AuthenticationError, type DomainLogin, type Established, type Mechanism } from "../mechanism.js";
+import type { NtlmResponse, PassThrough, TargetNames } from "../ntlm.js";
+import { LOOK_EVERY_MS } from "../users/settled.js";
+import {
+  type AcceptedTicket,
+  type Gssapi,
+  KerberosCode,
+  KerberosError,
+  KRB5_OID,
+  loadGssapi,
+} from "./gssapi.js";
+import { type KeytabEntry, readKeytab } from "./keytab.js";
+import { type DomainUser, readLogonInfo } from "./pac.js";
+import { Winbind } from "./winbind.js";
+
+/** The Kerberos services of SMB and WebDAV. */
+export type Service = "cifs" | "HTTP";
+
+/** The section `domain` of the configuration, and the services that the node runs. */
+export interface DomainSettings {
+  /** The NetBIOS name. */
+  readonly name: string;
+  readonly keytab?: string | undefined;
+  readonly winbind: boolean;
+  readonly administrators?: readonly string[] | undefined;
+  readonly services: readonly Service[];
+}
+
+/** Windows lists Kerberos first under this OID, which has a wrong byte (MS-SPNG, appendix A). */
+const MS_KRB5_OID = "2a864882f712010202";
+const PING_EVERY_MS = 5_000;
+
+export class Domain implements Accounts {
+  /** Null without `domain.winbind`. */
+  readonly passThrough: PassThrough | null;
+  private readonly administrators: PrincipalList;
+  private readonly problemOf = { kerberos: "", winbind: "" };
+  private readonly stops: (() => void)[] = [];
+  private gssapi: Gssapi | null = null;
+  private winbind: Winbind | null = null;
+  /** Those for which the keytab has usable keys. */
+  private services: readonly Service[] = [];
+  private targetNames: TargetNames | null = null;
+
+  private constructor(
+    private readonly settings: DomainSettings,
+    private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
+  ) {
+    this.administrators = new PrincipalList(settings.administrators ?? []);
+    this.passThrough = settings.winbind
+      ? {
+          targetNames: () => this.targetNames,
+          isNamedBy: (response) => this.isNamedBy(response),
+          verify: (response) => this.verify(response),
+        }
+      : null;
+  }
+
+  /** Never rejects, and does not wait for winbind. */
+  static async open(settings: DomainSettings, runtime: Domain["runtime"]): Promise<Domain> {
+    const domain = new Domain(settings, runtime);
+    if (settings.keytab !== undefined) await domain.watchKeytab(settings.keytab);
+    if (settings.winbind) await domain.watchWinbind();
+    return domain;
+  }
+
+  close(): void {
+    for (const stop of this.stops) stop();
+  }
+
+  /** What keeps users of the domain out now, in words for an operator. */
+  get problems(): string[] {
+    return Object.values(this.problemOf).filter((problem) => problem !== "");
+  }
+
+  /** Null while tickets for this service cannot be accepted. */
+  kerberos(service: Service): Mechanism | null {
+    if (!this.services.includes(service)) return null;
+    return {
+      oids: [MS_KRB5_OID, KRB5_OID],
+      begin: () => ({ step: async (token) => this.accept(service, token) }),
+    };
+  }
+
+  async lookupSid(sid: string): Promise<Account | null> {
+    if (!this.settings.winbind || !isDomainSid(sid)) return null;
+    return (await this.needWinbind().lookupSid(sid)) ?? this.notFound();
+  }
+
+  async lookupName(text: string): Promise<Account | null> {
+    if (!this.settings.winbind) return null;
+    const sid = await this.needWinbind().lookupName(...splitName(text, this.settings.name));
+    return sid === null ? this.notFound() : this.lookupSid(sid);
+  }
+
+  private notFound(): null {
+    if (this.problemOf.winbind === "") return null;
+    throw new HoldfastError(ErrorCode.NOT_READY, this.problemOf.winbind);
+  }
+
+  private needWinbind(): Winbind {
+    if (this.winbind !== null) return this.winbind;
+    throw new HoldfastError(ErrorCode.NOT_READY, this.problemOf.winbind);
+  }
+
+  private accept(service: Service, token: Buffer): Established {
+    const { clock } = this.runtime;
+    let ticket: AcceptedTicket;
+    try {
+      ticket = (this.gssapi as Gssapi).accept(this.settings.keytab ?? "", service, token);
+    } catch (error) {
+      throw error instanceof KerberosError ? new AuthenticationError("rejected", whyRejected(error)) : error;
+    }
+    if (ticket.logonInfo === null)
+      throw new AuthenticationError(
+        "rejected",
+        "the ticket has no signed PAC: the realm must be Active Directory",
+        ticket.client,
+      );
+    const login = this.loginOf(
+      readLogonInfo(ticket.logonInfo),
+      clock.monotonicMs() + ticket.endMs - clock.wallMs(),
+    );
+    return { login, token: ticket.reply, sessionKey: ticket.sessionKey };
+  }
+
+  private isNamedBy({ user, domain }: NtlmResponse): boolean {
+    const named = (domain || (user.split("@")[1] ?? "")).toLowerCase();
+    return named !== "" && [this.settings.name.toLowerCase(), this.targetNames?.dnsDomain].includes(named);
+  }
+
+  private async verify(response: NtlmResponse): ReturnType<PassThrough["verify"]> {
+    try {
+      const user = await this.needWinbind().verify(response);
+      // winbind also knows the accounts in the host's own passdb, which are not the same at every node.
+      if (this.targetNames === null || user.domain.toUpperCase() === this.targetNames.computer.toUpperCase())
+        throw new AuthenticationError("rejected", "unknown user", response.user);
+      return { login: this.loginOf(user, Number.POSITIVE_INFINITY), sessionBaseKey: user.sessionBaseKey };
+    } catch (error) {
+      throw error instanceof HoldfastError
+        ? new AuthenticationError("unavailable", error.message, response.user)
+        : error;
+    }
+  }
+
+  private loginOf(user: DomainUser, expiresMs: number): DomainLogin {
+    const name = `${user.domain}\\${user.name}`;
+    const [sid = ""] = user.sids;
+    if (!isDomainSid(sid))
+      throw new AuthenticationError("rejected", `${sid} is not the SID of a domain account`, name);
+    // BUILTIN groups are a host's own: only domain.administrators makes an administrator here.
+    const sids = [
+      ...new Set([...user.sids.filter((each) => !each.startsWith("S-1-5-32-")), ...IMPLICIT_SIDS]),
+    ];
+    const identity = { name: `sid:${sid}`, sids, groups: [] };
+    if (this.administrators.includes(identity)) sids.push(WellKnownSid.BUILTIN_ADMINISTRATORS);
+    const credential = createHash("sha256").update(sids.join()).digest("hex");
+    return { by: "domain", name, principal: identity.name, credential, identity, expiresMs };
+  }
+
+  private async watchKeytab(file: string): Promise<void> {
+    const note = (problem: string) => this.note("kerberos", problem && `Kerberos: ${problem}`);
+    try {
+      this.gssapi = await loadGssapi();
+    } catch (error) {
+      return note(`${(error as Error).message}, then restart the node`);
+    }
+    const check = async () => {
+      const { services, problem } = await readKeytab(file).then(
+        (entries) => usableServices(file, entries, this.settings.services),
+        (error: Error) => ({ services: [], problem: error.message }),
+      );
+      this.services = services;
+      note(problem);
+    };
+    await check();
+    this.stops.push(every(this.runtime.scheduler, LOOK_EVERY_MS, check));
+  }
+
+  private async watchWinbind(): Promise<void> {
+    const note = (problem: string) => this.note("winbind", problem && `NTLM for domain users: ${problem}`);
+    const winbind = await Winbind.load(this.runtime.scheduler).catch((error: Error) =>
+      note(`${error.message}, then restart the node`),
+    );
+    if (!winbind) return;
+    this.winbind = winbind;
+    const check = async () => {
+      try {
+        this.targetNames = checkJoined(await winbind.names(), this.settings.name);
+        await winbind.ping();
+        note("");
+      } catch (error) {
+        note((error as Error).message);
+      }
+    };
+    void check();
+    this.stops.push(every(this.runtime.scheduler, PING_EVERY_MS, check));
+  }
+
+  private note(part: "kerberos" | "winbind", problem: string): void {
+    if (problem === this.problemOf[part]) return;
+    this.problemOf[part] = problem;
+    if (problem === "") this.runtime.log.info({ part }, "users of the domain can log in again");
+    else this.runtime.log.warn({ part }, problem);
+  }
+}
+
+/**
+ * Which of the wanted services a keytab can serve. HTTP needs keys of its own. An SMB client sends its ticket in the clear, the
+ * service name in a ticket is not protected, and HTTP asks for no proof of the session key: with a shared key, an eavesdropper
+ * could replay an SMB login to WebDAV.
+ */
+export function usableServices(
+  file: string,
+  entries: readonly KeytabEntry[],
+  wanted: readonly Service[],
+): { readonly services: Service[]; readonly problem: string } {
+  const present = wanted.filter((service) => entries.some((entry) => entry.service === service));
+  const otherKeys = new Set(
+    entries.filter(({ service }) => service !== "" && service !== "HTTP").map(({ keyDigest }) => keyDigest),
+  );
+  if (
+    present.includes("HTTP") &&
+    entries.some(({ service, keyDigest }) => service === "HTTP" && otherKeys.has(keyDigest))
+  )
+    return {
+      services: present.filter((service) => service !== "HTTP"),
+      problem: `keytab ${file} has the same key for HTTP/ as for another service, so WebDAV accepts no tickets: give HTTP/ an account of its own`,
+    };
+  // WebDAV may do without Kerberos where SMB has it.
+  const [required] = wanted;
+  const problem =
+    required === undefined || present.includes(required)
+      ? ""
+      : `keytab ${file} has no key for ${required}/NAME: export that principal into it`;
+  return { services: present, problem };
+}
+
+/** Throws unless winbind has joined the configured domain. */
+export function checkJoined(names: TargetNames, domain: string): TargetNames {
+  if (names.domain.toUpperCase() === domain.toUpperCase()) return names;
+  throw new Error(
+    `winbind is in the domain ${names.domain}, not in ${domain}: correct domain.name, or join the host to ${domain}`,
+  );
+}
+
+/** Domain and name of `DOMAIN\name`, `name@dns.domain` or `name`. */
+export function splitName(text: string, defaultDomain: string): [domain: string, name: string] {
+  const separator = text.indexOf("\\");
+  if (separator >= 0) return [text.slice(0, separator), text.slice(separator + 1)];
+  return [text.includes("@") ? "" : defaultDomain, text];
+}
+
+function isDomainSid(sid: string): boolean {
+  return /^S-1-5-21(-\d+){4}$/.test(sid);
+}
+
+function whyRejected({ code, message }: KerberosError): string {
+  switch (code) {
+    case KerberosCode.SKEW:
+    case KerberosCode.TICKET_NOT_YET_VALID:
+    case KerberosCode.TICKET_EXPIRED:
+      return `Kerberos: ${message}: synchronize the clocks of this host, the client and the domain controller`;
+    case KerberosCode.BAD_INTEGRITY:
+    case KerberosCode.NOT_US:
+    case KerberosCode.BAD_KEY_VERSION:
+    case KerberosCode.NO_KEY:
+      // The advice comes first, since the log truncates the library's long messages.
+      return `Kerberos: the keytab lacks this ticket's key, export it again: ${message}`;
+    default:
+      return `Kerberos: ${message}`;
+  }
+}

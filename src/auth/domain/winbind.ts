@@ -1,0 +1,326 @@
+/** The host's winbind, through Samba's libwbclient and `koffi`: it verifies NTLM responses, and translates names and SIDs. */
+import type Koffi from "koffi";
+import type { Scheduler } from "../../runtime/api.js";
+import { within } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { decodeSid, encodeSid } from "../../wire/sid.js";
+import type { Account } from "../accounts.js";
+import { AuthenticationError } from "../mechanism.js";
+import type { NtlmResponse, TargetNames } from "../ntlm.js";
+import { loadKoffi } from "./gssapi.js";
+import type { DomainUser } from "./pac.js";
+
+export const WINBIND_LIBRARY = "libwbclient.so.0";
+export const WINBIND_TIMEOUT_MS = 10_000;
+const QUEUED_MAX = 1_024;
+
+/** From wbclient.h. */
+const WbcErr = { SUCCESS: 0, WINBIND_NOT_AVAILABLE: 6, AUTH_ERROR: 10 } as const;
+const WBC_AUTH_USER_LEVEL_RESPONSE = 3;
+/** WBC_MSV1_0_ALLOW_SERVER_TRUST_ACCOUNT and ..._WORKSTATION_TRUST_ACCOUNT: computers log in too, as with Kerberos. */
+const ALLOW_COMPUTERS = 0x820;
+const WBC_AUTH_USER_INFO_GUEST = 1;
+/** struct wbcDomainSid has the layout of a binary SID, padded to 15 sub-authorities; wbcSidWithAttr adds four bytes. */
+const SID_BYTES = 68;
+const SID_WITH_ATTRIBUTES_BYTES = 72;
+/** By enum wbcSidType. */
+const KINDS: Readonly<Record<number, Account["kind"]>> = {
+  1: "user",
+  2: "group",
+  4: "alias",
+  5: "well-known",
+  9: "user",
+};
+
+const NO_CONTROLLER =
+  /NO_LOGON_SERVERS|CONTROLLER_NOT_FOUND|TIMEOUT|UNREACHABLE|CONNECTION_|NETLOGON_NOT_STARTED/;
+const NOT_RUNNING = "winbind is not running on this host: start it";
+const NOT_PRIVILEGED =
+  "winbind denies the node's user its privileged socket: add that user to the group winbindd_priv";
+
+type Out = [unknown];
+type Bindings = ReturnType<typeof bind>;
+
+/** Every method rejects with NOT_READY, in words for an operator, if winbind or the controller is not available. */
+export class Winbind {
+  private last: Promise<unknown> = Promise.resolve();
+  private queued = 0;
+  /** A call has outlasted its timeout and still runs. */
+  private isStuck = false;
+
+  private constructor(
+    private readonly koffi: typeof Koffi,
+    private readonly wbc: Bindings,
+    private readonly scheduler: Scheduler,
+  ) {}
+
+  /** Rejects with an Error whose message says what to install. */
+  static async load(scheduler: Scheduler, library = WINBIND_LIBRARY): Promise<Winbind> {
+    const koffi = await loadKoffi();
+    try {
+      return new Winbind(koffi, bind(koffi, library), scheduler);
+    } catch (cause) {
+      throw new Error(`${library} cannot be loaded: install winbind`, { cause });
+    }
+  }
+
+  /** The names under which this host has joined its domain. */
+  names(): Promise<TargetNames> {
+    return this.inTurn(async () => {
+      const details: Out = [null];
+      if ((await call(this.wbc.interfaceDetails, details)) !== WbcErr.SUCCESS) throw unavailable(NOT_RUNNING);
+      const { computer, domain, dnsDomain } = this.take<Record<string, string | null>>(
+        details,
+        this.wbc.details,
+      );
+      const dns = (dnsDomain ?? "").toLowerCase();
+      return {
+        computer: computer ?? "",
+        domain: domain ?? "",
+        dnsComputer: `${computer?.toLowerCase()}.${dns}`,
+        dnsDomain: dns,
+      };
+    });
+  }
+
+  /** Resolves if a domain controller responds. */
+  ping(): Promise<void> {
+    return this.inTurn(async () => {
+      const error: Out = [null];
+      const result = await call(this.wbc.pingDc, null, error);
+      if (result !== WbcErr.SUCCESS) throw noController(this.statusOf(result, error));
+    });
+  }
+
+  /** Resolves if this process may have responses verified, and the host's account is valid. It makes winbind reconnect. */
+  checkTrust(): Promise<void> {
+    return this.inTurn(async () => {
+      const error: Out = [null];
+      const result = await call(this.wbc.checkTrust, null, error);
+      if (result === WbcErr.SUCCESS) return;
+      if (result !== WbcErr.AUTH_ERROR) throw unavailable(NOT_PRIVILEGED);
+      throw unavailable(
+        `the domain rejects this host's account (${this.statusOf(result, error)}): join it again`,
+      );
+    });
+  }
+
+  /** Rejects with AuthenticationError if the domain rejects the response. */
+  verify({
+    user,
+    domain,
+    workstation,
+    serverChallenge,
+    ntResponse,
+  }: NtlmResponse): Promise<DomainUser & { readonly sessionBaseKey: Buffer }> {
+    return this.inTurn(async () => {
+      const rejected = (why: string) => new AuthenticationError("rejected", why, user);
+      const [info, error]: [Out, Out] = [[null], [null]];
+      const response = {
+        challenge: serverChallenge,
+        ntLength: ntResponse.length,
+        nt: ntResponse,
+        lmLength: 0,
+        lm: null,
+      };
+      const parameters = {
+        user,
+        domain,
+        workstation,
+        flags: 0,
+        control: ALLOW_COMPUTERS,
+        level: WBC_AUTH_USER_LEVEL_RESPONSE,
+        response,
+      };
+      const result = await call(this.wbc.authenticate, parameters, info, error);
+      if (result !== WbcErr.SUCCESS) {
+        const status = this.statusOf(result, error);
+        if (NO_CONTROLLER.test(status)) throw noController(status);
+        if (status === "NT_STATUS_ACCESS_DENIED") throw unavailable(NOT_PRIVILEGED);
+        throw rejected(`the domain rejects the login: ${status}`);
+      }
+      const found = this.koffi.decode(info[0], this.wbc.userInfo) as UserInfo;
+      const bytes = this.koffi.decode(
+        found.sids,
+        "uint8_t",
+        found.sidCount * SID_WITH_ATTRIBUTES_BYTES,
+      ) as Uint8Array;
+      this.wbc.free(info[0]);
+      if ((found.flags & WBC_AUTH_USER_INFO_GUEST) !== 0)
+        throw rejected("the domain takes the user for a guest");
+      const sids = Array.from(
+        { length: found.sidCount },
+        (_, i) => decodeSid(bytes, i * SID_WITH_ATTRIBUTES_BYTES)?.sid ?? [],
+      );
+      return {
+        name: found.name,
+        domain: found.domain,
+        sids: sids.flat(),
+        sessionBaseKey: Buffer.from(found.sessionKey),
+      };
+    });
+  }
+
+  /** Null also if no controller could be asked: winbind does not tell the two apart. */
+  lookupSid(sid: string): Promise<Account | null> {
+    return this.inTurn(async () => {
+      const [domain, name, type]: [Out, Out, [number]] = [[null], [null], [0]];
+      const bytes = Buffer.alloc(SID_BYTES);
+      bytes.set(encodeSid(sid));
+      if (!isFound(await call(this.wbc.lookupSid, bytes, domain, name, type))) return null;
+      const names = { domain: this.takeString(domain), name: this.takeString(name) };
+      const kind = KINDS[type[0]];
+      return kind === undefined ? null : { sid, ...names, kind };
+    });
+  }
+
+  /** The SID of a name; null as for `lookupSid`. */
+  lookupName(domain: string, name: string): Promise<string | null> {
+    return this.inTurn(async () => {
+      const bytes = Buffer.alloc(SID_BYTES);
+      if (name.includes("\0") || !isFound(await call(this.wbc.lookupName, domain, name, bytes, [0])))
+        return null;
+      return decodeSid(bytes)?.sid ?? null;
+    });
+  }
+
+  /** One call at a time: a winbind that waits for its controller then blocks one thread of the pool, which file I/O shares. */
+  private async inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const late = () => noController(`no response in ${WINBIND_TIMEOUT_MS / 1_000} s`);
+    if (this.isStuck) throw late();
+    if (this.queued >= QUEUED_MAX) throw unavailable(`${QUEUED_MAX} calls wait for winbind`);
+    let state: "queued" | "running" | "abandoned" = "queued";
+    this.queued += 1;
+    const done = this.last.then(async () => {
+      try {
+        if (state === "abandoned") throw late();
+        state = "running";
+        return { value: await work() };
+      } finally {
+        this.queued -= 1;
+        this.isStuck = false;
+      }
+    });
+    this.last = done.catch(() => {});
+    const result = await within(this.scheduler, WINBIND_TIMEOUT_MS, done);
+    if (result !== "late") return result.value;
+    if (state === "queued") state = "abandoned";
+    else this.isStuck = true;
+    throw late();
+  }
+
+  private statusOf(result: number, error: Out): string {
+    const status = error[0]
+      ? this.take<{ text: string }>(error, this.wbc.errorInfo).text
+      : `winbind error ${result}`;
+    if (result === WbcErr.WINBIND_NOT_AVAILABLE) throw unavailable(NOT_RUNNING);
+    return status;
+  }
+
+  private take<T>([pointer]: Out, type: Bindings["details"]): T {
+    const value = this.koffi.decode(pointer, type) as T;
+    this.wbc.free(pointer);
+    return value;
+  }
+
+  private takeString([pointer]: Out): string {
+    const text = this.koffi.decode(pointer, "char", -1) as string;
+    this.wbc.free(pointer);
+    return text;
+  }
+}
+
+interface UserInfo {
+  readonly flags: number;
+  readonly name: string;
+  readonly domain: string;
+  readonly sessionKey: Uint8Array;
+  readonly sidCount: number;
+  readonly sids: unknown;
+}
+
+function bind(koffi: typeof Koffi, library: string) {
+  const wbc = koffi.load(library);
+  const { array, struct, pointer, out } = koffi;
+  const [text, handle, uint] = ["const char *", "void *", "uint32_t"];
+  const response = struct({
+    challenge: array("uint8_t", 8),
+    ntLength: uint,
+    nt: handle,
+    lmLength: uint,
+    lm: handle,
+  });
+  const parameters = struct({
+    user: text,
+    domain: text,
+    workstation: text,
+    flags: uint,
+    control: uint,
+    level: "int",
+    response,
+  });
+  return {
+    details: struct({
+      version: uint,
+      build: text,
+      separator: "char",
+      computer: text,
+      domain: text,
+      dnsDomain: text,
+    }),
+    errorInfo: struct({ status: uint, text }),
+    userInfo: struct({
+      flags: uint,
+      name: text,
+      principal: handle,
+      fullName: handle,
+      domain: text,
+      dnsDomain: handle,
+      accountFlags: uint,
+      sessionKey: array("uint8_t", 16),
+      lmSessionKey: array("uint8_t", 8),
+      counts: array("uint16_t", 2),
+      times: array("uint64_t", 6),
+      paths: array(handle, 5),
+      sidCount: uint,
+      sids: handle,
+    }),
+    authenticate: wbc.func("wbcAuthenticateUserEx", "int", [
+      pointer(parameters),
+      out(pointer(handle)),
+      out(pointer(handle)),
+    ]),
+    interfaceDetails: wbc.func("int wbcInterfaceDetails(_Out_ void **)"),
+    pingDc: wbc.func("int wbcPingDc(const char *, _Out_ void **)"),
+    checkTrust: wbc.func("int wbcCheckTrustCredentials(const char *, _Out_ void **)"),
+    lookupSid: wbc.func("int wbcLookupSid(void *, _Out_ void **, _Out_ void **, _Out_ int *)"),
+    lookupName: wbc.func("int wbcLookupName(const char *, const char *, void *, _Out_ int *)"),
+    free: wbc.func("void wbcFreeMemory(void *)"),
+  };
+}
+
+/** Calls on a thread of the pool. */
+function call(target: { async(...args: unknown[]): void }, ...args: unknown[]): Promise<number> {
+  return new Promise((resolve, reject) => {
+    target.async(...args, (error: Error | null, result: number) => {
+      // Until here the library has read from the arguments' buffers, which this reference has kept from the GC.
+      args.length = 0;
+      return error ? reject(error) : resolve(result);
+    });
+  });
+}
+
+function isFound(result: number): boolean {
+  if (result === WbcErr.WINBIND_NOT_AVAILABLE) throw unavailable(NOT_RUNNING);
+  return result === WbcErr.SUCCESS;
+}
+
+function noController(status: string): HoldfastError {
+  return unavailable(
+    `winbind reaches no domain controller (${status}): check DNS and the network, then wbinfo --ping-dc`,
+  );
+}
+
+function unavailable(message: string): HoldfastError {
+  return new HoldfastError(ErrorCode.NOT_READY, message);
+}
