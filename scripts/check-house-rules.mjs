@@ -36,7 +36,7 @@ const FLOORS = {
   client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
   "admin-server": ["access", "coordinator", "filenode", "replica", "runtime", "state", "storage", "wire"],
-  console: ["access", "admin", "client", "runtime", "wire"],
+  console: ["access", "admin", "auth", "client", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);

@@ -320,4 +320,7 @@ export const CONSOLE_ROUTES = {
   "POST /rename": OF_PAGES,
   "POST /plan": OF_PAGES,
   "POST /change": OF_PAGES,
+  "GET /users": OF_PAGES,
+  // Not for a pass: it could set a password, which outlasts it.
+  "POST /user": ["password"],
 } as const satisfies Readonly<Record<string, readonly Credential[]>>;

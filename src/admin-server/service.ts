@@ -122,7 +122,12 @@ function requireSight(call: object, share: string | null | undefined): void {
 }
 
 function stateFor(state: v1.INodeState, view: View): v1.INodeState {
-  return { ...state, errors: state.errors?.map(view.text) ?? [] };
+  const shares = state.shares?.filter(({ name }) => view.has({ share: name ?? "" })) ?? [];
+  return {
+    ...state,
+    errors: state.errors?.map(view.text) ?? [],
+    shares: shares.map((share) => ({ ...share, problem: view.text(share.problem) })),
+  };
 }
 
 function planFor(plan: v1.ITransferPlan, view: View): v1.ITransferPlan {

@@ -55,7 +55,16 @@ function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
     rightsDigest: state.rightsDigest ?? "",
     /** Until its certificate ends; null without TLS. */
     certificateDaysLeft: state.certificateDaysLeft || null,
-    /** While takeovers are paused; null when they go on as ever. */
+    /** The health of each share's storage on that host. */
+    shares: (state.shares ?? []).map(({ name, path, health, problem }) => ({
+      name: name ?? "",
+      path: path ?? "",
+      health: health ?? "",
+      problem: problem ?? "",
+    })),
+    smbAddress: state.smbAddress ?? "",
+    webdavUrl: state.webdavUrl ?? "",
+    /** Null unless failovers are paused. */
     pause: pauseOf(state),
     /** Why the node could not be asked; null when it answered. */
     error,

@@ -1,7 +1,7 @@
 import type { Audit, AuditEntry } from "../runtime/audit.js";
 import { ErrorCode, type HoldfastError } from "../wire/errors.js";
 
-/** Other routes are noted only when they are refused. */
+/** Other routes are noted only when they are rejected. */
 const ACTIONS: Readonly<Record<string, string>> = {
   "GET /file": "open-read",
   "PUT /file": "write",
@@ -9,6 +9,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   "POST /folder": "mkdir",
   "POST /rename": "rename",
   "POST /change": "change",
+  "POST /user": "change",
 };
 
 /** A request that has ended. The nodes that did the work note it too, but see only this node's address. */

@@ -30,8 +30,11 @@ const CHANGES: Record<Change["kind"], Kind> = {
         facts: [
           ["From", item?.from ?? ""],
           ["To", item?.to ?? ""],
-          ["With it go", "all its open files and locks"],
-          ["It waits for", made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "a moment"],
+          ["Moves", "all its open files and locks"],
+          [
+            "Client pause",
+            made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "not measured yet",
+          ],
         ],
         blockers: made.blockers,
         button: `Move it to ${item?.to ?? "another node"}`,
@@ -49,16 +52,16 @@ const CHANGES: Record<Change["kind"], Kind> = {
         title: `Drain ${target}?`,
         facts: [
           [
-            "Goes elsewhere",
+            "Moves",
             items.length === 0
               ? "nothing: it has no sessions"
               : `${count(items.length, "session")}, to ${list(to)}`,
           ],
           [
-            "Clients wait for",
-            made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "a moment",
+            "Client pause",
+            made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "not measured yet",
           ],
-          ["Afterwards", `${target} gets no new sessions until you take it back`],
+          ["Afterwards", `${target} gets no new sessions until you uncordon it`],
         ],
         blockers: made.blockers,
         button: items.length === 0 ? `Drain ${target}` : `Move ${count(items.length, "session")}`,
@@ -69,10 +72,10 @@ const CHANGES: Record<Change["kind"], Kind> = {
   },
   "take-back": {
     plan: async (_context, { target }) => ({
-      title: `Take ${target} back?`,
-      facts: [["Afterwards", `${target} gets new sessions again; those that left stay where they are`]],
+      title: `Uncordon ${target}?`,
+      facts: [["Afterwards", `${target} gets new sessions again; moved sessions do not move back`]],
       blockers: [],
-      button: `Take ${target} back`,
+      button: `Uncordon ${target}`,
       hash: "",
     }),
     async run(context, { target, reason }, requestedBy) {
@@ -85,8 +88,8 @@ const CHANGES: Record<Change["kind"], Kind> = {
     plan: async (_context, { target }) => ({
       title: `Make ${target} the leader?`,
       facts: [
-        ["Changes", "which node orders what the cluster does"],
-        ["Stays", "every session, where it is"],
+        ["Changes", "the Raft leader"],
+        ["Sessions", "stay where they are"],
       ],
       blockers: [],
       button: `Make ${target} the leader`,
@@ -99,8 +102,8 @@ const CHANGES: Record<Change["kind"], Kind> = {
       const { handles, sessions } = await askAny(context, "ListHandles", { id: target });
       const [handle] = handles;
       if (handle === undefined)
-        throw new HoldfastError(ErrorCode.UNKNOWN_HANDLE, "it is closed already", {
-          next: "close this question",
+        throw new HoldfastError(ErrorCode.UNKNOWN_HANDLE, "the file is already closed", {
+          next: "close this dialog",
         });
       const session = sessions.find(({ id }) => id === handle.sessionId);
       const locks = handle.locks.length;
@@ -108,9 +111,9 @@ const CHANGES: Record<Change["kind"], Kind> = {
         title: `Close this file of ${session?.principal.replace(/^user:/, "") || session?.clientName || "a client"}?`,
         facts: [
           ["File", `${handle.share}:/${handle.path}`],
-          ["Open at", session?.owner ?? ""],
-          ["Given up", locks === 0 ? "no locks" : count(locks, "lock")],
-          ["The program there", "gets an error at its next call, and may lose what it has not saved"],
+          ["Node", session?.owner ?? ""],
+          ["Releases", locks === 0 ? "no locks" : count(locks, "lock")],
+          ["The client", "gets an error at its next call, and may lose unsaved data"],
         ],
         blockers: [],
         button: "Close the file",

@@ -10,6 +10,7 @@ import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
 import { awaited, moveView } from "./moves.js";
 import type { NodeView, Picture, WaitView } from "./picture.js";
+import { shareViews } from "./shares.js";
 
 const MOVES_SHOWN = 8;
 const EVENTS_MAX = 2_000;
@@ -21,7 +22,7 @@ const EVENTS_EVERY_MS = 30_000;
 const UNDER_WAY_MS = 15_000;
 
 const NO_OPERATOR =
-  "You may look at the cluster, but not change it: your certificate is not among tls.operators. " +
+  "You may view the cluster, but not change it: your certificate is not among tls.operators. " +
   "Start holdfast console with an operator's --tls-cert and --tls-key.";
 
 /** Draws pictures of a cluster, one after the other. */
@@ -80,6 +81,7 @@ export class Collector {
         silence: answers[0]?.error ?? "",
       }),
       nodes,
+      shares: shareViews(rows),
       waits,
       moves,
       lanes: lanes(
@@ -175,7 +177,7 @@ function waitView(key: string, wait: Decoded<v1.IWait>, sinceMs: number): WaitVi
     key,
     who: wait.who,
     file: `${wait.share}:/${wait.path}`,
-    why: times > 1 ? `asked ${times} times` : "",
+    why: times > 1 ? `${times} attempts` : "",
     sinceMs,
     holders: wait.holders.map(({ handleId, who }) => ({ handle: hex(handleId), who: who })),
   };

@@ -20,35 +20,35 @@ export interface Situation {
   } | null;
 }
 
-/** How the cluster is, as one would say it, and what follows from it. */
+/** The cluster's health in one sentence, and what follows from it. */
 export function headlineOf(situation: Situation): { readonly headline: string; readonly lead: string } {
   const { nodes, quorum, underWay, moves } = situation;
   const up = nodes.filter(({ state }) => state !== "down").map(({ name }) => name);
   const down = nodes.filter(({ state }) => state === "down").map(({ name }) => name);
   if (up.length === 0)
     return {
-      headline: "No node answers.",
-      lead: situation.silence || "What you see is the last that was known.",
+      headline: "No node responds.",
+      lead: situation.silence || "This is the last known state.",
     };
   if (!quorum)
     return {
-      headline: down.length === 0 ? "The nodes look for a leader." : `Only ${list(up)} ${is(up)} up.`,
-      lead: `Files can be neither opened nor changed until ${down.length === 0 ? "they have one" : `${list(down, "or")} returns`}.`,
+      headline: down.length === 0 ? "The nodes are electing a leader." : `Only ${list(up)} ${is(up)} up.`,
+      lead: `No quorum: files cannot be opened or changed until ${down.length === 0 ? "a leader is elected" : `${list(down, "or")} returns`}.`,
     };
   const away = underWay !== null && down.includes(underWay.from);
   // Where a node that failed is back, clients that have not come yet have nothing to do.
   if (underWay !== null && (away || !underWay.failed)) {
     const { from, to, sessions } = underWay;
     return {
-      headline: `${from} ${away ? "stopped answering" : "is being drained"}.`,
+      headline: `${from} ${away ? "stopped responding" : "is being drained"}.`,
       lead: `${list(to)} ${to.length === 1 ? "takes" : "take"} over ${count(sessions, "session")}.`,
     };
   }
   const spare = Math.ceil(nodes.length / 2) - 1 - down.length;
   const next =
     spare > 0
-      ? `Any one of ${down.length === 0 ? "them" : "the others"} may fail: its clients would wait for a moment.`
-      : `If one more node fails, nothing can be changed until ${down.length === 0 ? "it" : list(down, "or")} returns.`;
+      ? `The cluster tolerates ${count(spare, down.length === 0 ? "node failure" : "more node failure")}.`
+      : `If one more node fails, quorum is lost until ${down.length === 0 ? "it" : list(down, "or")} returns.`;
   if (down.length > 0) {
     const move = moves.find(({ what }) => what.startsWith(`${down[0]} `));
     const went = move === undefined ? "" : ` ${move.where}`;
@@ -59,14 +59,14 @@ export function headlineOf(situation: Situation): { readonly headline: string; r
   if (troubled.length > 0)
     return {
       headline: all,
-      lead: `${list(troubled.map(({ name }) => name))} should be looked at: see below.`,
+      lead: `${list(troubled.map(({ name }) => name))} ${troubled.length === 1 ? "needs" : "need"} attention: see below.`,
     };
   const sessions = sum(nodes.map((node) => node.sessions));
   const files = sum(nodes.map((node) => node.files));
   const waiting =
     situation.waits === 0
-      ? "Nobody waits."
-      : `${count(situation.waits, "client")} ${situation.waits === 1 ? "waits" : "wait"}.`;
+      ? "No client is blocked."
+      : `${count(situation.waits, "client")} ${situation.waits === 1 ? "is" : "are"} blocked.`;
   return {
     headline: all,
     lead: `${count(sessions, "session")} with ${count(files, "open file")}. ${waiting} ${nodes.length > 2 ? next : ""}`.trim(),
@@ -83,7 +83,7 @@ function is(names: readonly string[]): string {
 
 /** "n1, n2 and n3". */
 export function list(names: readonly string[], word = "and"): string {
-  if (names.length < 2) return names[0] ?? "nobody";
+  if (names.length < 2) return names[0] ?? "no node";
   return `${names.slice(0, -1).join(", ")} ${word} ${names.at(-1)}`;
 }
 

@@ -8,7 +8,7 @@ import type { MoveView, Phase } from "./picture.js";
 const WHAT: Record<string, string> = {
   failover: "failed",
   drain: "was drained",
-  transfer: "gave sessions away",
+  transfer: "transferred sessions",
 };
 
 /** The cause of a node that took its leave: the record is of the same kind as that of one that died. */
@@ -23,11 +23,11 @@ export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
   return {
     id: String(record.id),
     atMs: Date.parse(record.wallTime) || 0,
-    what: `${from} ${what ?? "gave sessions away"}`,
+    what: `${from} ${what ?? "transferred sessions"}`,
     where:
       sessions === 0
         ? "It had no sessions."
-        : `Its ${count(sessions, "session")} went on at ${list(record.to)}.`,
+        : `Its ${count(sessions, "session")} moved to ${list(record.to)}.`,
     cause: [record.cause, record.reason].filter(Boolean).join(": "),
     pauseMs: phases.reduce((all, { ms }) => all + ms, 0),
     phases,
@@ -37,16 +37,16 @@ export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
 function phasesOf(record: Decoded<v1.IFailoverRecord>): Phase[] {
   const planned = record.kind !== "failover";
   const phases: Phase[] = [
-    { kind: "wait", ms: record.detectUs / 1000, says: "until it was certain that it is gone" },
+    { kind: "wait", ms: record.detectUs / 1000, says: "failure detection" },
     {
       kind: "margin",
       ms: record.fenceUs / 1000,
-      says: planned ? "until its last calls were done" : "for what it may still have been writing",
+      says: planned ? "calls in flight" : "fencing",
     },
     {
       kind: "move",
       ms: (record.reassignUs + record.reclaimUs + record.betweenUs) / 1000,
-      says: "new owner, clients back",
+      says: "takeover and reconnect",
     },
   ];
   return phases.filter(({ ms }) => ms > 0);

@@ -2,7 +2,8 @@ import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
 import { hex } from "../wire/format.js";
-import { list } from "./headline.js";
+import { leaseText } from "../wire/lease-state.js";
+import { limits } from "../wire/limits.js";
 import type { OpenFilesPage, OpenFileView, Picture } from "./picture.js";
 
 /** Rows of a page. */
@@ -13,17 +14,21 @@ const READ_MAX = 50_000;
 const FRESH_MS = 1_000;
 const REST = 9;
 const OLD_MS = 10_000;
+/** Per file; `holdfast locks` lists all. */
+const LOCKS_SHOWN = 3;
+/** How the client name of a WebDAV session begins. */
+const WEBDAV_CLIENT = "webdav ";
 
 interface Kept {
   readonly view: Omit<OpenFileView, "waiting">;
   readonly openedMs: number;
-  /** What is searched, in small letters. */
+  /** What is searched, in lower case. */
   readonly words: string;
 }
 
 /** Which part of the list is wanted. */
 export interface Wanted {
-  /** In path, person or program. */
+  /** In path, user, client or protocol. */
   readonly word: string;
   /** The number of its first row. */
   readonly from: number;
@@ -50,12 +55,12 @@ export class OpenFiles {
     this.changes += 1;
   }
 
-  /** What is in another client's way first, then the newest. */
+  /** Files that block another client first, then the newest. */
   async page({ word, from, upTo }: Wanted, waits: Picture["waits"]): Promise<OpenFilesPage> {
     while (this.known < this.changes) await this.reread();
     if (Date.now() >= this.readAgainMs) {
       const reading = this.reread().catch(() => undefined);
-      // Who looks anew sees what is there now; who reads on need not wait.
+      // A first view waits for the current list; a refresh does not.
       if (upTo === 0) await reading;
     }
     const waiting = new Map<string, string[]>();
@@ -102,8 +107,11 @@ export class OpenFiles {
     do {
       const reply = await askAny({ endpoints, timeoutMs }, "ListHandles", { stale: true, pageToken });
       const sessions = new Map(reply.sessions.map((session) => [session.id, session]));
-      for (const handle of reply.handles)
-        files.push(viewOf(handle, sessions.get(handle.sessionId), reply.clusterTimeMs));
+      const leases = new Map(reply.leases.map((lease) => [hex(lease.clientGuid) + hex(lease.key), lease]));
+      for (const handle of reply.handles) {
+        const lease = leases.get(hex(handle.clientGuid) + hex(handle.leaseKey));
+        files.push(viewOf(handle, sessions.get(handle.sessionId), lease, reply.clusterTimeMs));
+      }
       pageToken = reply.nextPageToken;
     } while (pageToken !== "" && files.length < READ_MAX);
     this.files = files.sort((a, b) => b.openedMs - a.openedMs);
@@ -117,6 +125,7 @@ export class OpenFiles {
 function viewOf(
   handle: Decoded<v1.IHandleRecord>,
   session: Decoded<v1.ISessionRecord> | undefined,
+  lease: Decoded<v1.ILeaseRecord> | undefined,
   nowMs: number,
 ): Kept {
   const person = (session?.principal ?? "").replace(/^user:/, "");
@@ -127,8 +136,8 @@ function viewOf(
   const file = `${handle.share}:/${handle.path}`;
   const who = named ? person : program || `session ${handle.sessionId}`;
   const from = [
-    named ? program : "",
-    away ? `away${keptMs > 0 ? `, kept for ${Math.ceil(keptMs / 1000)} s more` : ""}` : "",
+    named ? program.replace(WEBDAV_CLIENT, "") : "",
+    away ? `disconnected${keptMs > 0 ? `, expires in ${Math.ceil(keptMs / 1000)} s` : ""}` : "",
   ]
     .filter((text) => text !== "")
     .join(", ");
@@ -138,15 +147,44 @@ function viewOf(
     file,
     who,
     from,
-    othersMay: othersMay(handle.shareMode),
+    protocol: protocolOf(session),
+    othersMay: shareModeText(handle.shareMode),
+    lease: lease === undefined ? "" : leaseLevel(lease),
+    locks: handle.locks.slice(0, LOCKS_SHOWN).map(lockText),
+    lockCount: handle.locks.length,
     node: session?.owner ?? "",
     sinceMs: Math.max(0, nowMs - handle.openedMs),
   };
-  return { view, openedMs: handle.openedMs, words: `${file} ${who} ${from}`.toLowerCase() };
+  return { view, openedMs: handle.openedMs, words: `${file} ${who} ${from} ${view.protocol}`.toLowerCase() };
 }
 
-function othersMay(mode: Decoded<v1.IShareMode> | null | undefined): string {
-  const rights = [mode?.read ? "read" : "", mode?.write ? "write" : "", mode?.delete ? "delete" : ""];
-  const given = rights.filter((right) => right !== "");
-  return given.length === 0 ? "do nothing" : list(given);
+function shareModeText(mode: Decoded<v1.IShareMode> | null | undefined): string {
+  return (["read", "write", "delete"] as const).filter((right) => mode?.[right]).join(", ") || "exclusive";
+}
+
+/** Sessions do not record their protocol: WebDAV names its clients, and only SMB proposes the id of a session with a stream. */
+export function protocolOf(session: v1.ISessionRecord | undefined): OpenFileView["protocol"] {
+  if (session?.clientName?.startsWith(WEBDAV_CLIENT)) return "WebDAV";
+  const id = session?.derivedFrom || (session?.id ?? 0);
+  return id >= limits.proposedSessionIdMin && !session?.singleCalls ? "SMB" : "gRPC";
+}
+
+function leaseLevel({ state, oplock, breaking }: Decoded<v1.ILeaseRecord>): string {
+  if (state === 0) return "";
+  return `${leaseText(state)}${oplock ? " oplock" : ""}${breaking ? ", breaking" : ""}`;
+}
+
+/** The first and last byte, which may need all 64 bits. */
+export function lockText({
+  offset,
+  length,
+  exclusive,
+}: {
+  offset: number | bigint;
+  length: number | bigint;
+  exclusive: boolean;
+}): string {
+  const [first, bytes] = [BigInt(offset), BigInt(length)];
+  const range = bytes === 0n ? `${first} (no bytes)` : `${first}–${first + bytes - 1n}`;
+  return `${range} ${exclusive ? "exclusive" : "shared"}`;
 }

@@ -7,6 +7,7 @@ export interface Picture {
   readonly headline: string;
   readonly lead: string;
   readonly nodes: readonly NodeView[];
+  readonly shares: readonly ShareView[];
   readonly waits: readonly WaitView[];
   readonly moves: readonly MoveView[];
   readonly lanes: readonly Lane[];
@@ -20,7 +21,7 @@ export interface NodeView {
   readonly name: string;
   readonly state: "up" | "drained" | "down";
   readonly leads: boolean;
-  /** Null for a node that does not answer. */
+  /** Null for a node that does not respond. */
   readonly sessions: number | null;
   readonly files: number | null;
   readonly syncMs: number | null;
@@ -32,7 +33,24 @@ export interface NodeView {
   readonly console: string;
 }
 
-/** A client that waits, and for which others. */
+/** A share, and the addresses of a node that serves it; an address is empty where that protocol is off. */
+export interface ShareView {
+  readonly name: string;
+  readonly mounts: readonly MountView[];
+  readonly smbAddress: string;
+  readonly webdavUrl: string;
+}
+
+/** A share's storage as one host has it mounted. */
+export interface MountView {
+  readonly node: string;
+  readonly path: string;
+  /** As in `ShareState`, or "unknown" for a node that does not respond. */
+  readonly health: string;
+  readonly problem: string;
+}
+
+/** A blocked client, and the clients that block it. */
 export interface WaitView {
   readonly key: string;
   readonly who: string;
@@ -80,7 +98,14 @@ export interface OpenFileView {
   readonly file: string;
   readonly who: string;
   readonly from: string;
+  readonly protocol: "SMB" | "WebDAV" | "gRPC";
+  /** The share mode. */
   readonly othersMay: string;
+  /** The caching level, such as "RH"; empty without a lease or oplock. */
+  readonly lease: string;
+  /** The first byte-range locks, and how many there are. */
+  readonly locks: readonly string[];
+  readonly lockCount: number;
   readonly node: string;
   readonly sinceMs: number;
   /** Those who wait for it. */
@@ -102,7 +127,7 @@ export interface OpenFilesPage {
   readonly whole: boolean;
 }
 
-/** An entry of a folder. */
+/** An entry of a directory. */
 export interface EntryView {
   readonly name: string;
   readonly folder: boolean;
@@ -114,11 +139,11 @@ export interface EntryView {
 export interface Plan {
   readonly title: string;
   readonly facts: readonly (readonly [string, string])[];
-  /** What speaks against it; then it cannot be done. */
+  /** If there are any, the change is not offered. */
   readonly blockers: readonly string[];
   /** What the button says. */
   readonly button: string;
-  /** Names the world for which the plan holds. */
+  /** Identifies the state for which the plan holds. */
   readonly hash: string;
 }
 
@@ -129,6 +154,31 @@ export interface Change {
   readonly reason: string;
   /** From the plan that was shown. */
   readonly hash: string;
-  /** Made when the question was opened: twice is once. */
+  /** Made when the dialog opens, so that a repeated request is applied once. */
   readonly id: string;
+}
+
+/** A user of SMB and WebDAV. */
+export interface UserView {
+  readonly name: string;
+  /** Whether the user has a password for SMB, and one for WebDAV and the console. */
+  readonly smb: boolean;
+  readonly password: boolean;
+  /** Their labels. */
+  readonly tokens: readonly string[];
+  readonly groups: readonly string[];
+  readonly inCluster: boolean;
+  readonly inFile: boolean;
+}
+
+export interface UserChange {
+  readonly action: "add" | "passwd" | "disable" | "remove" | `${"add" | "remove"}-${"token" | "group"}`;
+  readonly name: string;
+  /** The password, the token's label or the group. */
+  readonly value: string;
+}
+
+export interface UserChanged {
+  /** After "add-token"; it is stored only as a digest. */
+  readonly token: string;
 }

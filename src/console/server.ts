@@ -11,8 +11,9 @@ import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
 import { type Entry, refuse, setPolicy, type Visitor } from "./entry.js";
 import { OpenFiles } from "./open-files.js";
-import type { Change, Picture } from "./picture.js";
+import type { Change, Picture, UserChange } from "./picture.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
+import { changeUser, listUsers } from "./users.js";
 
 /** From one look at the cluster to the next while a page is open. */
 const LOOK_EVERY_MS = 1_000;
@@ -23,7 +24,19 @@ const RECHECK_EVERY_MS = 1_000;
 const WATCHERS_MAX = 100;
 const REQUEST_BYTES_MAX = 16_384;
 
-const SCRIPTS = ["main", "live", "cluster", "open", "files", "dom", "question", "words"];
+const SCRIPTS = [
+  "main",
+  "live",
+  "cluster",
+  "open",
+  "shares",
+  "mount-commands",
+  "files",
+  "users",
+  "dom",
+  "question",
+  "words",
+];
 
 /** What a console is made of. */
 export interface ConsoleParts {
@@ -87,7 +100,7 @@ export class ConsoleServer {
     if (request.method !== "GET" && request.method !== "HEAD" && !visitor.fromOwnPage)
       return refuse(response, "changes are made from the console's own page");
     if (!isRoute(route))
-      return void response.writeHead(404, { "content-type": "text/plain" }).end("There is nothing here.\n");
+      return void response.writeHead(404, { "content-type": "text/plain" }).end("Not found.\n");
     const served: Served = {
       person: visitor.person,
       address: request.socket.remoteAddress ?? "",
@@ -162,6 +175,14 @@ export class ConsoleServer {
         this.open.outdated();
         return json(response, {});
       }
+      case "GET /users":
+        return json(response, await listUsers(context));
+      case "POST /user": {
+        const change = (await fieldsOf(request, ["action", "name", "value"])) as UserChange;
+        // The value may be a password.
+        served.details = { kind: `user ${change.action}`, target: change.name };
+        return json(response, await changeUser(context, change, person));
+      }
     }
   }
 
@@ -206,7 +227,7 @@ function isRoute(route: string): route is Route {
 function authorize(route: Route, { credential }: Visitor): void {
   const admitted: readonly Credential[] = CONSOLE_ROUTES[route];
   if (admitted.includes(credential)) return;
-  throw new HoldfastError(ErrorCode.PERMISSION_DENIED, `a pass is not good for ${route}`, {
+  throw new HoldfastError(ErrorCode.PERMISSION_DENIED, `${route} requires a password, not an access token`, {
     next: "sign in at this node's own console",
   });
 }
@@ -247,15 +268,25 @@ function json(response: ServerResponse, value: object): void {
 }
 
 async function changeOf(request: IncomingMessage): Promise<Change> {
+  return (await fieldsOf(request, ["kind", "target", "reason", "hash", "id"])) as Change;
+}
+
+/** The named strings of a JSON body; empty where one is missing. */
+async function fieldsOf<Name extends string>(
+  request: IncomingMessage,
+  names: readonly Name[],
+): Promise<Record<Name, string>> {
   if (Number(request.headers["content-length"] ?? Infinity) > REQUEST_BYTES_MAX)
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is too long");
-  const asked = JSON.parse(await text(request)) as Partial<Record<keyof Change, unknown>>;
-  const field = (name: keyof Change): string => {
-    const value = asked[name];
-    return typeof value === "string" ? value.slice(0, 1_000) : "";
-  };
-  const kind = field("kind") as Change["kind"];
-  return { kind, target: field("target"), reason: field("reason"), hash: field("hash"), id: field("id") };
+  let body: Partial<Record<Name, unknown>> | null;
+  try {
+    body = JSON.parse(await text(request)) as typeof body;
+  } catch {
+    // The parser's message quotes the body, and would put a password into the audit log.
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is not JSON");
+  }
+  const field = (value: unknown) => (typeof value === "string" ? value.slice(0, 1_000) : "");
+  return Object.fromEntries(names.map((name) => [name, field(body?.[name])])) as Record<Name, string>;
 }
 
 const STATUS = new Map<ErrorCode, number>([

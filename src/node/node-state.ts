@@ -12,12 +12,16 @@ import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
 import type { Rights } from "./rights.js";
+import { clientAddresses } from "./share-states.js";
 import type { Roles } from "./start-roles.js";
 import { build, version } from "../runtime/version.js";
 
 /** A node as `GetStatus`, health checks and gauges see it. */
 export interface NodeView
-  extends Pick<Roles, "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "needsAddress"> {
+  extends Pick<
+    Roles,
+    "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "shareStates" | "needsAddress"
+  > {
   readonly config: NodeConfig;
   readonly replica: Replica;
   readonly loopDelay: LoopDelay;
@@ -85,6 +89,8 @@ export function nodeState(view: NodeView): v1.INodeState {
     hasUsers: view.users.inFile.size > 0 || replica.state.users()[Symbol.iterator]().next().done !== true,
     rightsDigest: view.rights.digest,
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
+    shares: view.shareStates(),
+    ...clientAddresses(config),
     pause: replica.state.cluster().pause ?? null,
   };
 }
@@ -111,5 +117,8 @@ function ownProblems(view: NodeView): string[] {
 /** What is wrong here besides what has a kind of event of its own: no leader, no lease, a full disk. */
 export function otherProblems(view: NodeView): string[] {
   const told = view.replica.status().errors.filter((text) => text !== NO_LEADER && text !== DISK_LOW);
-  return [...told, ...ownProblems(view)];
+  // Every start checks its shares: that is worth an event only when it takes long.
+  const checking = view.shareStates().filter(({ health }) => health === "checking");
+  const expected = checking.map(({ name }) => `not serving: checking share ${name}`);
+  return [...told, ...ownProblems(view).filter((text) => !expected.includes(text))];
 }

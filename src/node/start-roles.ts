@@ -33,6 +33,8 @@ import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
 import { settingDoubts } from "./share-settings.js";
+import type { v1 } from "../wire/index.js";
+import { shareStates } from "./share-states.js";
 
 /** What the roles stand on. */
 export interface RoleParts {
@@ -67,6 +69,7 @@ export interface Roles {
   withheld(): string;
   /** What is wrong with shares that are served all the same. */
   shareDoubts(): readonly string[];
+  shareStates(): v1.IShareState[];
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
   /** Clients that were refused a file since others have it. */
@@ -133,6 +136,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       leaseLeftMs: () => undefined,
       withheld: () => "",
       shareDoubts: fenceProblems,
+      shareStates: () => [],
       needsAddress: () => false,
       refusedOpens: () => [],
       stop: async () => {
@@ -270,6 +274,7 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(parts),
     ],
+    shareStates: () => shareStates(keepers, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     refusedOpens: () => fileNode.core.refusedOpens.list(),
     async stop() {

@@ -254,7 +254,9 @@ describe("a node without TLS", function () {
       assert.deepEqual(await admitted(download, "plans:/a"), ["GET /file"]);
       assert.deepEqual(await admitted(download, "plans:/b"), []);
       assert.ok(existsSync(join(at.folder, "plans", "a")));
-      const others = Object.keys(CONSOLE_ROUTES).filter((route) => !/^GET \/(pass|file|)$/.test(route));
+      const others = Object.keys(CONSOLE_ROUTES).filter(
+        (route) => !/^(GET \/(pass|file|)|POST \/user)$/.test(route),
+      );
       assert.deepEqual(await admitted(page, "plans:/b"), others);
     });
 

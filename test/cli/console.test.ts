@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { headlineOf, type Situation } from "../../src/console/headline.js";
 import { HOUR_MS, lanes } from "../../src/console/lanes.js";
 import { moveView } from "../../src/console/moves.js";
+import { lockText, protocolOf } from "../../src/console/open-files.js";
 import type { NodeView } from "../../src/console/picture.js";
+import { shareViews } from "../../src/console/shares.js";
 import type { EventRow } from "../../src/admin/merge-events.js";
 import { v1 } from "../../src/wire/index.js";
 
@@ -35,20 +37,20 @@ describe("the console's sentence", () => {
     assert.equal(headline, "All three nodes are up.");
     assert.equal(
       lead,
-      "6 sessions with 1,800 open files. Nobody waits. Any one of them may fail: its clients would wait for a moment.",
+      "6 sessions with 1,800 open files. No client is blocked. The cluster tolerates 1 node failure.",
     );
   });
 
   it("says who is down, and what that means", () => {
     const { headline, lead } = headlineOf({ ...calm, nodes: [up("n1"), up("n2"), down("n3")] });
     assert.equal(headline, "n3 is down.");
-    assert.equal(lead, "If one more node fails, nothing can be changed until n3 returns.");
+    assert.equal(lead, "If one more node fails, quorum is lost until n3 returns.");
   });
 
   it("says that a takeover is under way", () => {
     const underWay = { from: "n3", to: ["n1", "n2"], sessions: 38, failed: true };
     const { headline, lead } = headlineOf({ ...calm, nodes: [up("n1"), up("n2"), down("n3")], underWay });
-    assert.equal(headline, "n3 stopped answering.");
+    assert.equal(headline, "n3 stopped responding.");
     assert.equal(lead, "n1 and n2 take over 38 sessions.");
     assert.equal(headlineOf({ ...calm, underWay }).headline, "All three nodes are up.");
     const drained = { ...underWay, failed: false };
@@ -62,7 +64,7 @@ describe("the console's sentence", () => {
       quorum: false,
     });
     assert.equal(headline, "Only n2 is up.");
-    assert.equal(lead, "Files can be neither opened nor changed until n1 or n3 returns.");
+    assert.equal(lead, "No quorum: files cannot be opened or changed until n1 or n3 returns.");
   });
 });
 
@@ -72,7 +74,54 @@ describe("the console's moves", () => {
       moveView(new v1.FailoverRecord({ from: "n3", to: ["n1"], sessions: 2, kind: "failover", ...more }));
     assert.equal(move({ cause: "orderly stop" }).what, "n3 was stopped");
     const { what, where, pauseMs } = move({ cause: "lease lapsed", detectUs: 700_000 });
-    assert.deepEqual([what, where, pauseMs], ["n3 failed", "Its 2 sessions went on at n1.", 700]);
+    assert.deepEqual([what, where, pauseMs], ["n3 failed", "Its 2 sessions moved to n1.", 700]);
+  });
+});
+
+describe("the console's open files", () => {
+  it("show a lock's first and last byte, with all 64 bits", () => {
+    const text = (offset: bigint, length: bigint, exclusive: boolean) =>
+      lockText({ offset, length, exclusive });
+    assert.equal(text(10n, 90n, true), "10–99 exclusive");
+    assert.equal(text(7n, 0n, false), "7 (no bytes) shared");
+    assert.equal(text(2n ** 63n, 2n ** 63n, false), "9223372036854775808–18446744073709551615 shared");
+  });
+
+  it("tell the protocol from the session", () => {
+    const proposed = 2 ** 48;
+    const sessions = [
+      { id: proposed, clientName: "DESK (10.0.0.7)" },
+      { id: 8, derivedFrom: proposed },
+      { id: 9, clientName: "webdav 10.0.0.7" },
+      { id: 10, clientName: "billing" },
+      { id: proposed, singleCalls: true },
+    ];
+    assert.deepEqual(sessions.map(protocolOf), ["SMB", "SMB", "WebDAV", "gRPC", "gRPC"]);
+  });
+});
+
+describe("the console's shares", () => {
+  it("list each host's mount, and the addresses of a node that serves the share", () => {
+    const row = (node: string, health: string | null, error: string | null = null) => ({
+      node,
+      error,
+      shares: health === null ? [] : [{ name: "plans", path: "/srv/plans", health, problem: "" }],
+      smbAddress: `${node}:445`,
+      webdavUrl: "",
+    });
+    const rows = [
+      row("n1", "failed"),
+      row("n2", "healthy"),
+      row("n3", null, "timed out"),
+      row("voter", null),
+    ];
+    const [share, ...others] = shareViews(rows);
+    assert.deepEqual(others, []);
+    assert.equal(share?.smbAddress, "n2:445");
+    assert.deepEqual(
+      share.mounts.map(({ node, health }) => `${node} ${health}`),
+      ["n1 failed", "n2 healthy", "n3 unknown"],
+    );
   });
 });
 

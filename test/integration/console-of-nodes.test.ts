@@ -189,12 +189,12 @@ describe("a node's console", function () {
       while (!more.some(({ owner }) => owner === drained))
         more.push(await connect({ nodes: [cluster.node(drained).grpc], clientName: "late" }));
       await confirm.click();
-      await page.getByText("Things have changed meanwhile.").waitFor();
+      await page.getByText("The cluster has changed.").waitFor();
       assert.deepEqual(await operations(), []);
       await page.locator("dialog form").evaluate((form) => {
         for (const _ of [1, 2]) form.dispatchEvent(new Event("submit", { cancelable: true }));
       });
-      await row.getByRole("button", { name: "Take back" }).waitFor();
+      await row.getByRole("button", { name: "Uncordon" }).waitFor();
       const [operation, ...others] = await operations();
       assert.equal(operation?.requestedBy, "user:demo");
       assert.deepEqual(others, []);
@@ -364,7 +364,7 @@ describe("a node's console", function () {
       // The third has another operator, so the way leads back to the first.
       await cluster.kill("n2");
       await uploadAt(UNLIMITED);
-      await page.getByText("It began again at another.").waitFor();
+      await page.getByText("The upload restarted on another node.").waitFor();
       await page.getByRole("link", { name: "begun.bin" }).waitFor();
       assert.deepEqual(readFileSync(join(cluster.share, "begun.bin")), content);
       assert.deepEqual(faults, []);
@@ -375,7 +375,7 @@ describe("a node's console", function () {
       await page.goto(command.address);
       await page.getByRole("heading", { name: "n2 is down." }).waitFor();
       await command.close();
-      await page.getByRole("link", { name: "Go on at n1" }).click();
+      await page.getByRole("link", { name: "Continue at n1" }).click();
       await page.getByRole("heading", { name: "n2 is down." }).waitFor();
       assert.ok(page.url().startsWith(addresses[0] ?? ""));
     });

@@ -73,6 +73,14 @@ describe("holdfast console where operators are told apart", function () {
     } finally {
       await session.close();
     }
+    await page.getByRole("link", { name: "Users" }).click();
+    await page.getByText(/is for operators/).waitFor();
+    assert.ok(await page.getByRole("button", { name: "Add user" }).isHidden());
+    const user = {
+      headers: { "x-holdfast-console": "1" },
+      data: { action: "passwd", name: "eve", value: "x" },
+    };
+    assert.equal((await page.request.post(new URL("/user", page.url()).href, user)).status(), 403);
     const change = { headers: { "x-holdfast-console": "1" }, data: { kind: "drain", target: "n1" } };
     assert.equal((await page.request.post(new URL("/change", page.url()).href, change)).status(), 403);
   });
@@ -85,7 +93,7 @@ describe("holdfast console where operators are told apart", function () {
 
   it("says what is missing to who has no certificate", async () => {
     await visitAs();
-    await page.getByRole("heading", { name: "No node answers." }).waitFor();
+    await page.getByRole("heading", { name: "No node responds." }).waitFor();
     await page.getByText(/TLS|certificate/).waitFor();
   });
 });

@@ -106,10 +106,10 @@ describe("the console", function () {
       await page.getByRole("heading", { name: `Drain ${drained}?` }).waitFor();
       await page.keyboard.type("kernel update");
       await page.keyboard.press("Enter");
-      await row.getByRole("button", { name: "Take back" }).waitFor();
+      await row.getByRole("button", { name: "Uncordon" }).waitFor();
       await until("the session to be elsewhere", WITHIN_MS, () => session.owner !== drained);
-      await row.getByRole("button", { name: "Take back" }).click();
-      await page.getByRole("button", { name: `Take ${drained} back` }).click();
+      await row.getByRole("button", { name: "Uncordon" }).click();
+      await page.getByRole("button", { name: `Uncordon ${drained}` }).click();
       await row.getByRole("button", { name: "Drain" }).waitFor();
 
       const large = join(cluster.folder, "large.bin");
@@ -136,7 +136,7 @@ describe("the console", function () {
       await uploadAt(UNLIMITED);
       await page.getByRole("link", { name: "large.bin" }).waitFor();
       // Also when all is over: people read slower than the rest is sent.
-      await page.getByText(/^It went on at n\d after/).waitFor();
+      await page.getByText(/^Failed over to n\d after/).waitFor();
       // The same picture comes to the page and to this test: one of them is first.
       assert.ok((await told) <= 1, "the page says at once what it is told");
       const pieces = createHash("sha256");

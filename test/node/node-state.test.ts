@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nodeState, type NodeView } from "../../src/node/node-state.js";
+import { nodeState, type NodeView, otherProblems } from "../../src/node/node-state.js";
 import { NO_LEADER } from "../../src/replica/health.js";
 
 const NOBODY = { isLeader: false, term: 3, leaderId: 0, ready: false };
@@ -36,6 +36,7 @@ function leaderless(more: Partial<NodeView>): NodeView {
     withheld: () => "",
     companion: { problem: () => "" },
     shareDoubts: () => [],
+    shareStates: () => [],
     users: { digest: "", problem: "", inFile: new Map() },
     rights: { digest: "", problem: "" },
     stopping: () => false,
@@ -46,6 +47,17 @@ function leaderless(more: Partial<NodeView>): NodeView {
 describe("what a node says of itself", () => {
   it("names each problem once", () => {
     assert.deepEqual(nodeState(leaderless({})).errors, ["no leader is known"]);
+  });
+
+  it("raises no alarm about a share's first check until that is overdue", () => {
+    const view = (health: string, why: string) =>
+      leaderless({ withheld: () => why, shareStates: () => [{ name: "demo", health }] });
+    const starting = view("checking", "checking share demo");
+    assert.deepEqual(otherProblems(starting), []);
+    assert.ok(nodeState(starting).errors?.includes("not serving: checking share demo"));
+    assert.deepEqual(otherProblems(view("failed", "is the mount hung?")), [
+      "not serving: is the mount hung?",
+    ]);
   });
 
   it("is not ready without a leader, and degraded where its lease is not held as well", () => {

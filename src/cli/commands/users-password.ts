@@ -1,16 +1,15 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
 import { text } from "node:stream/consumers";
+import { checkPassword } from "../../admin/users.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
-
-const LENGTH_MAX = 128;
 
 /** Asks twice without showing what is typed, or reads the first line of standard input without a terminal. */
 export async function newPassword(name: string): Promise<string> {
   if (process.stdin.isTTY !== true) {
     const [line = ""] = (await text(process.stdin)).split(/\r?\n/, 1);
-    return checked(line, "write it to the command's standard input, in one line");
+    return checkPassword(line, "write it to the command's standard input, in one line");
   }
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const terminal = createInterface({ input: process.stdin, output: nowhere, terminal: true });
@@ -30,17 +29,10 @@ export async function newPassword(name: string): Promise<string> {
     }
   };
   try {
-    const first = checked(await ask(`New password for ${name}: `), "type one");
+    const first = checkPassword(await ask(`New password for ${name}: `), "type one");
     if ((await ask("Retype it: ")) === first) return first;
   } finally {
     terminal.close();
   }
   throw usageError("the two passwords differ", "run the command again");
-}
-
-function checked(password: string, next: string): string {
-  if (password === "") throw usageError("the password is empty", next);
-  if (password.length > LENGTH_MAX)
-    throw usageError(`the password has more than ${LENGTH_MAX} characters`, "choose a shorter one");
-  return password;
 }

@@ -1,4 +1,5 @@
-import { askAllNodes, askInTurn, askOne, pages } from "../../admin/ask.js";
+import { askInTurn, pages } from "../../admin/ask.js";
+import { nodeWithUserInFile } from "../../admin/users.js";
 import { formatHash, type PasswordHash } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { stillInFile } from "../../auth/users/records.js";
@@ -71,14 +72,8 @@ function inCluster(context: CliContext): UserStore {
       change({ ...user, action: "passwd", ntHash, passwordHash: formatHash(password) }),
     disable: (user) => change({ ...user, action: "disable" }),
     async remove(name) {
-      // Each node knows only its own file.
-      const ask = async (address: string) => {
-        const { name: node } = await askOne(address, "GetStatus", {}, Math.min(context.timeoutMs, ASK_MS));
-        const { users } = await askOne(address, "ListUsers", { id: name, stale: true }, context.timeoutMs);
-        return { name: node, inFile: users.some(({ inFile }) => inFile) };
-      };
-      for (const answer of await askAllNodes(context, ask))
-        if ("value" in answer && answer.value.inFile) throw stillInFile(name, answer.name);
+      const node = await nodeWithUserInFile(context, name);
+      if (node !== undefined) throw stillInFile(name, node);
       await change({ name, action: "remove" });
     },
     addToken: (name, token) => change({ name, action: "add-token", token }),
@@ -98,9 +93,6 @@ function inCluster(context: CliContext): UserStore {
     },
   };
 }
-
-/** A node that is down does not hold a removal up for longer. */
-const ASK_MS = 2_000;
 
 function isMember({ groups = [] }: User, group: string): boolean {
   return groups.some(({ name }) => groupKey(name) === groupKey(group));

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { askInTurn } from "../../admin/ask.js";
+import { newToken } from "../../admin/users.js";
 import { hashPassword, ntHash, tokenDigest } from "../../auth/users/passwords.js";
 import { readUsersFileSync } from "../../auth/users/read-file.js";
 import { recordOf } from "../../auth/users/records.js";
@@ -52,7 +53,7 @@ export async function addToken(
     await store.removeToken(name, label);
     return EXIT.ok;
   }
-  const token = `hf_${randomBytes(24).toString("base64url")}`;
+  const token = newToken();
   await store.addToken(name, { label, digest: tokenDigest(token) });
   context.out(token);
   return EXIT.ok;

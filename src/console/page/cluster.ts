@@ -5,17 +5,17 @@ import { clock, howLong, pause, visible } from "./words.js";
 
 /** How the cluster is, who waits for whom, and what the last hour brought. */
 export function clusterPage(): { readonly root: HTMLElement; show(picture: Picture): void } {
-  const headline = el("h1", {}, "Looking");
+  const headline = el("h1", {}, "Connecting");
   const lead = el("p", { class: "lead" });
   const nodes = el("tbody");
   const waits = el("div", { class: "card" });
-  const waiting = el("section", { hidden: true }, el("h2", {}, "Who waits"), waits);
+  const waiting = el("section", { hidden: true }, el("h2", {}, "Blocked clients"), waits);
   const lanes = el("div");
   const moves = el("div");
   const hour = el(
     "section",
     {},
-    el("h2", {}, "The last hour", el("small", { class: "wide" }, "thick: leads, thin: up, dotted: away")),
+    el("h2", {}, "The last hour", el("small", { class: "wide" }, "thick: leader, thin: up, dotted: down")),
     el("div", { class: "card" }, lanes, moves),
   );
   const root = el(
@@ -23,7 +23,7 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
     {},
     el("div", { "aria-live": "polite" }, headline, lead),
     el("h2", {}, "Nodes"),
-    table(["Node", "Sessions", "Open files", "Disk sync", "Behind by", "Up for", ""], 3, nodes),
+    table(["Node", "Sessions", "Open files", "fsync p99", "Lag", "Uptime", ""], 3, nodes),
     waiting,
     hour,
   );
@@ -67,8 +67,7 @@ function nodeRow(node: NodeView, quorum: boolean, forbidden: string): Element {
   const actions = el("td", { class: "actions" });
   if (node.state !== "down" && quorum) {
     if (!node.leads) actions.append(changeButton("Make leader", "lead", node.name, forbidden));
-    if (node.state === "drained")
-      actions.append(changeButton("Take back", "take-back", node.name, forbidden));
+    if (node.state === "drained") actions.append(changeButton("Uncordon", "take-back", node.name, forbidden));
     else actions.append(changeButton("Drain", "drain", node.name, forbidden));
   }
   return el(
@@ -81,7 +80,7 @@ function nodeRow(node: NodeView, quorum: boolean, forbidden: string): Element {
         "span",
         { class: "whole" },
         el("b", {}, node.name),
-        node.leads && el("span", { class: "tag good" }, "leads"),
+        node.leads && el("span", { class: "tag good" }, "leader"),
         node.state === "down" && el("span", { class: "tag bad" }, "down"),
         node.state === "drained" && el("span", { class: "tag" }, "drained"),
       ),
@@ -165,7 +164,7 @@ function drawing(lanes: readonly Lane[], nowMs: number): Element {
     class: "lanes",
     viewBox: `0 0 ${WIDTH} ${height}`,
     role: "img",
-    "aria-label": "What each node was in the last hour",
+    "aria-label": "The state of each node in the last hour",
   });
   for (let quarter = 0; quarter <= 4; quarter++) {
     const ms = fromMs + quarter * 900_000;

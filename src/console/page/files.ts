@@ -10,7 +10,7 @@ async function downloadElsewhere(click: Event, path: string): Promise<void> {
   if (!isElsewhere()) return;
   click.preventDefault();
   const href = await downloadUrl(at(path));
-  if (href === null) tell("The download cannot begin", "No node answers. Try again in a moment.");
+  if (href === null) tell("The download cannot begin", "No node responds. Try again in a moment.");
   else el("a", { href, download: true }).click();
 }
 
@@ -25,7 +25,7 @@ export function filesPage(): {
   const tools = el(
     "div",
     { class: "tools" },
-    button("New folder", () => void newFolder(), "plain"),
+    button("New directory", () => void newFolder(), "plain"),
     button("Upload", () => picker.click(), "main"),
     picker,
   );
@@ -39,7 +39,7 @@ export function filesPage(): {
     el("div", { class: "top" }, crumbs, tools),
     uploads,
     heading,
-    table(["Name", "Size", "Changed", ""], 2, rows),
+    table(["Name", "Size", "Modified", ""], 2, rows),
     note,
   );
   let here = "";
@@ -68,7 +68,7 @@ export function filesPage(): {
     keep(rows, entries, ({ name }) => name, row);
     note.textContent =
       error ??
-      (entries.length === 0 ? "This folder is empty." : more ? "Only the first thousand are shown." : "");
+      (entries.length === 0 ? "This directory is empty." : more ? "Only the first thousand are shown." : "");
   };
 
   const row = (entry: EntryView): Element => {
@@ -110,18 +110,18 @@ export function filesPage(): {
   };
 
   const newFolder = async () => {
-    const name = await askText("New folder", "Name", "", "Make it");
-    if (name) await attempt("The folder was not made", () => ask("POST", `/folder?${at(child(name))}`));
+    const name = await askText("New directory", "Name", "", "Create");
+    if (name) await attempt("The directory was not created", () => ask("POST", `/folder?${at(child(name))}`));
   };
   const rename = async ({ name }: EntryView) => {
     const to = await askText(`Rename ${name}`, "New name", name, "Rename");
     if (!to || to === name) return;
     const url = `/rename?${at(child(name))}&to=${encodeURIComponent(child(to))}`;
-    await attempt("It keeps its name", () => ask("POST", url));
+    await attempt("The rename failed", () => ask("POST", url));
   };
   const remove = async ({ name, folder }: EntryView) => {
-    if (!(await confirmed(`Delete ${name}?`, "This cannot be taken back.", "Delete it"))) return;
-    await attempt("It was not deleted", () =>
+    if (!(await confirmed(`Delete ${name}?`, "This cannot be undone.", "Delete"))) return;
+    await attempt("The delete failed", () =>
       ask("DELETE", `/file?${at(child(name))}&folder=${folder ? 1 : 0}`),
     );
   };
@@ -165,19 +165,19 @@ export function filesPage(): {
     const ended = async () => {
       if (request.status === 0 && (await nodeWasLost())) {
         line.remove();
-        return upload(file, path, replace, "The node that took it is gone. It began again at another.");
+        return upload(file, path, replace, "The node failed. The upload restarted on another node.");
       }
       done(request.status === 200);
       if (request.status === 200) return;
       if (request.status === 409) {
-        void confirmed(`Replace ${file.name}?`, "A file of this name is there already.", "Replace it").then(
+        void confirmed(`Replace ${file.name}?`, "A file with this name already exists.", "Replace").then(
           (yes) => {
             if (yes) upload(file, path, true);
           },
         );
         return;
       }
-      const answer = request.responseText === "" ? "the console does not answer" : request.responseText;
+      const answer = request.responseText === "" ? "the console does not respond" : request.responseText;
       tell(`${file.name} was not uploaded`, errorOf(answer));
     };
     request.addEventListener("loadend", () => void ended());
@@ -191,7 +191,7 @@ export function filesPage(): {
       for (const line of uploads.querySelectorAll(".done")) line.remove();
       uploads.hidden = uploads.childElementCount === 0;
       tools.hidden = path === "";
-      heading.textContent = path === "" ? "What this cluster serves" : "In this folder";
+      heading.textContent = path === "" ? "All shares" : "Contents";
       const parts = path.split("/").filter((part) => part !== "");
       crumbs.replaceChildren(
         el("a", { href: "#files" }, "Shares"),
@@ -207,7 +207,7 @@ export function filesPage(): {
     },
     paused(node, ms) {
       for (const story of uploads.querySelectorAll(".upload:not(.done) .story"))
-        story.textContent = `It went on at ${node} after ${pause(ms)}.`;
+        story.textContent = `Failed over to ${node} after ${pause(ms)}.`;
     },
   };
 }

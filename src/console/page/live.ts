@@ -77,7 +77,7 @@ export function stayLive(told: Told): void {
     const silentMs = Date.now() - Math.max(heardMs, askedMs);
     const open = source.readyState === EventSource.OPEN;
     if (silentMs > (open ? SILENCE_MS : CONNECT_MS)) lose(told);
-    else if (open && silentMs > SILENCE_MS / 2) say("lost", `No word for ${howLong(silentMs)}`);
+    else if (open && silentMs > SILENCE_MS / 2) say("lost", `No update for ${howLong(silentMs)}`);
   }, 1_000);
   setInterval(() => void renewPass(), PASS_EVERY_MS);
   // A browser gives a host few connections, and what is hidden needs none.
@@ -138,9 +138,9 @@ function lose(told: Told): void {
   );
   const up = others.filter(({ state }) => state !== "down");
   const links = up.map(({ name, console }) =>
-    el("a", { href: `${console}${location.hash}` }, `Go on at ${name}`),
+    el("a", { href: `${console}${location.hash}` }, `Continue at ${name}`),
   );
-  say("lost", "No answer. ", ...links);
+  say("lost", "No response. ", ...links);
   const origins = [...up, ...others].map(({ console }) => originOf(console));
   const next = (pass === "" ? [""] : [...origins, ""]).find((origin) => !silent.has(origin));
   home = next ?? "";

@@ -3,17 +3,22 @@ import { clusterPage } from "./cluster.js";
 import { filesPage } from "./files.js";
 import { stayLive } from "./live.js";
 import { openPage } from "./open.js";
+import { sharesPage } from "./shares.js";
+import { usersPage } from "./users.js";
 
 const main = document.getElementById("main") as HTMLElement;
 const forbidden = document.getElementById("forbidden") as HTMLElement;
 const cluster = clusterPage();
 const open = openPage();
+const shares = sharesPage();
 const files = filesPage();
+const users = usersPage();
+const pages = new Map(Object.entries({ open, shares, files, users }));
 let picture: Picture | null = null;
 
 function turn(): void {
   const [page = "", path = ""] = location.hash.slice(1).split("/");
-  const root = page === "open" ? open.root : page === "files" ? files.root : cluster.root;
+  const root = (pages.get(page) ?? cluster).root;
   for (const link of document.querySelectorAll("nav a")) {
     const here = link.getAttribute("href") === `#${page || "cluster"}`;
     if (here) link.setAttribute("aria-current", "page");
@@ -22,6 +27,7 @@ function turn(): void {
   if (main.firstElementChild !== root) main.replaceChildren(root);
   if (page === "files") files.open(decodeURIComponent(path));
   if (page === "open") open.begin();
+  if (page === "users") users.refresh();
   draw();
 }
 
@@ -29,11 +35,12 @@ function draw(): void {
   if (picture === null) return;
   document.title = `${picture.cluster} · Holdfast`;
   (document.getElementById("cluster-name") as HTMLElement).textContent = picture.cluster;
-  // Files have rights of their own.
+  // Files have permissions of their own.
   forbidden.hidden = picture.forbidden === "" || main.firstElementChild === files.root;
   if (forbidden.textContent !== picture.forbidden) forbidden.textContent = picture.forbidden;
   if (main.firstElementChild === cluster.root) cluster.show(picture);
   if (main.firstElementChild === open.root) open.show(picture);
+  if (main.firstElementChild === shares.root) shares.show(picture);
 }
 
 stayLive({

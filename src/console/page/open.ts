@@ -16,7 +16,7 @@ export function openPage(): {
   const title = el("h1", {}, "Open files");
   const search = el("input", {
     type: "search",
-    placeholder: "Path, person or program",
+    placeholder: "Path, user, client or protocol",
     "aria-label": "Search open files",
   });
   const rows = el("tbody");
@@ -31,8 +31,8 @@ export function openPage(): {
     "div",
     {},
     el("div", { class: "top" }, title, search),
-    el("h2", {}, "In somebody’s way first", order, newer),
-    table(["File", "Opened by", "Others may", "At", "For", ""], 2, rows),
+    el("h2", {}, "Blocking files first", order, newer),
+    table(["File", "User", "Protocol", "Share mode", "Lease", "Node", "Age", ""], 2, rows),
     el("div", { class: "top" }, note, pages),
   );
   let asked = 0;
@@ -97,20 +97,25 @@ export function openPage(): {
 }
 
 function noteOn({ files, from, found, whole }: OpenFilesPage, word: string): string {
-  if (found === 0 && whole)
-    return word === "" ? "No file is open." : "No open file has that in its path, person or program.";
+  if (found === 0 && whole) return word === "" ? "No file is open." : "No open file matches.";
   const number = (value: number) => value.toLocaleString("en-US");
   const shown =
     found === files.length
       ? ""
       : `${number(from + 1)} to ${number(from + files.length)} of ${number(found)}. `;
-  return whole
-    ? shown
-    : `${shown}More files are open than are looked through here: holdfast handles has all.`;
+  return whole ? shown : `${shown}More files are open than the console searches: holdfast handles lists all.`;
 }
 
 function steady(file: OpenFileView): OpenFileView {
   return { ...file, sinceMs: file.sinceMs - (file.sinceMs % (file.sinceMs < 60_000 ? 1000 : 60_000)) };
+}
+
+function lockLines({ locks, lockCount }: OpenFileView): string[] {
+  const more = lockCount - locks.length;
+  return [
+    ...locks.map((lock) => `Lock ${lock}`),
+    ...(more > 0 ? [`and ${more.toLocaleString("en-US")} more`] : []),
+  ];
 }
 
 function row(file: OpenFileView, forbidden: string): Element {
@@ -121,16 +126,19 @@ function row(file: OpenFileView, forbidden: string): Element {
     el(
       "td",
       { class: "path" },
-      el("b", {}, visible(file.file.slice(at + 1)) || "the share itself"),
+      el("b", {}, visible(file.file.slice(at + 1)) || "(share root)"),
       el(
         "span",
         { class: "under" },
-        ...file.waiting.map((who) => el("span", { class: "tag warn" }, `${visible(who)} waits`)),
+        ...file.waiting.map((who) => el("span", { class: "tag warn" }, `blocks ${visible(who)}`)),
         pathText(file.file.slice(0, at + 1)),
       ),
+      ...lockLines(file).map((line) => el("span", { class: "under" }, line)),
     ),
     el("td", {}, visible(file.who), el("span", { class: "under" }, visible(file.from))),
+    el("td", { class: "wide" }, file.protocol),
     el("td", { class: "wide" }, file.othersMay),
+    el("td", { class: "wide" }, file.lease || "–"),
     el("td", { class: "wide" }, file.node),
     el("td", { class: "number wide" }, howLong(file.sinceMs)),
     el(

@@ -10,9 +10,11 @@ export async function ask<Answer>(method: string, url: string, body?: unknown): 
     headers: { "x-holdfast-console": "1", "content-type": "application/json" },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   }).catch(() => {
-    throw new Error("There was no answer. Look whether it was done, and try again.");
+    throw new Error("There was no response. Check whether the change was applied, and try again.");
   });
-  const answer = (await response.json().catch(() => ({ error: "the console does not answer" }))) as Answer & {
+  const answer = (await response
+    .json()
+    .catch(() => ({ error: "the console does not respond" }))) as Answer & {
     error?: string;
   };
   if (!response.ok) throw new Error(answer.error ?? response.statusText);
@@ -43,7 +45,7 @@ export function changeButton(
 async function propose(kind: Change["kind"], target: string): Promise<void> {
   const id = crypto.randomUUID();
   const draft = { kind, target, reason: "", hash: "", id };
-  show("One moment", el("p", {}, "The cluster is asked what this would do."));
+  show("Please wait", el("p", {}, "Planning the change."));
   try {
     let plan = await ask<Plan>("POST", "/plan", draft);
     const reason = el("input", { id: "reason", maxlength: 200, autocomplete: "off" });
@@ -54,7 +56,7 @@ async function propose(kind: Change["kind"], target: string): Promise<void> {
       "form",
       { method: "dialog" },
       facts,
-      el("label", { for: "reason" }, "Reason, for the record"),
+      el("label", { for: "reason" }, "Reason (logged)"),
       reason,
       trouble,
       el(
@@ -83,9 +85,7 @@ async function propose(kind: Change["kind"], target: string): Promise<void> {
           const moved = now.hash !== plan.hash;
           plan = now;
           present();
-          trouble.textContent = moved
-            ? "Things have changed meanwhile. This is the plan now."
-            : error.message;
+          trouble.textContent = moved ? "The cluster has changed. This is the new plan." : error.message;
           confirm.disabled = plan.blockers.length > 0;
         });
     });
@@ -120,7 +120,60 @@ export function askText(title: string, label: string, value: string, action: str
   });
 }
 
-/** Asks before something that cannot be taken back. */
+/** An input of a form. */
+export interface Field {
+  readonly label: string;
+  readonly secret?: boolean;
+}
+
+/** Shows a form. It stays open with the error while `submit` fails; an element that `submit` returns replaces it. */
+export function askFields(
+  title: string,
+  fields: readonly Field[],
+  action: string,
+  submit: (values: string[]) => Promise<Element | undefined>,
+): void {
+  const inputs = fields.map(({ secret }) =>
+    el("input", {
+      required: true,
+      type: secret ? "password" : "text",
+      autocomplete: secret ? "new-password" : "off",
+    }),
+  );
+  const trouble = el("p", { class: "trouble", role: "alert" });
+  const confirm = el("button", { type: "submit", class: "main" }, action);
+  const form = el(
+    "form",
+    { method: "dialog" },
+    ...fields.map(({ label }, i) => el("label", { class: "field" }, label, inputs[i])),
+    trouble,
+    el(
+      "footer",
+      {},
+      button("Cancel", () => dialog().close(), "plain"),
+      confirm,
+    ),
+  );
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    confirm.disabled = true;
+    submit(inputs.map(({ value }) => value)).then(
+      (result) => {
+        if (result !== undefined) tell(title, result);
+        else if (form.isConnected) dialog().close();
+        // A closed dialog keeps its content, and with it a password.
+        form.reset();
+      },
+      (error: Error) => {
+        trouble.textContent = error.message;
+        confirm.disabled = false;
+      },
+    );
+  });
+  show(title, form);
+}
+
+/** Asks before something that cannot be undone. */
 export function confirmed(title: string, text: string, action: string): Promise<boolean> {
   return new Promise((resolve) => {
     const form = el(
@@ -140,9 +193,9 @@ export function confirmed(title: string, text: string, action: string): Promise<
   });
 }
 
-export function tell(title: string, text: string): void {
+export function tell(title: string, text: string | Element): void {
   const close = el("button", { type: "button", class: "main", click: () => dialog().close() }, "Close");
-  show(title, el("div", {}, el("p", {}, text), el("footer", {}, close)));
+  show(title, el("div", {}, el("div", {}, text), el("footer", {}, close)));
 }
 
 function show(title: string, content: Element): void {

@@ -51,6 +51,9 @@ const CURIOUS_MS = 250;
 const LOOK_MS = 1_000;
 const REST_MS = 3_000;
 const FIRST_LOOK_MS = 2_000;
+/** A first check that takes longer is reported as a problem. */
+const SLOW_CHECK_MS = 10_000;
+const UNCHECKED = `its check has not finished in ${SLOW_CHECK_MS / 1_000} s: is there a quorum, or is the mount hung?`;
 /** So long nodes that are not there are waited for, before those that are agree which directory the share is. */
 const AGREE_ALONE_MS = 10_000;
 
@@ -78,7 +81,7 @@ export class ShareKeeper {
   private tried = false;
   private timer: Timer | null = null;
   private stopped = false;
-  private refusal = "its first look is not over: it waits for the cluster, or the storage hangs";
+  private refusal = UNCHECKED;
   private told = "";
   private readonly begunMs: number;
 
@@ -111,8 +114,18 @@ export class ShareKeeper {
     return boundedVfs(vfs, { share, budget, group: () => this.device, lease });
   }
 
+  get path(): string {
+    return this.env.path;
+  }
+
+  /** The first check of the share is in progress, and not overdue. */
+  get checking(): boolean {
+    return this.refusal === UNCHECKED && this.env.runtime.clock.monotonicMs() - this.begunMs < SLOW_CHECK_MS;
+  }
+
   /** Why this node does not serve the share; empty while it does. */
   get unserved(): string {
+    if (this.checking) return `checking share ${this.share}`;
     const why = this.refusal || this.leftToOthers();
     return why === "" ? "" : `share ${this.env.share} (${this.env.path}): ${why}`;
   }

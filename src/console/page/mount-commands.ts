@@ -1,0 +1,42 @@
+import type { ShareView } from "../picture.js";
+
+type Command = readonly [client: string, command: string];
+
+const SMB_PORT = "445";
+const CIFS_OPTIONS = "username=USER,vers=3.1.1,persistenthandles,hard,echo_interval=5";
+
+/** How each kind of client mounts a share. `server` replaces the host of the node's addresses, unless it is empty. */
+export function mountCommands({ name, smbAddress, webdavUrl }: ShareView, server: string): Command[] {
+  return [
+    ...(smbAddress === "" ? [] : smbCommands(name, smbAddress, server)),
+    ...(webdavUrl === "" ? [] : [webdavCommand(name, webdavUrl, server)]),
+    ["Command line", `holdfast files ls ${forShell(`${name}:/`)}`],
+  ];
+}
+
+function smbCommands(share: string, address: string, server: string): Command[] {
+  const colon = address.lastIndexOf(":");
+  const host = server || address.slice(0, colon);
+  const port = address.slice(colon + 1);
+  const unlessDefault = (text: string) => (port === SMB_PORT ? "" : text);
+  const unc = forShell(`//${host}/${share}`);
+  // File Explorer connects to port 445 only.
+  const windows: Command[] =
+    port === SMB_PORT ? [["Windows", `net use Z: "\\\\${host}\\${share}" /user:USER *`]] : [];
+  return [
+    ...windows,
+    ["macOS", `smb://USER@${host}${unlessDefault(`:${port}`)}/${encodeURIComponent(share)}`],
+    ["Linux", `mount -t cifs ${unc} /mnt -o ${unlessDefault(`port=${port},`)}${CIFS_OPTIONS}`],
+    ["smbclient", `smbclient ${unlessDefault(`-p ${port} `)}-U USER ${unc}`],
+  ];
+}
+
+function webdavCommand(share: string, root: string, server: string): Command {
+  const url = new URL(encodeURIComponent(share), root);
+  if (server !== "") url.hostname = server;
+  return ["WebDAV", url.href];
+}
+
+function forShell(word: string): string {
+  return /^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,147 @@
+import type { UserChange, UserChanged, UserView } from "../picture.js";
+import { button, el, keep, table } from "./dom.js";
+import { ask, askFields, confirmed, type Field, tell } from "./question.js";
+import { visible } from "./words.js";
+
+const NEW_PASSWORD: readonly Field[] = [
+  { label: "Password", secret: true },
+  { label: "Repeat the password", secret: true },
+];
+
+/** The users of SMB and WebDAV. The cluster shows them to operators only. */
+export function usersPage(): { readonly root: HTMLElement; refresh(): void } {
+  const rows = el("tbody");
+  const note = el("p", { class: "lead", role: "status" });
+  const add = button("Add user", () => addUser(), "main");
+  add.hidden = true;
+  const root = el(
+    "div",
+    {},
+    el("div", { class: "top" }, el("h1", {}, "Users"), add),
+    table(["User", "Password for", "Groups", "WebDAV tokens", ""], 1, rows),
+    note,
+  );
+
+  const refresh = async () => {
+    const users = await ask<UserView[]>("GET", "/users").catch((error: Error) => error);
+    const failed = users instanceof Error;
+    add.hidden = failed;
+    keep(rows, failed ? [] : users, ({ name }) => name, row);
+    note.textContent = failed ? users.message : users.length === 0 ? "There are no users yet." : "";
+  };
+
+  const change = async (action: UserChange["action"], name: string, value = "") => {
+    const changed = await ask<UserChanged>("POST", "/user", { action, name, value });
+    await refresh();
+    return changed;
+  };
+
+  const addUser = () =>
+    askFields("Add user", [{ label: "Name" }, ...NEW_PASSWORD], "Add", async ([name = "", ...twice]) => {
+      await change("add", name, samePassword(twice));
+    });
+  const setPassword = (name: string) =>
+    askFields(`Set the password of ${name}`, NEW_PASSWORD, "Set password", async (twice) => {
+      await change("passwd", name, samePassword(twice));
+    });
+  const addGroup = (name: string) =>
+    askFields(`Add ${name} to a group`, [{ label: "Group" }], "Add", async ([group]) => {
+      await change("add-group", name, group);
+    });
+  const addToken = (name: string) =>
+    askFields(`New WebDAV token for ${name}`, [{ label: "Label" }], "Create", async ([label]) => {
+      const { token } = await change("add-token", name, label);
+      return el("p", {}, "Copy the token now; it is not shown again.", el("code", { class: "token" }, token));
+    });
+
+  /** A button for a change that needs a confirmation and no input. */
+  const confirmButton = (
+    label: string,
+    title: string,
+    effect: string,
+    ...args: Parameters<typeof change>
+  ) => {
+    const run = async () => {
+      if (await confirmed(`${title}?`, effect, title.split(" ")[0] ?? ""))
+        await change(...args).catch((error: Error) => tell("The change failed", error.message));
+    };
+    const made = button(label, () => void run());
+    made.setAttribute("aria-label", visible(title));
+    return made;
+  };
+
+  const row = ({ name, smb, password, groups, tokens, inCluster, inFile }: UserView): Element => {
+    const tag = (text: string, remove: Element) => el("span", { class: "tag first" }, visible(text), remove);
+    const groupTag = (group: string) =>
+      tag(
+        group,
+        confirmButton(
+          "×",
+          `Remove ${name} from ${group}`,
+          "The user loses the group's permissions.",
+          "remove-group",
+          name,
+          group,
+        ),
+      );
+    const tokenTag = (label: string) =>
+      tag(
+        label,
+        confirmButton("×", `Revoke token ${label}`, "Its sessions are closed.", "remove-token", name, label),
+      );
+    const protocols = [smb && "SMB", password && "WebDAV"].filter(Boolean).join(", ");
+    const disabled = protocols === "" && tokens.length === 0;
+    return el(
+      "tr",
+      {},
+      el(
+        "td",
+        { class: "path" },
+        el("b", {}, visible(name)),
+        disabled && el("span", { class: "tag" }, "disabled"),
+        inFile &&
+          el("span", { class: "under" }, inCluster ? "overrides the users file" : "in the users file"),
+      ),
+      el("td", { class: "wide" }, protocols || "none"),
+      el(
+        "td",
+        { class: "wide wrap" },
+        ...groups.map(groupTag),
+        button("Add group…", () => addGroup(name)),
+      ),
+      el(
+        "td",
+        { class: "wide wrap" },
+        ...tokens.map(tokenTag),
+        button("New token…", () => addToken(name)),
+      ),
+      el(
+        "td",
+        { class: "actions" },
+        button("Set password…", () => setPassword(name)),
+        !disabled &&
+          confirmButton(
+            "Disable…",
+            `Disable ${name}`,
+            "The password and tokens are deleted, and the user's sessions are closed.",
+            "disable",
+            name,
+          ),
+        confirmButton(
+          "Remove…",
+          `Remove ${name}`,
+          "The user's sessions are closed. Files are kept.",
+          "remove",
+          name,
+        ),
+      ),
+    );
+  };
+
+  return { root, refresh: () => void refresh() };
+}
+
+function samePassword([first = "", second]: readonly string[]): string {
+  if (first !== second) throw new Error("The two passwords differ.");
+  return first;
+}

@@ -1,0 +1,70 @@
+import { randomBytes } from "node:crypto";
+import { type AskedCluster, askAny, askInTurn, pages } from "../admin/ask.js";
+import { checkPassword, newToken, nodeWithUserInFile } from "../admin/users.js";
+import { formatHash, hashPassword, ntHash, tokenDigest } from "../auth/users/passwords.js";
+import { stillInFile } from "../auth/users/records.js";
+import { checkName } from "../auth/users/users-file.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import type { UserChange, UserChanged, UserView } from "./picture.js";
+
+/** The users of the cluster, and those of the users file of the node that responds. */
+export async function listUsers(cluster: AskedCluster): Promise<UserView[]> {
+  const views: UserView[] = [];
+  for await (const { users } of pages(cluster, "ListUsers", { stale: false }))
+    for (const { name, smb, password, tokens, groups, inCluster, inFile } of users)
+      views.push({ name, smb, password, tokens, groups, inCluster, inFile });
+  return views;
+}
+
+/** Does what `holdfast users` does. The password is hashed here, so it reaches no other process. */
+export async function changeUser(
+  cluster: AskedCluster,
+  { action, name, value }: UserChange,
+  requestedBy: string,
+): Promise<UserChanged> {
+  checkName(name);
+  const send = async (request: v1.IChangeUserRequest): Promise<UserChanged> => {
+    await askInTurn(cluster, "ChangeUser", { action, ...request, name, requestedBy });
+    return { token: "" };
+  };
+  switch (action) {
+    case "add": {
+      const { users } = await askAny(cluster, "ListUsers", { id: name });
+      if (users.length > 0)
+        throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `user ${name} already exists`, {
+          next: "choose another name, or set that user's password",
+        });
+      return send({ action: "passwd", ...(await hashesOf(value)) });
+    }
+    case "passwd":
+      return send(await hashesOf(value));
+    case "disable":
+      return send({});
+    case "remove": {
+      const node = await nodeWithUserInFile(cluster, name);
+      if (node !== undefined) throw stillInFile(name, node);
+      return send({});
+    }
+    case "add-token": {
+      const token = newToken();
+      await send({ token: { label: value, digest: tokenDigest(token) } });
+      return { token };
+    }
+    case "remove-token":
+      return send({ token: { label: value } });
+    case "add-group":
+    case "remove-group":
+      return send({ group: value });
+    default:
+      throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `there is no action ${JSON.stringify(action)}`);
+  }
+}
+
+async function hashesOf(password: string): Promise<v1.IChangeUserRequest> {
+  checkPassword(password, "enter one");
+  return {
+    ntHash: ntHash(password),
+    passwordHash: formatHash(await hashPassword(password, randomBytes(16))),
+  };
+}

@@ -1,0 +1,41 @@
+import type { ShareKeeper } from "../vfs/shares/keeper.js";
+import { isUnspecified, parseAddress } from "../wire/address.js";
+import type { v1 } from "../wire/index.js";
+import type { NodeConfig } from "./config.js";
+
+type Keeper = Pick<ShareKeeper, "share" | "path" | "checking" | "unserved" | "doubts">;
+
+/** The health of each share's storage on this host. `stalls` are the lease keeper's doubts, which begin with "share NAME: ". */
+export function shareStates(keepers: readonly Keeper[], stalls: readonly string[]): v1.IShareState[] {
+  return keepers.map(({ share, path, checking, unserved, doubts }) => {
+    const state = (health: string, problems: readonly string[]) => {
+      const bare = problems.map((text) =>
+        text.replace(`share ${share} (${path}): `, "").replace(`share ${share}: `, ""),
+      );
+      return { name: share, path, health, problem: bare.join("; ") };
+    };
+    if (checking) return state("checking", []);
+    const failures =
+      unserved === "" ? stalls.filter((text) => text.startsWith(`share ${share}: `)) : [unserved];
+    if (failures.length > 0) return state("failed", failures);
+    return state(doubts.length > 0 ? "degraded" : "healthy", doubts);
+  });
+}
+
+/** Where clients reach this node's SMB and WebDAV. A wildcard listen address stands for the node's advertised host. */
+export function clientAddresses({
+  smb,
+  dav,
+  advertise,
+}: NodeConfig): Pick<v1.INodeState, "smbAddress" | "webdavUrl"> {
+  const reachable = (listen: string) => {
+    const { host = "", port = 0 } = parseAddress(listen) ?? {};
+    return isUnspecified(host) ? advertise.grpc.replace(/\d+$/, String(port)) : listen;
+  };
+  const scheme = dav?.certificate === undefined ? "http" : "https";
+  const prefix = (dav?.pathPrefix ?? "").replace(/\/?$/, "/");
+  return {
+    smbAddress: smb === undefined ? "" : reachable(smb.listen),
+    webdavUrl: dav === undefined ? "" : `${scheme}://${reachable(dav.listen)}${prefix}`,
+  };
+}

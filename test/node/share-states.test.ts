@@ -1,0 +1,47 @@
+import assert from "node:assert/strict";
+import type { NodeConfig } from "../../src/node/config.js";
+import { clientAddresses, shareStates } from "../../src/node/share-states.js";
+
+describe("the state of a node's shares", () => {
+  const keeper = (share: string, more = {}) => ({
+    share,
+    path: `/srv/${share}`,
+    checking: false,
+    unserved: "",
+    doubts: [],
+    ...more,
+  });
+
+  it("is given for each share, with its own problem only", () => {
+    const keepers = [
+      keeper("a"),
+      keeper("b", { checking: true, unserved: "checking share b" }),
+      keeper("c", { unserved: "share c (/srv/c): is the storage mounted?" }),
+      keeper("d", { doubts: ["share d: one node at a time serves it"] }),
+      keeper("aa"),
+    ];
+    assert.deepEqual(
+      shareStates(keepers, ["share aa: its storage hangs"]).map(({ health, problem }) => [health, problem]),
+      [
+        ["healthy", ""],
+        ["checking", ""],
+        ["failed", "is the storage mounted?"],
+        ["degraded", "one node at a time serves it"],
+        ["failed", "its storage hangs"],
+      ],
+    );
+  });
+
+  it("has addresses that a client can dial", () => {
+    const of = (more: object) =>
+      clientAddresses({ advertise: { grpc: "n1.example:7401" }, ...more } as NodeConfig);
+    assert.deepEqual(of({}), { smbAddress: "", webdavUrl: "" });
+    assert.deepEqual(
+      of({
+        smb: { listen: "0.0.0.0:445" },
+        dav: { listen: "10.0.0.1:443", certificate: "c", pathPrefix: "/files" },
+      }),
+      { smbAddress: "n1.example:445", webdavUrl: "https://10.0.0.1:443/files/" },
+    );
+  });
+});
