@@ -17,6 +17,8 @@ export interface VfsStat {
   readonly linkCount: number;
   /** Permission bits as the storage keeps them. */
   readonly mode: number;
+  /** This process has it open on network storage. If a name of it is unlinked, NFS keeps a `.nfsXXXX` in that directory meanwhile. */
+  readonly openHere?: true;
   /** Of a symbolic link, where a share has them: what it leads to, whose size and times these are. Null: nothing that is served. */
   readonly link?: { readonly target: string; readonly fileId: string } | null;
 }
@@ -59,6 +61,11 @@ export interface VfsFile {
   close(): Promise<void>;
 }
 
+export interface StatOptions {
+  /** What metadata.ts keeps may be left out, which saves a system call. */
+  readonly bare?: boolean;
+}
+
 /** How a file is opened. */
 export interface OpenOptions {
   readonly write: boolean;
@@ -73,7 +80,7 @@ export interface OpenOptions {
  */
 export interface Vfs {
   /** Null when nothing stands there. Never follows a symlink out of the share. */
-  stat(path: string): Promise<VfsStat | null>;
+  stat(path: string, options?: StatOptions): Promise<VfsStat | null>;
   open(path: string, options: OpenOptions): Promise<VfsFile>;
   /** Creates `path` exclusively; fails with OBJECT_NAME_COLLISION. Durable only after `syncDirectory`. */
   create(path: string): Promise<VfsFile>;
@@ -81,6 +88,8 @@ export interface Vfs {
   link(from: string, to: string): Promise<void>;
   /** Atomic; replaces what stands at `to`. */
   rename(from: string, to: string): Promise<void>;
+  /** A rename that never replaces. False: it was not done, for any reason, such as storage that has no such call. */
+  renameNew?(from: string, to: string): Promise<boolean>;
   unlink(path: string): Promise<void>;
   /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
   makeDirectory(path: string, mode?: number): Promise<void>;

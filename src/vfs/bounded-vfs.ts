@@ -49,9 +49,11 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
   };
   /** Stats that have not begun yet: later ones of the same path share them, so retries do not pile up. Not so in open directories, which may differ. */
   const waiting = new Map<string, Promise<VfsStat | null>>();
+  const root = wrap(vfs);
   return {
-    ...wrap(vfs),
-    stat(path) {
+    ...root,
+    stat(path, options) {
+      if (options?.bare) return root.stat(path, options);
       const shared = waiting.get(path);
       if (shared !== undefined) return shared;
       let begun = false;

@@ -27,11 +27,14 @@ export function interceptVfs(
   const file = (path: string, open: VfsFile) =>
     interceptFile(open, (kind, run) => around({ kind, path, isOpen: true }, run));
   return {
-    stat: (path) => byName("lookup", path, () => vfs.stat(path)),
+    stat: (path, options) => byName("lookup", path, () => vfs.stat(path, options)),
     open: async (path, options) => file(path, await byName("lookup", path, () => vfs.open(path, options))),
     create: async (path) => file(path, await byName("change", path, () => vfs.create(path))),
     link: (from, to) => byName("change", to, () => vfs.link(from, to)),
     rename: (from, to) => byName("change", to, () => vfs.rename(from, to)),
+    ...(vfs.renameNew && {
+      renameNew: (from, to) => byName("change", to, async () => (await vfs.renameNew?.(from, to)) ?? false),
+    }),
     unlink: (path) => byName("change", path, () => vfs.unlink(path)),
     makeDirectory: (path, mode) => byName("change", path, () => vfs.makeDirectory(path, mode)),
     removeDirectory: (path) => byName("change", path, () => vfs.removeDirectory(path)),

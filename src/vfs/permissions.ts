@@ -45,7 +45,7 @@ export async function permittedOpen(
 
 /** Throws ACCESS_DENIED if the directory of `path` does not let the node remove it. */
 export async function checkDeletable(vfs: Vfs, path: string, stat: OwnedStat): Promise<void> {
-  const parent = await vfs.stat(parentOf(path));
+  const parent = await vfs.stat(parentOf(path), { bare: true });
   if (parent === null) return;
   await checkChangeable(vfs, parentOf(path), parent);
   if (guardsFiles(parent) && stat.foreign)

@@ -27,6 +27,7 @@ export class PosixFile implements VfsFile {
     private readonly onStale: () => void = () => {},
     /** Null: the page cache of this storage can be trusted. */
     direct: DirectIo | null = null,
+    private readonly onClosed: () => void = () => {},
   ) {
     if (direct === null) return;
     // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
@@ -98,6 +99,7 @@ export class PosixFile implements VfsFile {
     this.closed = true;
     await this.cachedFd?.then(closeFd, () => undefined);
     await closeFd(this.fd);
+    this.onClosed();
   }
 
   private async run<T>(operation: string, call: () => Promise<T>): Promise<T> {

@@ -12,7 +12,16 @@ import {
   unlink,
 } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { OpenDirectory, OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import type {
+  OpenDirectory,
+  OpenOptions,
+  StatOptions,
+  Vfs,
+  VfsAttributes,
+  VfsFile,
+  VfsSpace,
+  VfsStat,
+} from "./api.js";
 import { EFFECTS_FOLDER, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
@@ -21,6 +30,7 @@ import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
+import { linuxCalls } from "./linux-calls.js";
 import { page } from "./page.js";
 import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
@@ -56,6 +66,8 @@ export class PosixVfs implements Vfs {
     private readonly snapshots: string | null,
     private readonly options: PosixOptions,
     private readonly stats = new StatThread(),
+    /** How many descriptors each file has. */
+    private readonly openInodes = new Map<bigint, number>(),
   ) {}
 
   /** `onFailure` hears of the first failed sync, after which nothing is written any more. `mountOf` is for tests. */
@@ -82,13 +94,15 @@ export class PosixVfs implements Vfs {
     }
   }
 
-  async stat(path: string): Promise<OwnedStat | null> {
+  async stat(path: string, options?: StatOptions): Promise<OwnedStat | null> {
     const what = placeOf(path);
     try {
-      return await this.at(path, what, async (name) => {
+      return await this.lookup(path, what, async (name) => {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
-        const stat = await this.withMetadata(name, toVfsStat(stats));
+        const plain = toVfsStat(stats);
+        const whole = options?.bare ? plain : await this.withMetadata(name, plain);
+        const stat: VfsStat = this.openInodes.has(stats.ino) ? { ...whole, openHere: true } : whole;
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
     } catch (error) {
@@ -100,7 +114,7 @@ export class PosixVfs implements Vfs {
   open(path: string, options: OpenOptions): Promise<VfsFile> {
     const what = placeOf(path);
     const flags = (options.write ? constants.O_RDWR : constants.O_RDONLY) | OPEN_FLAGS;
-    return this.at(path, what, async (name) => {
+    return this.lookup(path, what, async (name) => {
       // Looked at before it is opened: opening a device or a pipe already does something.
       const before = await lstat(name, { bigint: true });
       checkKind(before, this.walk.device, what);
@@ -120,6 +134,7 @@ export class PosixVfs implements Vfs {
           this.walk.isLocal,
           options.onStale,
           this.walk.direct,
+          this.walk.isLocal ? undefined : this.noteOpen(stats.ino),
         );
       } catch (error) {
         await closeFd(fd);
@@ -150,6 +165,15 @@ export class PosixVfs implements Vfs {
 
   rename(from: string, to: string): Promise<void> {
     return this.between(from, to, `rename ${from} to ${to}`, rename);
+  }
+
+  async renameNew(from: string, to: string): Promise<boolean> {
+    this.guard.check();
+    const { renameNew } = await linuxCalls();
+    // NFS and CephFS reject the flag. On other network storage a failure might be the repeat of a rename that was done.
+    if (renameNew === null || !this.walk.isLocal) return false;
+    const what = `rename ${from} to ${to}`;
+    return this.at(from, what, (source) => this.at(to, what, (target) => renameNew(source, target)));
   }
 
   unlink(path: string): Promise<void> {
@@ -313,6 +337,7 @@ export class PosixVfs implements Vfs {
         this.snapshots,
         this.options,
         this.stats,
+        this.openInodes,
       ),
       close,
     };
@@ -327,6 +352,22 @@ export class PosixVfs implements Vfs {
   async close(): Promise<void> {
     await this.stats.close();
     await this.walk.close();
+  }
+
+  /** Returns what to call when the descriptor has been closed. */
+  private noteOpen(inode: bigint): () => void {
+    const { openInodes } = this;
+    openInodes.set(inode, (openInodes.get(inode) ?? 0) + 1);
+    return () => {
+      const left = (openInodes.get(inode) ?? 1) - 1;
+      if (left === 0) openInodes.delete(inode);
+      else openInodes.set(inode, left);
+    };
+  }
+
+  /** Like `at`, for calls that do not change the name: an open directory is reached by its own descriptor. */
+  private lookup<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
+    return this.at(this.walk.isAnchoredAt(path) ? `${path}/` : path, what, use);
   }
 
   private async withMetadata(name: string, stat: VfsStat): Promise<VfsStat> {

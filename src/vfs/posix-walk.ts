@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { EFFECTS_FOLDER } from "./paths.js";
 import { type DirectIo, directIo } from "./direct-io.js";
 import { isIncoherent, LOCAL_TYPES } from "./local-storage.js";
-import { type OpenBeneath, openBeneath } from "./open-beneath.js";
+import { type LinuxCalls, linuxCalls } from "./linux-calls.js";
 import { closeFd, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError } from "./posix-errors.js";
@@ -38,7 +38,7 @@ interface Anchor {
 /** What all walks in one share have in common. */
 interface Share {
   readonly root: Descriptor;
-  readonly openBeneath: OpenBeneath | null;
+  readonly openBeneath: LinuxCalls["openBeneath"];
   /** `.holdfast`, which is never renamed: it is opened once. */
   own: Promise<number> | null;
   closed: boolean;
@@ -69,7 +69,12 @@ export class PosixWalk {
       const stats = await lstat(`/proc/self/fd/${rootFd}/.`, { bigint: true });
       const { type } = await statfs(`/proc/self/fd/${rootFd}/.`);
       return new PosixWalk(
-        { root: new Descriptor(rootFd), openBeneath: await openBeneath(), own: null, closed: false },
+        {
+          root: new Descriptor(rootFd),
+          openBeneath: (await linuxCalls()).openBeneath,
+          own: null,
+          closed: false,
+        },
         [],
         stats.dev,
         LOCAL_TYPES.has(type),
@@ -95,6 +100,10 @@ export class PosixWalk {
   /** Runs `use` with the directory at `path` itself. */
   inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
     return this.at(path, what, (directory) => use(`${directory}/.`));
+  }
+
+  isAnchoredAt(path: string): boolean {
+    return this.anchors.some((anchor) => anchor.path === path && anchor.descriptor !== null);
   }
 
   /** The same walk, with `path` open until `close`. */

@@ -1,6 +1,15 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { withoutBirth } from "../wire/file-ids.js";
-import type { OpenDirectory, OpenOptions, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "./api.js";
+import type {
+  OpenDirectory,
+  OpenOptions,
+  StatOptions,
+  Vfs,
+  VfsAttributes,
+  VfsFile,
+  VfsSpace,
+  VfsStat,
+} from "./api.js";
 import { openDirectory } from "./directory.js";
 
 type Closable = Vfs & { close(): Promise<void> };
@@ -38,8 +47,8 @@ class ForwardingVfs implements Vfs {
     private readonly numbersAlone: () => boolean,
   ) {}
 
-  async stat(path: string): Promise<VfsStat | null> {
-    const stat = await this.on((vfs) => vfs.stat(path));
+  async stat(path: string, options?: StatOptions): Promise<VfsStat | null> {
+    const stat = await this.on((vfs) => vfs.stat(path, options));
     return stat === null ? null : this.known(stat);
   }
 
@@ -57,6 +66,10 @@ class ForwardingVfs implements Vfs {
 
   rename(from: string, to: string): Promise<void> {
     return this.on((vfs) => vfs.rename(from, to));
+  }
+
+  renameNew(from: string, to: string): Promise<boolean> {
+    return this.on(async (vfs) => (await vfs.renameNew?.(from, to)) ?? false);
   }
 
   unlink(path: string): Promise<void> {

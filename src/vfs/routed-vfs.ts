@@ -35,11 +35,13 @@ export function routedVfs(
       return parts;
     });
   return {
-    stat: (path) => at(path, "lookup", (there, stored) => there.stat(stored)),
+    stat: (path, options) => at(path, "lookup", (there, stored) => there.stat(stored, options)),
     open: (path, options) => at(path, "lookup", (there, stored) => there.open(stored, options)),
     create: (path) => at(path, "change", (there, stored) => there.create(stored)),
     link: (from, to) => between(from, to, (there, a, b) => there.link(a, b)),
     rename: (from, to) => between(from, to, (there, a, b) => there.rename(a, b)),
+    renameNew: async (from, to) =>
+      !isRouted(from) && !isRouted(to) && ((await vfs.renameNew?.(from, to)) ?? false),
     unlink: (path) => at(path, "change", (there, stored) => there.unlink(stored)),
     makeDirectory: (path, mode) => at(path, "change", (there, stored) => there.makeDirectory(stored, mode)),
     removeDirectory: (path) => at(path, "change", (there, stored) => there.removeDirectory(stored)),

@@ -143,6 +143,8 @@ describe("a share that does not tell upper from lower case", () => {
 
   it("refuses Holdfast's own folder in any letters", async () => {
     await put(alice, "f", "text");
+    // Like the canary of a running node, a put makes `.holdfast`.
+    await alice.must({ put: { share: "demo", path: "g", size: 0 } }, { request: alice.requestId() });
     for (const name of [".HOLDFAST", ".Holdfast"]) {
       await alice.refused(ErrorCode.OBJECT_NAME_INVALID, { list: { share: "demo", path: name } });
       await alice.refused(ErrorCode.OBJECT_NAME_INVALID, { stat: { share: "demo", path: `${name}/e1` } });

@@ -11,6 +11,9 @@ export function withRealms<T extends Vfs>(vfs: T): T {
     checkSame(from, to, /^(quota|subvolume)/);
     return rename(from, to);
   };
+  const renameNew = vfs.renameNew?.bind(vfs);
+  if (renameNew !== undefined)
+    vfs.renameNew = async (from, to) => isSame(from, to, /^(quota|subvolume)/) && renameNew(from, to);
   vfs.link = async (from, to) => {
     checkSame(from, to, /^subvolume/);
     return link(from, to);
@@ -18,12 +21,15 @@ export function withRealms<T extends Vfs>(vfs: T): T {
   return vfs;
 }
 
-function checkSame(from: string, to: string, isTop: RegExp): void {
+function isSame(from: string, to: string, isTop: RegExp): boolean {
   const realmOf = (path: string) => {
     const above = path.split("/").slice(0, -1);
     while (above.length > 0 && !isTop.test(above.at(-1) ?? "")) above.pop();
     return above.join("/");
   };
-  if (realmOf(from) !== realmOf(to))
-    throw new HoldfastError(ErrorCode.NOT_SAME_DEVICE, `${from} to ${to}: EXDEV`);
+  return realmOf(from) === realmOf(to);
+}
+
+function checkSame(from: string, to: string, isTop: RegExp): void {
+  if (!isSame(from, to, isTop)) throw new HoldfastError(ErrorCode.NOT_SAME_DEVICE, `${from} to ${to}: EXDEV`);
 }

@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { Vfs } from "../../vfs/api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
-import { ensureEffectsFolder, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
+import { effectName, ensureEffectsFolder, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
 
 /** Where what will stand at `path` is made: beside it, under a name that no client sees or may use. */
 export function birthplace(path: string, own: string): string {
@@ -36,19 +36,28 @@ export async function makeAsIn(
   }
 }
 
+/** The temporary name of a file that is about to lose a name. */
+export function graveOf(effectId: number): string {
+  return effectName(effectId, ".d");
+}
+
 /**
- * Moves a name to `aside` in the effects folder, or beside itself where the storage does not rename that far. Answers where it is.
- * Null: a new name may need free space, and on a full share people delete to get some.
+ * NFS and FUSE clients keep an unlinked file that is open under a hidden name in the same directory, where listings would show it
+ * and rmdir would fail. So such a name is first moved to `.holdfast`, if the storage renames that far and has the space.
  */
-export async function moveAside(vfs: Vfs, path: string, aside: string): Promise<string | null> {
-  let place = aside;
+export async function unlinkName(vfs: Vfs, path: string, stat: VfsStat, effectId: number): Promise<void> {
+  const grave = graveOf(effectId);
   const move = async () => {
     await ensureEffectsFolder(vfs);
-    if (await unless(ErrorCode.NOT_SAME_DEVICE, vfs.rename(path, aside))) return;
-    place = birthplace(path, aside);
-    await vfs.rename(path, place);
+    await vfs.rename(path, grave);
+    return grave;
   };
-  return (await unless(ErrorCode.DISK_FULL, move())) ? place : null;
+  const stay = (error: unknown) => {
+    const { code } = HoldfastError.from(error);
+    if (code === ErrorCode.NOT_SAME_DEVICE || code === ErrorCode.DISK_FULL) return path;
+    throw error;
+  };
+  await vfs.unlink(stat.openHere ? await move().catch(stay) : path);
 }
 
 /** Removes the name that an operation has beside `path`, if it is there. No sweep looks there. */

@@ -7,22 +7,32 @@ import { afterRefusal } from "./after-refusal.js";
 import { setAttributes } from "./attributes.js";
 import { appendData, resolveAppend } from "./append.js";
 import { createFile } from "./create.js";
+import { canBeInPlace, createInPlace } from "./in-place.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
 import { effectName, effectOfName, removeTemporary, stagedName } from "../../vfs/names.js";
-import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
+import { type Effect, type EffectOutcome, type EffectRun, orNobodyKnows } from "./outcome.js";
 import { isStaged, putStaged, stagedOf } from "./put.js";
 import { putSmall } from "./put-small.js";
 import { deleteNamed } from "./remove.js";
 import { linkNamed, renameNamed } from "./rename.js";
 import { overwriteFile, supersedeFile, truncateFile } from "./replace.js";
-import { allWorkspaces, inWorkspace, type KnownWorkspaces, type Work, workspacesOf } from "./workspace.js";
+import {
+  allWorkspaces,
+  inWorkspace,
+  type KnownWorkspaces,
+  removeFromWorkspaces,
+  removeStrays,
+  type Work,
+  workspacesOf,
+} from "./workspace.js";
 
 export type { EffectOutcome } from "./outcome.js";
 
 /**
  * Does what an intent announced; `data` is what an append carries. Throws the reason when it could not be done, and then
  * nothing of it is left. After STORAGE_FAILED that is unknown: the effect stays pending until it is resolved.
+ * `inPlace`: every node can finish a create or mkdir that has no temporary name (cluster level 5).
  */
 export async function performEffect(
   vfs: Vfs,
@@ -30,9 +40,14 @@ export async function performEffect(
   data?: Uint8Array,
   how: EffectRun = "first",
   known?: KnownWorkspaces,
+  inPlace = false,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
   if (how !== "resolve") await checkSyncable(vfs, effect);
+  if (inPlace && canBeInPlace(effect)) {
+    if (how === "resolve") await orNobodyKnows(effect, () => removeTemporaryNames(vfs, effect));
+    return createInPlace(vfs, effect, how);
+  }
   const run = async (there: Vfs) => {
     try {
       return await act(there, effect, how, data);
@@ -42,6 +57,19 @@ export async function performEffect(
   };
   const work = workOf(effect, how);
   return work === null ? run(vfs) : inWorkspace(vfs, work, known, (workspace) => run(workspace.vfs));
+}
+
+/** The effect may have begun below level 5. What has reached its final name stays there. */
+async function removeTemporaryNames(vfs: Vfs, { id, path }: Effect): Promise<void> {
+  const names = [effectName(id, ".id"), effectName(id)];
+  try {
+    await removeStrays(vfs, { path, names, isNew: false }, false);
+    for (const name of names) await removeFromWorkspaces(vfs, path, name);
+  } catch (error) {
+    // The effect itself meets these too, and ends with them.
+    const { code } = HoldfastError.from(error);
+    if (code !== ErrorCode.ACCESS_DENIED && code !== ErrorCode.OBJECT_PATH_NOT_FOUND) throw error;
+  }
 }
 
 /** Null for an effect that renames nothing into or out of the effects folder, or that can do without. */
@@ -80,8 +108,9 @@ export function resolveEffect(
   vfs: Vfs,
   record: v1.IEffectRecord,
   known?: KnownWorkspaces,
+  inPlace = false,
 ): Promise<EffectOutcome> {
-  return performEffect(vfs, record, undefined, "resolve", known);
+  return performEffect(vfs, record, undefined, "resolve", known, inPlace);
 }
 
 /** The temporary names that are still there when an effect of a kind is done. */
@@ -89,9 +118,7 @@ const LEFT: Partial<Record<v1.EffectKind, readonly string[]>> = {
   [v1.EffectKind.EFFECT_CREATE]: [""],
   [v1.EffectKind.EFFECT_SUPERSEDE]: ["", ".n"],
   [v1.EffectKind.EFFECT_MKDIR]: ["", ".id"],
-  [v1.EffectKind.EFFECT_RENAME]: [".d"],
   [v1.EffectKind.EFFECT_LINK]: [".n"],
-  [v1.EffectKind.EFFECT_DELETE]: [".d"],
   [v1.EffectKind.EFFECT_FENCE]: ["", ".n", ".w"],
   [v1.EffectKind.EFFECT_PUT]: ["", ".n"],
 };
@@ -104,8 +131,11 @@ export async function cleanEffect(
   effectId: number,
   record?: v1.IEffectRecord,
   known?: KnownWorkspaces,
+  inPlace = false,
 ): Promise<void> {
-  const kind = record?.directory ? v1.EffectKind.EFFECT_MKDIR : record?.kind;
+  if (inPlace && record !== undefined && canBeInPlace(record)) return;
+  const createsDirectory = record?.directory && record.kind === v1.EffectKind.EFFECT_CREATE;
+  const kind = createsDirectory ? v1.EffectKind.EFFECT_MKDIR : record?.kind;
   const parts = record === undefined ? ALL : (LEFT[kind ?? 0] ?? []);
   if (parts.length === 0) return;
   const path = (kind === v1.EffectKind.EFFECT_LINK ? record?.targetPath : record?.path) ?? "";

@@ -3,34 +3,37 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
-import { birthplace, moveAside, removeBeside } from "./birth.js";
+import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
 /**
  * Gives the file that the intent named another name. Decided by identity: the target is our file means that it is done
- * but for the old name. Without replace a file is linked first, since a rename would silently replace.
+ * but for the old name. A plain rename would silently replace: where the storage has no other, a file is linked first.
  */
 export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
-  if (how === "resolve") await removeSpareNames(vfs, effect);
-  const source = await vfs.stat(effect.path);
-  const target = await vfs.stat(effect.targetPath);
+  if (how === "resolve") {
+    await removeSpareNames(vfs, effect);
+    await removeIfThere(vfs, graveOf(effect.id));
+  }
+  const source = await vfs.stat(effect.path, { bare: true });
+  const target = await vfs.stat(effect.targetPath, { bare: true });
   const ours = (stat: VfsStat | null) => stat !== null && stat.fileId === effect.fileId;
   if (!ours(target)) {
     if (!ours(source) || source === null)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${effect.path}: the file is gone`);
     await moveTo(vfs, effect, source, target);
-  } else if (ours(source) && effect.path !== effect.targetPath) {
+  } else if (source !== null && ours(source) && effect.path !== effect.targetPath) {
     if (await sameEntry(vfs, effect.path, effect.targetPath))
       await vfs.rename(effect.path, effect.targetPath);
-    else await dropOldName(vfs, effect);
+    else await unlinkName(vfs, effect.path, source, effect.id);
   }
   crashPoint("rename.unlinked");
   await vfs.syncDirectory(parentOf(effect.targetPath));
   if (parentOf(effect.path) !== parentOf(effect.targetPath)) await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("rename.synced");
-  const now = await vfs.stat(effect.targetPath);
+  const now = ours(target) ? target : source;
   return { fileId: effect.fileId, size: now?.size ?? 0, directory: now?.directory ?? false };
 }
 
@@ -42,6 +45,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
     crashPoint("rename.renamed");
     return;
   }
+  if (await vfs.renameNew?.(effect.path, effect.targetPath)) return crashPoint("rename.renamed");
   try {
     if (parentOf(effect.path) !== parentOf(effect.targetPath)) await checkSameRealm(vfs, effect);
     if (!(await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, effect.targetPath))))
@@ -57,16 +61,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
   crashPoint("rename.linked");
   await vfs.syncDirectory(parentOf(effect.targetPath));
   crashPoint("rename.linked-synced");
-  await dropOldName(vfs, effect);
-}
-
-/**
- * Clients of NFS and FUSE keep a file that is open under a hidden name beside the one that was removed, until it is closed:
- * in a folder of its users it would show in listings and keep the folder from being removed. So the name goes from ours.
- */
-async function dropOldName(vfs: Vfs, effect: Effect): Promise<void> {
-  const grave = effectName(effect.id, ".d");
-  await vfs.unlink((await moveAside(vfs, effect.path, grave)) ?? effect.path);
+  await unlinkName(vfs, effect.path, source, effect.id);
 }
 
 /**
@@ -74,7 +69,7 @@ async function dropOldName(vfs: Vfs, effect: Effect): Promise<void> {
  * name of the file makes the way first. Throws NOT_SAME_DEVICE.
  */
 async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
-  const spare = effectName(effect.id, ".d");
+  const spare = graveOf(effect.id);
   const [from, to] = [birthplace(effect.path, spare), birthplace(effect.targetPath, spare)];
   try {
     await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, from));
@@ -89,8 +84,7 @@ async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
 }
 
 async function removeSpareNames(vfs: Vfs, effect: Effect): Promise<void> {
-  for (const path of [effect.path, effect.targetPath])
-    await removeBeside(vfs, path, effectName(effect.id, ".d"));
+  for (const path of [effect.path, effect.targetPath]) await removeBeside(vfs, path, graveOf(effect.id));
 }
 
 /**

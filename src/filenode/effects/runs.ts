@@ -50,7 +50,7 @@ interface Performed {
 
 const FINISHED_KEPT = 10_000;
 
-type Act = (vfs: Vfs, known: KnownWorkspaces) => Promise<EffectOutcome>;
+type Act = (vfs: Vfs, known: KnownWorkspaces, inPlace: boolean) => Promise<EffectOutcome>;
 
 /** What a call gives along with an effect. */
 export interface Performance {
@@ -79,8 +79,10 @@ export async function perform(
     });
   // An earlier attempt stopped at an unknown point.
   const resolves = core.effects.unfinished.has(id);
-  return once(core, record, session, { take, vfs: resolved }, (vfs, known) =>
-    resolves ? resolveEffect(vfs, record, known) : performEffect(vfs, record, data, how, known),
+  return once(core, record, session, { take, vfs: resolved }, (vfs, known, inPlace) =>
+    resolves
+      ? resolveEffect(vfs, record, known, inPlace)
+      : performEffect(vfs, record, data, how, known, inPlace),
   );
 }
 
@@ -94,7 +96,9 @@ export async function resolve(
   session: OwnedSession | null,
 ): Promise<void> {
   try {
-    await once(core, record, session, {}, (vfs, known) => resolveEffect(vfs, record, known));
+    await once(core, record, session, {}, (vfs, known, inPlace) =>
+      resolveEffect(vfs, record, known, inPlace),
+    );
   } catch (error) {
     const { log, clock } = core.options.runtime;
     const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
@@ -218,7 +222,8 @@ async function performNow(
     const change: Gate = (run) => gate.run(admit, run);
     // What was written may be synced however late it is.
     const sync: Gate = (run) => gate.run(() => {}, run);
-    const outcome = await act(guardedVfs(vfs, change, sync), core.effects.workspacesIn(record.share ?? ""));
+    const known = core.effects.workspacesIn(record.share ?? "");
+    const outcome = await act(guardedVfs(vfs, change, sync), known, await worksInPlace(core));
     return { incarnation, finish: finishOf(record, outcome), failure: null };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
@@ -305,11 +310,22 @@ function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
 // What is left behind is swept up later; it is no reason to fail a call that worked.
 async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promise<void> {
   try {
-    await cleanEffect(vfs, record.id ?? 0, record, core.effects.workspacesIn(record.share ?? ""));
+    await cleanEffect(
+      vfs,
+      record.id ?? 0,
+      record,
+      core.effects.workspacesIn(record.share ?? ""),
+      await worksInPlace(core),
+    );
   } catch (error) {
     const { log } = core.options.runtime;
     log.warn({ effect: record.id, error: String(error) }, "temporary names of an effect remain");
   }
+}
+
+/** If the level is raised between an effect and its cleaning, the next sweep removes the temporary name. */
+function worksInPlace(core: NodeCore): Promise<boolean> {
+  return core.hasLevel(5);
 }
 
 function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishEffect {

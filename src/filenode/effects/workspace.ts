@@ -125,7 +125,7 @@ export function workspaceAt(share: Vfs, top: string): Workspace {
   const at = (path: string) =>
     path === EFFECTS_FOLDER || path.startsWith(`${EFFECTS_FOLDER}/`) ? `${top}/${path}` : path;
   const vfs: Vfs = {
-    stat: (path) => share.stat(at(path)),
+    stat: (path, options) => share.stat(at(path), options),
     open: (path, options) => share.open(at(path), options),
     create: (path) => share.create(at(path)),
     link: (from, to) => share.link(at(from), at(to)),
@@ -187,7 +187,7 @@ async function removeForGood(vfs: Vfs, paths: readonly string[]): Promise<void> 
 }
 
 /** `inherited`: a former owner may have removed a probe, and died before its fsync. */
-async function removeStrays(share: Vfs, work: Work, inherited: boolean): Promise<void> {
+export async function removeStrays(share: Vfs, work: Work, inherited: boolean): Promise<void> {
   await removeForGood(share, [...work.names.map((name) => birthplace(work.path, name)), ...probesOf(work)]);
   if (inherited) for (const directory of ancestors(work.path)) await share.syncDirectory(directory);
 }

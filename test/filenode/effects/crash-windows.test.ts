@@ -12,7 +12,7 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { withRealms } from "../realms.js";
 import { inQuotas, inSubvolumes } from "./in-realms.js";
-import { build, checkOnce, type Operation, operations, takeOver } from "./operations.js";
+import { build, checkOnce, inPlace, type Operation, operations, takeOver } from "./operations.js";
 
 class Crash extends Error {}
 
@@ -22,6 +22,7 @@ async function crashAt(
   record: v1.IEffectRecord,
   data: Uint8Array | undefined,
   n: number,
+  atLevel5: boolean,
 ): Promise<CrashPoint | null> {
   let passed = 0;
   let died: CrashPoint | null = null;
@@ -32,7 +33,7 @@ async function crashAt(
     throw new Crash(name);
   });
   try {
-    await performEffect(vfs, record, data);
+    await performEffect(vfs, record, data, "first", undefined, atLevel5);
   } catch (error) {
     if (!(error instanceof Crash)) throw error;
   } finally {
@@ -56,11 +57,14 @@ async function eachPoint(
     try {
       await build(vfs, operation.before);
       const record = { ...(await operation.record(vfs)), id: 7 };
-      const died = await crashAt(vfs, record, data, n);
+      const died = await crashAt(vfs, record, data, n, operation.inPlace === "all");
       const where = `${operation.name}, died at ${died ?? "its end"}`;
       const successor = next(vfs);
       // One that ended is on record as done: nobody resolves it, and it must be there after the power failed.
-      const error = died === null ? await clean(successor, record) : await takeOver(successor, record);
+      const error =
+        died === null
+          ? await clean(successor, record)
+          : await takeOver(successor, record, operation.inPlace !== undefined);
       await checkOnce(successor, operation, error, where);
       if (died === null) return n - 1;
     } finally {
@@ -70,7 +74,7 @@ async function eachPoint(
 }
 
 describe("an effect that stops anywhere is done exactly once or taken back", () => {
-  for (const operation of [...operations, ...inQuotas, ...inSubvolumes]) {
+  for (const operation of [...operations, ...inPlace, ...inQuotas, ...inSubvolumes]) {
     const seeds = operations.includes(operation) ? 20 : 3;
     it(`${operation.name}: on a real directory, after each step`, async () => {
       const points = await eachPoint(operation, async () => {

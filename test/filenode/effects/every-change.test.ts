@@ -1,6 +1,6 @@
 import { dieAfterEveryChange } from "./every-change.js";
-import { operations } from "./operations.js";
+import { inPlace, operations } from "./operations.js";
 
 describe("an effect whose owner dies after any change on the storage, and whose heir does", () => {
-  dieAfterEveryChange(operations);
+  dieAfterEveryChange([...operations, ...inPlace]);
 });

@@ -49,7 +49,12 @@ interface Fate {
 }
 
 /** Runs the effect, records its outcome and cleans up, as a node does; dies wherever its door says. */
-async function work(vfs: MemoryVfs, record: v1.IEffectRecord, run: () => Promise<unknown>): Promise<Fate> {
+async function work(
+  vfs: MemoryVfs,
+  record: v1.IEffectRecord,
+  inPlace: boolean,
+  run: () => Promise<unknown>,
+): Promise<Fate> {
   let outcome: ErrorCode | null | undefined;
   try {
     outcome = await run().then(
@@ -59,7 +64,7 @@ async function work(vfs: MemoryVfs, record: v1.IEffectRecord, run: () => Promise
         throw error;
       },
     );
-    await cleanEffect(vfs, record.id ?? 0, record);
+    await cleanEffect(vfs, record.id ?? 0, record, undefined, inPlace);
     return { died: null, outcome };
   } catch (error) {
     if (!(error instanceof Dead)) throw error;
@@ -83,18 +88,23 @@ async function threeNodes(
   const data = operation.data === undefined ? undefined : new TextEncoder().encode(operation.data);
 
   const one = door(first, "n1");
-  let fate = await work(one, record, () => performEffect(one, record, data));
+  const [byFirst, byHeirs] = [operation.inPlace === "all", operation.inPlace !== undefined];
+  const inherit = (vfs: MemoryVfs) =>
+    work(vfs, record, byHeirs, () => resolveEffect(vfs, record, undefined, byHeirs));
+  let fate = await work(one, record, byFirst, () =>
+    performEffect(one, record, data, "first", undefined, byFirst),
+  );
   const firstDied = fate.died;
   if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
   let secondDied: string | null = null;
   if (fate.outcome === undefined) {
     const two = door(second, "n2");
-    fate = await work(two, record, () => resolveEffect(two, record));
+    fate = await inherit(two);
     secondDied = fate.died;
     if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
   }
   const three = door(Number.POSITIVE_INFINITY, "n3");
-  if (fate.outcome === undefined) fate = await work(three, record, () => resolveEffect(three, record));
+  if (fate.outcome === undefined) fate = await inherit(three);
   if (cuts.atEnd) share.powerCut(random);
   await cleanLeavings(three, async () => new Set());
   const where = `${operation.name}; first died at: ${firstDied ?? "its end"}; second: ${secondDied ?? "its end"}`;

@@ -23,6 +23,8 @@ export interface Operation {
   readonly data?: string;
   /** Resolving may take it back instead: then the tree is `before` and the error is this one. */
   readonly takenBack?: ErrorCode;
+  /** Who works without temporary names, as at cluster level 5: "heirs" if the level is raised when the first owner has died. */
+  readonly inPlace?: "all" | "heirs";
 }
 
 const K = v1.EffectKind;
@@ -210,6 +212,14 @@ export const operations: readonly Operation[] = [
   },
 ];
 
+/** Create and mkdir once more, as from cluster level 5 on. */
+export const inPlace: readonly Operation[] = operations
+  .filter(({ name }) => /^(create|mkdir$)/.test(name))
+  .flatMap((operation) => [
+    { ...operation, name: `${operation.name}, in place`, inPlace: "all" as const },
+    { ...operation, name: `${operation.name}, finished in place`, inPlace: "heirs" as const },
+  ]);
+
 const STAGED = new Uint8Array(16).fill(5);
 
 /** New content for a name: of a new file, in the place of a file, into one that others have open or that has another name. */
@@ -300,15 +310,19 @@ export async function readTree(vfs: Vfs, path = "", into: Tree = {}): Promise<Tr
 }
 
 /** What the next owner does; answers the error with which the effect was taken back, if it was. */
-export async function takeOver(vfs: Vfs, record: v1.IEffectRecord): Promise<ErrorCode | null> {
+export async function takeOver(
+  vfs: Vfs,
+  record: v1.IEffectRecord,
+  atLevel5 = false,
+): Promise<ErrorCode | null> {
   let error: ErrorCode | null = null;
   try {
-    await resolveEffect(vfs, record);
+    await resolveEffect(vfs, record, undefined, atLevel5);
   } catch (thrown) {
     assert.ok(thrown instanceof HoldfastError, String(thrown));
     error = thrown.code;
   }
-  await cleanEffect(vfs, record.id ?? 0, record);
+  await cleanEffect(vfs, record.id ?? 0, record, undefined, atLevel5);
   return error;
 }
 

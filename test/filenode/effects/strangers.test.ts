@@ -179,7 +179,7 @@ describe("an effect that meets something else than its intent named", () => {
 
   const between: readonly (readonly [v1.IEffectRecord, at: MemoryOperation, path: string, code: string])[] = [
     [{ kind: K.EFFECT_CREATE, path: "f" }, "link", "f", "OBJECT_NAME_COLLISION"],
-    [{ kind: K.EFFECT_DELETE, path: "f" }, "rename", ".holdfast/e7.d", "done"],
+    [{ kind: K.EFFECT_DELETE, path: "f" }, "rename", ".holdfast-e7.d", "done"],
     [{ kind: K.EFFECT_RENAME, path: "g", targetPath: "f" }, "link", "f", "OBJECT_NAME_COLLISION"],
     [{ kind: K.EFFECT_LINK, path: "g", targetPath: "f" }, "link", "f", "OBJECT_NAME_COLLISION"],
     [{ kind: K.EFFECT_OVERWRITE, path: "f", sizeBefore: 3 }, "open", "f", "FILE_NOT_AVAILABLE"],
@@ -207,7 +207,7 @@ describe("an effect that meets something else than its intent named", () => {
     const other = new MemoryVfs(share, "n2");
     await build(other, { f: "old" });
     const { fileId = "" } = (await other.stat("f")) ?? {};
-    const replaced = meddled(share, "rename", ".holdfast/e7.d", async () => {
+    const replaced = meddled(share, "rename", ".holdfast-e7.d", async () => {
       await other.unlink("f");
       await build(other, { f: "new" });
     });

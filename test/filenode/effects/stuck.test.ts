@@ -19,7 +19,7 @@ describe("an operation on a mount that fails", () => {
       let fails = true;
       const { node, vfs } = await world.start("n1", {
         faults(operation, path, phase) {
-          if (fails && operation === "rename" && path === "d" && phase === "before")
+          if (fails && operation === "makeDirectory" && path === "d" && phase === "before")
             throw new HoldfastError(code, "the mount has failed", extras);
         },
       });

@@ -1,0 +1,92 @@
+/**
+ * Create and mkdir from cluster level 5 on: at the final name, with no temporary one. The intent was accepted for a name that
+ * was absent, and blocks that name until its outcome is committed. So a new owner takes what it finds there for the work of
+ * the old one. It never truncates or replaces it: the client may have had its response, and have written.
+ */
+import { closing } from "../../runtime/closing.js";
+import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
+import { collision, expectIdentity } from "../../vfs/names.js";
+import { parentOf } from "../../vfs/paths.js";
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { crashPoint } from "../crash-points.js";
+import { attributesOf, folderAttributesOf } from "./attributes.js";
+import { syncFile } from "./create.js";
+import {
+  type Effect,
+  type EffectOutcome,
+  type EffectRun,
+  fateOf,
+  orNobodyKnows,
+  outcomeOpen,
+} from "./outcome.js";
+
+/** A directory with staged files, and anything with a security descriptor, is built under a temporary name so that it appears whole. */
+export function canBeInPlace({ kind, description, descriptor }: v1.IEffectRecord): boolean {
+  if (descriptor?.length) return false;
+  return (
+    kind === v1.EffectKind.EFFECT_CREATE || (kind === v1.EffectKind.EFFECT_MKDIR && !description?.length)
+  );
+}
+
+/** Throws a final error only if nothing of its own is left. */
+export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
+  const directory = effect.directory || effect.kind === v1.EffectKind.EFFECT_MKDIR;
+  const attributes = attributesOfNew(effect, directory);
+  const isDurable = directory || how !== "unsynced";
+  const found = how === "resolve" ? await vfs.stat(effect.path) : null;
+  if (found !== null && found.directory !== directory) throw collision(effect.path);
+
+  const finish = async (stat: VfsStat, fsync?: () => Promise<void>): Promise<EffectOutcome> => {
+    crashPoint(directory ? "mkdir.renamed" : "create.linked");
+    // Setting attributes includes an fsync.
+    if (attributes !== null) await setOrUndo(vfs, effect, attributes, stat, found !== null);
+    if (isDurable)
+      await orNobodyKnows(effect, () =>
+        Promise.all([attributes === null ? fsync?.() : undefined, vfs.syncDirectory(parentOf(effect.path))]),
+      );
+    crashPoint(directory ? "mkdir.synced" : "create.synced");
+    return { fileId: stat.fileId, size: 0, directory, createAction: v1.CreateAction.CREATED };
+  };
+
+  if (found !== null) return directory ? finish(found) : finish(found, () => syncFile(vfs, effect.path));
+  if (directory) {
+    await vfs.makeDirectory(effect.path);
+    return finish(await orNobodyKnows(effect, () => expectIdentity(vfs, effect.path)));
+  }
+  return closing(await vfs.create(effect.path), async (file) =>
+    finish(await orNobodyKnows(effect, () => file.stat()), () => file.sync()),
+  );
+}
+
+/** Null: it needs nothing beyond what the storage gives it. */
+function attributesOfNew(effect: Effect, directory: boolean): VfsAttributes | null {
+  if ((effect.attributes & KEPT_ATTRIBUTES) === 0) return null;
+  return (directory ? folderAttributesOf : attributesOf)(effect.attributes);
+}
+
+async function setOrUndo(
+  vfs: Vfs,
+  effect: Effect,
+  attributes: VfsAttributes,
+  stat: VfsStat,
+  inherited: boolean,
+): Promise<void> {
+  try {
+    await vfs.setAttributes(effect.path, attributes);
+  } catch (error) {
+    if (fateOf(error) !== "recorded") throw error;
+    // A node may change what a node has created, so this belongs to another program.
+    if (inherited && HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED) throw collision(effect.path);
+    // Its client may have been told that it exists.
+    if (inherited && effect.early) throw outcomeOpen(effect.path, error);
+    await orNobodyKnows(effect, async () => {
+      if (stat.directory) await vfs.removeDirectory(effect.path);
+      else if (stat.size === 0) await vfs.unlink(effect.path);
+      else throw error;
+      await vfs.syncDirectory(parentOf(effect.path));
+    });
+    throw error;
+  }
+}

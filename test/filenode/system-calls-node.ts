@@ -1,0 +1,85 @@
+/** Run under strace: a file node on the directory in argv[2]. It announces each operation by a system call that names it. */
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { boundedVfs } from "../../src/vfs/bounded-vfs.js";
+import { PosixVfs } from "../../src/vfs/posix-vfs.js";
+import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
+import { MountWatch } from "../../src/vfs/shares/mount-watch.js";
+import { ThreadBudget } from "../../src/vfs/thread-budget.js";
+import { access } from "../../src/wire/access.js";
+import { v1 } from "../../src/wire/index.js";
+import { quiet, TestClient, World } from "./world.js";
+
+const root = process.argv[2] ?? "";
+const share = "demo";
+const CONCURRENT = 16;
+
+const world = new World();
+world.init();
+const replaceable = new ReplaceableVfs(share, () => false);
+replaceable.stand(await PosixVfs.open(root));
+const bounds = { share, budget: new ThreadBudget(3), group: () => "", lease: null };
+const node = await world.start("n1", {
+  vfs: boundedVfs(new MountWatch("n1", share, replaceable).vfs, bounds),
+});
+const client = await TestClient.make(1).open(node);
+await node.node.core.swept;
+
+const call = (request: v1.IFileRequest, slot = 0) =>
+  client.must(request, { request: client.requestId(slot) });
+const close = ({ handle }: v1.IOpenReply) => call({ close: { handle: handle ?? null } });
+
+async function traced(name: string, operation: () => Promise<unknown>): Promise<void> {
+  existsSync(join(root, "..", `begin ${name}`));
+  await operation();
+  // What follows the response counts too.
+  world.time.advance(100);
+  await quiet();
+  await Promise.all([...node.node.core.effects.running.values()].map(({ end }) => end));
+  // The pool takes calls in order, so every close has begun when this returns.
+  await replaceable.space();
+  existsSync(join(root, "..", "end"));
+}
+
+for (const [depth, directory] of [
+  [1, "a"],
+  [6, "a/b/c/d/e/f"],
+] as const) {
+  mkdirSync(join(root, directory), { recursive: true });
+  writeFileSync(join(root, directory, "old"), "content");
+  const at = (name: string) => `${directory}/${name}`;
+  await traced(`create ${depth}`, async () =>
+    close(await client.openFile(at("new"), { disposition: v1.Disposition.CREATE })),
+  );
+  await traced(`read ${depth}`, async () => {
+    const open = await client.openFile(at("old"), {
+      disposition: v1.Disposition.OPEN,
+      desiredAccess: access.readData,
+    });
+    await client.read(open, 0, 7);
+    await close(open);
+  });
+  await traced(`rename ${depth}`, () =>
+    call({ rename: { share, path: at("new"), targetPath: at("renamed") } }),
+  );
+  await traced(`delete ${depth}`, () => call({ remove: { share, path: at("renamed") } }));
+  await traced(`mkdir ${depth}`, () => call({ makeDirectory: { share, path: at("made") } }));
+}
+
+await traced("concurrent", () =>
+  Promise.all(
+    Array.from({ length: CONCURRENT }, (_, i) =>
+      call({ makeDirectory: { share, path: `a/at-once-${i}` } }, i),
+    ),
+  ),
+);
+
+const deep = (depth: number) => Array.from({ length: depth }, () => `deep${depth}`).join("/");
+for (const depth of [20, 40]) mkdirSync(join(root, deep(depth)), { recursive: true });
+for (const depth of [20, 40]) {
+  const path = deep(depth);
+  await traced(`case ${depth}`, () =>
+    client.must({ stat: { share, path: path.toUpperCase(), ignoreCase: true } }),
+  );
+}
+process.exit(0);
