@@ -1,4 +1,4 @@
-# A trial on one machine: three nodes with TLS, SMB and companions. One volume stands for the shared storage, and all
+# A trial on one machine: three nodes with TLS, SMB and watchdogs. One volume stands for the shared storage, and all
 # containers see all keys. From this directory:
 #   docker compose up --build --detach
 #   docker compose run --rm holdfast status

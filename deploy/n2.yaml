@@ -1,11 +1,11 @@
 # Host n2 of three. The three files differ in `name` alone; copy one to each host as /etc/holdfast/node.yaml.
-# Every field, its bounds and its default: docs/configuration.md. Is this file right: holdfast node --config FILE --check
+# Every field, its limits and its default: docs/configuration.md. To validate it: holdfast node --config FILE --check
 name: n2
 
 cluster:
-  # Written into every data directory: a directory of another cluster is refused.
+  # Written into every data directory: a directory of another cluster is rejected.
   id: holdfast-demo
-  # The coordinators with which the cluster begins. A raftId is never given to another host.
+  # The initial members, which bootstrap the cluster. A raftId is never reused.
   members:
     - { name: n1, raftId: 1, grpc: "10.77.0.1:7401", http: "10.77.0.1:7501" }
     - { name: n2, raftId: 2, grpc: "10.77.0.2:7401", http: "10.77.0.2:7501" }
@@ -17,7 +17,7 @@ roles: [coordinator, file-node]
 # This host's own disk. Never on the shared file system.
 data: /var/lib/holdfast
 
-# The same directory on every host, on storage that all of them mount. Which is fit, and with which mount options:
+# The same directory on every host, on storage that all of them mount. Supported storage and mount options:
 # docs/storage.md.
 shares:
   - { name: demo, path: /srv/holdfast/demo }

@@ -11,7 +11,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
           next: "holdfast status; on its host: systemctl status holdfast"
       - alert: HoldfastNoLeader
         expr: max by (job) (holdfast_leader_known) == 0
@@ -19,13 +19,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No node knows a leader: nothing can be changed, clients wait"
-          next: "start the nodes that are down; if a majority is lost for ever: docs/recovery.md, The majority is lost"
+          next: "start the nodes that are down; if the quorum is permanently lost: docs/recovery.md, The majority is lost"
       - alert: HoldfastServesNoFiles
         expr: holdfast_lease_left_seconds <= 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} runs and serves no files"
+          summary: "{{ $labels.instance }} is up but serves no files"
           next: "holdfast status says why"
       - alert: HoldfastProblem
         expr: holdfast_problems > 0
@@ -38,8 +38,8 @@ groups:
         expr: holdfast_disk_full == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no room on its data disk"
-          next: "free space there; if it leads: holdfast leader move"
+          summary: "{{ $labels.instance }} has a full data disk"
+          next: "free space there; if it is the leader: holdfast leader move"
       - alert: HoldfastDiskFillsUp
         expr: holdfast_disk_free_bytes < 1e9
         for: 5m
@@ -52,31 +52,31 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its data disk, and clients with it"
-          next: "holdfast leader move, if it leads; look at the disk"
+          summary: "{{ $labels.instance }} waits {{ $value | humanizeDuration }} for fsync on its data disk, which delays clients"
+          next: "holdfast leader move, if it is the leader; check the disk"
       - alert: HoldfastCertificateEnds
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          next: "put a new one in its place: it is read by itself"
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          next: "replace the file; the node reloads it"
       - alert: HoldfastLinkDown
         expr: holdfast_peer_connected == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not reach {{ $labels.peer }}"
-          next: "look at {{ $labels.peer }}, and the network between them"
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}"
+          next: "check {{ $labels.peer }}, and the network between them"
       - alert: HoldfastUnrest
         expr: sum by (job) (increase(holdfast_elections_started_total[30m])) > 10
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} elections in half an hour"
-          next: "holdfast explain leader; look at disks and network"
+          next: "holdfast explain leader; check disks and network"
       - alert: HoldfastTakeoversPaused
         expr: min by (job) (holdfast_takeovers_paused) == 1
         for: 2h
         labels: { severity: warning }
         annotations:
-          summary: "Takeovers have been paused for two hours"
+          summary: "Failovers have been paused for two hours"
           next: "holdfast resume"

@@ -3,7 +3,7 @@ import type { v1 } from "../wire/index.js";
 /** Receives events as they come. */
 type Listener = (events: readonly v1.IEvent[]) => void;
 
-/** The latest of a sequence, by number; older ones fall out. */
+/** A bounded buffer of the latest events, by revision. */
 class Latest {
   private items: { readonly number: number; readonly event: v1.IEvent }[] = [];
   private first = 0;
@@ -20,7 +20,7 @@ class Latest {
     this.first = 0;
   }
 
-  /** Number of the oldest that is kept; infinite for none. */
+  /** The oldest revision that is kept; infinite if empty. */
   get oldest(): number {
     return this.items[this.first]?.number ?? Infinity;
   }
@@ -42,9 +42,8 @@ class Latest {
 }
 
 /**
- * The latest events of this node's replica, and of what the node saw by itself, in order, for `holdfast events` and
- * `explain`. Bounded. What operators look for is kept longer than the rest: a busy minute of opens and closes must not
- * push out why a node went down an hour ago.
+ * The latest events of this node's replica and its local events, in order, for `holdfast events` and `explain`. Notable
+ * events are kept longer: a busy minute of opens and closes must not evict the reason why a node went down an hour ago.
  */
 export class EventRing {
   private readonly recent: Latest;
@@ -55,7 +54,7 @@ export class EventRing {
   private dropped = false;
   private tokenGiven = 0;
 
-  /** `max`: of all kinds; `notable`: of its kinds, besides. */
+  /** `max` limits events of all kinds; `notable` is the additional buffer for notable ones. */
   constructor(
     private readonly max: number,
     notable: { readonly kinds: readonly string[]; readonly max: number } = { kinds: [], max: 0 },
@@ -75,14 +74,14 @@ export class EventRing {
     for (const listener of this.listeners) listener(events);
   }
 
-  /** A snapshot was installed: what lies before it was never seen here, and what was seen may be out of order with it. */
+  /** After a snapshot is installed: earlier events were never seen here, and the kept ones may be out of order with it. */
   clear(): void {
     this.recent.clear();
     this.notable.clear();
     this.dropped = true;
   }
 
-  /** Events from a revision on, and whether older ones that were asked for are gone. */
+  /** Events from a revision on, and whether requested older ones were evicted. */
   from(revision: number): { readonly events: readonly v1.IEvent[]; readonly compacted: boolean } {
     const recent = this.recent.before(Infinity);
     const kept = [...this.notable.before(this.recent.oldest), ...recent];
@@ -93,13 +92,13 @@ export class EventRing {
     };
   }
 
-  /** Where a reader that has seen everything up to `applied` goes on. What this node notes later comes after it. */
+  /** Where a reader that has seen everything up to `applied` resumes. Later local events come after it. */
   token(applied: number): number {
     this.tokenGiven = Math.max(this.tokenGiven, applied + 1);
     return applied + 1;
   }
 
-  /** The revision under which something that is in no log is noted now: no reader's token may have passed it. */
+  /** The revision for a local event that happens now. No reader's token may have passed it. */
   noteRevision(applied: number): number {
     return Math.max(applied, this.tokenGiven);
   }

@@ -6,9 +6,10 @@ import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import type { EventRing } from "./event-ring.js";
 import { pastFailovers } from "./past-events.js";
+import { reword } from "../wire/reword.js";
 import { typedPaths } from "../wire/typed-paths.js";
 
-/** What events are told from. */
+/** The sources of events. */
 export interface EventParts {
   readonly nodeName: string;
   readonly replica: Replica;
@@ -16,16 +17,16 @@ export interface EventParts {
   readonly events: EventRing;
 }
 
-/** Events in one message: small enough for the message limit whatever they carry. */
+/** Events per message: small enough for the message limit whatever they carry. */
 const CHUNK = 200;
 
-/** Bytes that may wait for a slow reader before it is cut off; it resumes by its token. */
+/** Bytes buffered for a slow reader before it is disconnected; it resumes by its token. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 
-/** How long a node is waited for that may have missed the latest; without a quorum it tells what it has. */
+/** Timeout of the read barrier; without a quorum the node sends what it has. */
 const BARRIER_MS = 300;
 
-/** Serves `holdfast events`: what records and kept events tell, and with `follow` what comes. */
+/** Serves `holdfast events`: past events, and with `follow` new ones. */
 export async function streamEvents(
   parts: EventParts,
   call: ServerWritableStream<v1.IListEventsRequest, v1.IEventsChunk>,
@@ -50,7 +51,7 @@ export async function streamEvents(
   const head = { node: parts.nodeName, clusterTimeMs: Math.round(parts.replica.clusterTimeMs()) };
   let end = parts.events.token(parts.replica.appliedIndex);
   if (chosen.length > limit) {
-    // Without a start the latest are wanted; with one, the first, and the token leads on.
+    // Without a start revision, the latest events; with one, the earliest, and a token for the rest.
     if (from === 0) {
       chosen = chosen.slice(-limit);
       compacted = true;
@@ -94,7 +95,7 @@ function wholeRevisions(events: readonly v1.IEvent[], limit: number): v1.IEvent[
   return events.slice(0, end);
 }
 
-/** The event without the record that it carries for machines: that may hold secrets and megabytes of blobs. */
+/** The event as users see it, without its record, which may hold secrets and megabytes of blobs. */
 function trimmed(event: v1.IEvent, shares: readonly string[]): v1.IEvent {
   const { revision, ordinal, clusterTimeMs, node, kind, text, sessionId, handleId, clientGuid, seenBy } =
     event;
@@ -102,10 +103,10 @@ function trimmed(event: v1.IEvent, shares: readonly string[]): v1.IEvent {
     revision: revision ?? 0,
     ordinal: ordinal ?? 0,
     clusterTimeMs: clusterTimeMs ?? 0,
-    // What is about a node names it; what is addressed to one says so by itself.
+    // An event about a node has the name in its record.
     node: node || (event.nodeRecord?.name ?? ""),
     kind: kind ?? "",
-    text: typedPaths(text ?? "", shares),
+    text: typedPaths(reword(text ?? ""), shares),
     sessionId: sessionId ?? 0,
     handleId: handleId ?? new Uint8Array(0),
     clientGuid: clientGuid ?? new Uint8Array(0),

@@ -7,10 +7,10 @@ import { limits } from "../wire/limits.js";
 import { requireShare, unknownNode } from "../coordinator/index.js";
 import type { HandleRecord, SessionRecord, StateView } from "../state/index.js";
 
-/** Sessions and handles looked at before others get a turn: a listing may not hold up the event loop. */
+/** Sessions and handles scanned between yields: a listing must not block the event loop. */
 export const SLICE = 1_000;
 
-/** Lets others run. */
+/** Yields to the event loop. */
 export type Pause = () => Promise<void>;
 
 const CLOSED = v1.HandleState.HANDLE_CLOSED;
@@ -40,7 +40,7 @@ function sessionsAfter(state: StateView, request: v1.IListRecordsRequest, from: 
   const one = Number(request.filterSession ?? 0);
   if (one !== 0) return [theSession(state, one)];
   const node = request.filterNode ?? "";
-  // Misspelt, it would look like a node that owns nothing.
+  // A misspelled name would look like a node that owns nothing.
   if (node !== "" && state.node(node) === undefined && state.sessionCountOf(node) === 0)
     throw unknownNode(state, node);
   const all = node === "" ? state.sessions() : state.sessionsOf(node);
@@ -121,16 +121,13 @@ export async function listLocks(
   };
 }
 
-/** Those that the handles belong to, each once. */
+/** The sessions of these handles, each once. */
 function sessionsOf(state: StateView, handles: readonly HandleRecord[]): SessionRecord[] {
   const ids = new Set(handles.map((handle) => handle.sessionId));
   return [...ids].flatMap((id) => state.session(id) ?? []);
 }
 
-/**
- * A session's handles come in no order, so that a page takes a look at the id of each. Records are made of those alone that
- * may have a place on it.
- */
+/** A session's handles are unordered, so each id is examined. Records are built only for those that may be on the page. */
 async function handlePage(
   state: StateView,
   request: v1.IListRecordsRequest,
@@ -140,16 +137,16 @@ async function handlePage(
   const size = pageSize(request);
   const token = tokenOf(request);
   const items: HandleRecord[] = [];
-  let looked = 0;
+  let scanned = 0;
   for (const { id } of sessionsAfter(state, request, token.session)) {
-    if (++looked % SLICE === 0) await pause();
+    if (++scanned % SLICE === 0) await pause();
     const after = id === token.session ? Buffer.from(token.handle, "hex").toString("latin1") : "";
     const room = size - items.length;
     let first: Named[] = [];
-    /** What lies behind it has no place on this page. */
+    /** Ids after this one cannot be on the page. */
     let last: string | null = null;
     for (const handleId of state.handleIdsOfSession(id)) {
-      if (++looked % SLICE === 0) await pause();
+      if (++scanned % SLICE === 0) await pause();
       if (handleId <= after || (last !== null && handleId > last)) continue;
       const handle = state.handle(Buffer.from(handleId, "latin1"));
       if (handle === undefined || !wanted(handle) || !matches(handle, request)) continue;

@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { memberOf, movedMember } from "./member-request.js";
 
-/** The consensus group as this node sees it; progress is known to the leader alone. */
+/** The Raft group as this node sees it; only the leader knows each member's progress. */
 export function listMembers(replica: Replica): v1.IListMembersReply {
   const { raft } = replica.status();
   const voters = new Set([...raft.config.voters, ...raft.config.votersOutgoing]);
@@ -31,7 +31,7 @@ export interface AdminTime {
   sleep(ms: number): Promise<void>;
 }
 
-/** Hands leadership over and waits until this node sees the new leader. */
+/** Transfers leadership and waits until this node sees the new leader. */
 export async function moveLeader(
   replica: Replica,
   request: v1.IMoveLeaderRequest,
@@ -50,9 +50,9 @@ export async function moveLeader(
       next: "holdfast status",
     });
   }
-  // A leader refuses it too; but one that was passed on to the leader ends without a word.
+  // The leader rejects it too, but a forwarded transfer request gets no response.
   const votes = () => replica.status().raft.config.voters.includes(target);
-  // Its promotion may not have come as far as this node.
+  // This node may not have applied its promotion yet.
   if (!votes()) await replica.readBarrier(began + timeoutMs);
   if (!votes()) {
     throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${nameOf(target)} is a learner and cannot lead`, {
@@ -79,7 +79,7 @@ export async function moveLeader(
   );
 }
 
-/** Why it was not done. Silence in the end is no refusal: the order may be on its way. */
+/** Why the transfer failed. A timeout is not a rejection: the request may still be in flight. */
 function notMoved(refused: v1.IErrorDetail, from: string, to: string): HoldfastError {
   const error = HoldfastError.fromDetail(refused);
   if (error.code !== ErrorCode.DEADLINE_EXCEEDED) return error;
@@ -90,7 +90,7 @@ function notMoved(refused: v1.IErrorDetail, from: string, to: string): HoldfastE
   );
 }
 
-/** A member's name, or its number where the state does not know it yet; empty for zero. */
+/** A member's name, or its id if the state does not know it yet; empty for zero. */
 export function memberName(replica: Replica, raftId: number): string {
   if (raftId === 0) return "";
   for (const member of replica.state.members()) if (member.raftId === raftId) return member.name;
@@ -108,7 +108,7 @@ function memberByName(replica: Replica, name: string): number {
   );
 }
 
-/** The voter that has most of the log; ties go to the lowest id. */
+/** The most up-to-date voter; ties go to the lowest id. */
 function bestFollower(replica: Replica): number {
   const { raft } = replica.status();
   const leader = replica.leader().leaderId;
@@ -130,7 +130,7 @@ const ACTIONS: readonly string[] = [
   "demote",
 ] satisfies MemberChange["action"][];
 
-/** Changes nothing in who votes: what is known of a member, no more. */
+/** Changes a member's addresses, not the Raft configuration. */
 const UPDATE = "update";
 
 async function moveMember(replica: Replica, asked: v1.IMemberRecord): Promise<v1.IListMembersReply> {
@@ -140,7 +140,7 @@ async function moveMember(replica: Replica, asked: v1.IMemberRecord): Promise<v1
   return listMembers(replica);
 }
 
-/** One change of the consensus group. */
+/** One membership change. */
 export async function changeMembers(
   replica: Replica,
   request: v1.IChangeMembersRequest,
@@ -167,21 +167,21 @@ export async function changeMembers(
   return listMembers(replica);
 }
 
-/** How long a change that is refused is asked for again, and how often. */
-const LOOK_AGAIN_MS = 500;
-const LOOK_EVERY_MS = 25;
+/** For how long, and how often, a rejected change is retried. */
+const RETRY_FOR_MS = 500;
+const RETRY_EVERY_MS = 25;
 
 /**
- * The same for an operator. Right after its election a leader has not heard from all members yet: it takes living ones
- * for dead, and refuses what the next heartbeats allow.
+ * `changeMembers` with retries. A new leader has not heard from all members yet, so it rejects changes that the next
+ * heartbeats allow.
  */
-export async function changeMembersPatiently(
+export async function changeMembersWithRetries(
   replica: Replica,
   request: v1.IChangeMembersRequest,
   world: AdminTime,
   used: readonly number[] = [],
 ): Promise<v1.IListMembersReply> {
-  const until = world.nowMs() + LOOK_AGAIN_MS;
+  const until = world.nowMs() + RETRY_FOR_MS;
   for (;;) {
     try {
       return await changeMembers(replica, request, used);
@@ -189,6 +189,6 @@ export async function changeMembersPatiently(
       const error = HoldfastError.from(thrown);
       if (error.code !== ErrorCode.PRECONDITION_FAILED || world.nowMs() >= until) throw error;
     }
-    await world.sleep(LOOK_EVERY_MS);
+    await world.sleep(RETRY_EVERY_MS);
   }
 }

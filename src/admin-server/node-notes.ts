@@ -3,58 +3,58 @@ import type { Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
 import type { EventRing } from "./event-ring.js";
 
-/** What the notes of a node stand on. */
+/** The dependencies of `NodeNotes`. */
 export interface NodeNotesEnv {
   readonly node: string;
   readonly replica: Pick<Replica, "appliedIndex" | "clusterTimeMs" | "leader" | "status" | "onRoleChange">;
   readonly scheduler: Scheduler;
   readonly ring: EventRing;
-  /** A member's name; its number where it is not known yet. */
+  /** A member's name, or its id if that is not known yet. */
   nameOf(raftId: number): string;
   /** Of the file node; undefined without that role. */
   leaseLeftMs(): number | undefined;
-  /** Why no lease is asked for; empty when nothing is wrong. */
+  /** Why no lease is requested; empty when nothing is wrong. */
   withheld(): string;
   diskFull(): boolean;
-  /** What else is wrong here, in words. */
+  /** The node's other problems. */
   problems(): readonly string[];
 }
 
-/** Between two looks at what tells no change by itself. A lease that is lost and held again in between was never missed. */
-const LOOK_MS = 500;
-/** What is over sooner was none, as at each start until shares and peers have answered. */
-const LASTING_LOOKS = 2;
+/** The interval for state that has no change notification. A lease that is lost and regained within it is not reported. */
+const POLL_MS = 500;
+/** A shorter problem is not reported: every start has some until shares and peers respond. */
+const LASTING_POLLS = 2;
 
 interface Problem {
   readonly text: string;
-  /** At which it was there. */
-  readonly looks: number;
+  /** Consecutive polls that found it. */
+  readonly polls: number;
 }
 
 /**
- * Notes what this node sees by itself and no log tells: who leads, its lease, its disk, and what else is wrong with it. In
- * the order of revisions beside what the log tells, as events that carry the node's name.
+ * Records this node's local events, which are in no log: changes of the leader, its lease, its disk and its other problems.
+ * They carry the node's name and are ordered by revision among the replicated events.
  */
 export class NodeNotes {
   private leader = 0;
   private term = 0;
   private leaseHeld = false;
   private full = false;
-  /** By the text without its figures, which change all the time. */
+  /** Keyed by the text without its numbers, which keep changing. */
   private readonly problems = new Map<string, Problem>();
   private readonly endings: readonly (() => void)[];
 
   constructor(private readonly env: NodeNotesEnv) {
-    // The first look is not at once: the start itself holds the event loop, and is no problem.
-    const endLooks = every(env.scheduler, LOOK_MS, () => this.look());
-    this.endings = [env.replica.onRoleChange(() => this.lookAtLeader()), endLooks];
+    // The first poll is delayed: the start itself blocks the event loop, which is not a problem.
+    const stopPolling = every(env.scheduler, POLL_MS, () => this.poll());
+    this.endings = [env.replica.onRoleChange(() => this.pollLeader()), stopPolling];
   }
 
   stop(): void {
     for (const end of this.endings) end();
   }
 
-  /** Puts down that something happened here now. */
+  /** Records a local event. */
   note(kind: string, text: string): void {
     const { node, replica, ring } = this.env;
     ring.push([
@@ -70,7 +70,7 @@ export class NodeNotes {
     ]);
   }
 
-  private lookAtLeader(): void {
+  private pollLeader(): void {
     const { replica } = this.env;
     const { leaderId, term, isLeader } = replica.leader();
     if (leaderId === this.leader && (leaderId === 0 || term === this.term)) return;
@@ -82,8 +82,8 @@ export class NodeNotes {
     this.term = term;
   }
 
-  private look(): void {
-    this.lookAtLease();
+  private poll(): void {
+    this.pollLease();
     const full = this.env.diskFull();
     if (full !== this.full)
       this.note(
@@ -93,10 +93,10 @@ export class NodeNotes {
           : "the data directory's disk has free space again",
       );
     this.full = full;
-    this.lookAtProblems();
+    this.pollProblems();
   }
 
-  private lookAtLease(): void {
+  private pollLease(): void {
     const left = this.env.leaseLeftMs();
     if (left === undefined || left > 0 === this.leaseHeld) return;
     this.leaseHeld = left > 0;
@@ -109,17 +109,17 @@ export class NodeNotes {
       );
   }
 
-  private lookAtProblems(): void {
+  private pollProblems(): void {
     const present = new Map(this.env.problems().map((text) => [text.replaceAll(/\d+/g, "#"), text]));
     for (const [key, text] of present) {
-      const problem = { text, looks: (this.problems.get(key)?.looks ?? 0) + 1 };
+      const problem = { text, polls: (this.problems.get(key)?.polls ?? 0) + 1 };
       this.problems.set(key, problem);
-      if (problem.looks === LASTING_LOOKS) this.note("problem", text);
+      if (problem.polls === LASTING_POLLS) this.note("problem", text);
     }
-    for (const [key, { text, looks }] of this.problems) {
+    for (const [key, { text, polls }] of this.problems) {
       if (present.has(key)) continue;
       this.problems.delete(key);
-      if (looks >= LASTING_LOOKS) this.note("problem-over", `resolved: ${text}`);
+      if (polls >= LASTING_POLLS) this.note("problem-over", `resolved: ${text}`);
     }
   }
 }

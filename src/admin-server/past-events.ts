@@ -1,11 +1,10 @@
 import type { v1 } from "../wire/index.js";
 
 /**
- * What the replicated records still tell of failovers and transfers that this node's kept events do not reach back to,
- * because it has started, or was given a snapshot, since. One event a record, marked as such, in the order of revisions.
- *
- * @param from the revision that was asked for; zero: all
- * @param before revision of the oldest event that is kept; nothing at or after it is told
+ * Events for the failovers and transfers that precede this node's kept events, as after a restart or a snapshot. Each
+ * replicated record gives one event, labelled as such, in revision order.
+ * @param from the requested revision; zero: all
+ * @param before the revision of the oldest kept event; later records are omitted
  */
 export function pastFailovers(
   records: Iterable<v1.IFailoverRecord>,

@@ -17,20 +17,21 @@ import { closeHandle } from "./close-handle.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
 import type { LeaderLog } from "./explain/leader-log.js";
-import { changeMembersPatiently, listMembers, moveLeader } from "./members.js";
+import { changeMembersWithRetries, listMembers, moveLeader } from "./members.js";
 import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
 import { type EventParts, streamEvents } from "./events.js";
 import { listWaits } from "./waits.js";
+import { reword } from "../wire/reword.js";
 import { typedPaths } from "../wire/typed-paths.js";
 
-/** What the Admin service stands on. */
+/** The dependencies of the Admin service. */
 export interface AdminParts extends SnapshotParts, EventParts {
   readonly leaders: LeaderLog;
   readonly transfers: Transfers;
   nodeState(): v1.INodeState;
-  /** Clients that this node has refused a file since others have it. */
+  /** Opens that this node has rejected because another client has the file. */
   refusedOpens(): readonly RefusedOpen[];
-  /** Numbers under which this node has met members, present or not. */
+  /** The ids of all current and former members that this node has met. */
   usedNumbers(): readonly number[];
 }
 
@@ -39,13 +40,13 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   const { replica, transfers } = parts;
   const deadline = () => parts.clock.monotonicMs() + parts.timeoutMs;
   const viewFor = (call: object) => viewOf(subjectOf(call), replica);
-  /** A reading call: linearizable unless the caller takes what this node has. */
+  /** A read: linearizable unless the caller accepts stale state. */
   const read =
     <Reply extends object>(list: (request: v1.IListRecordsRequest, view: View) => Reply | Promise<Reply>) =>
     async (request: v1.IListRecordsRequest, call: object): Promise<Reply> => {
-      requireSight(call, request.filterShare);
+      requireShareAccess(call, request.filterShare);
       if (request.stale !== true) await replica.readBarrier(deadline());
-      // A long list is made in slices: it is at least as new as this.
+      // A long list is built in slices: it is at least as new as this revision.
       const asOf = { revision: replica.appliedIndex, clusterTimeMs: replica.clusterTimeMs() };
       return { ...(await list(request, viewFor(call))), ...asOf };
     };
@@ -90,7 +91,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
       return command({ pauseTakeovers: request });
     }),
     PlanTransfer: unary(async (request: v1.ITransferRequest, call) => {
-      requireSight(call, request.share);
+      requireShareAccess(call, request.share);
       return planFor(await transfers.plan(request), viewFor(call));
     }),
     Transfer: unary((request: v1.ITransferRequest) => transfers.begin(request)),
@@ -102,7 +103,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     }),
     Explain: unary((request: v1.IExplainRequest, call) => explained(parts, request, viewFor(call))),
     ChangeMembers: unary((request: v1.IChangeMembersRequest) =>
-      changeMembersPatiently(replica, request, world, parts.usedNumbers()),
+      changeMembersWithRetries(replica, request, world, parts.usedNumbers()),
     ),
     SaveSnapshot: (call: ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>) =>
       void saveSnapshot(parts, call),
@@ -111,8 +112,8 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
   };
 }
 
-/** Throws for a share that the caller may not use; the same for one that is not there, whose error would list the others. */
-function requireSight(call: object, share: string | null | undefined): void {
+/** Throws for a share that the caller may not use, and for one that does not exist, whose error would list the others. */
+function requireShareAccess(call: object, share: string | null | undefined): void {
   const subject = subjectOf(call);
   if (!share || subject.sees(share)) return;
   const text = `${subject.principal} may not use share ${JSON.stringify(share)}`;
@@ -139,10 +140,10 @@ function planFor(plan: v1.ITransferPlan, view: View): v1.ITransferPlan {
   };
 }
 
-/** Longest wait for a quorum before an explanation is made from what this node has. */
+/** How long an explanation waits for a quorum before it uses this node's local state. */
 const EXPLAIN_BARRIER_MS = 1_000;
 
-/** Explains from a state as new as any answer so far; without a quorum, when it is needed most, from this node's own. */
+/** Explains from a linearizable read; without a quorum, when it is needed most, from the local state. */
 async function explained(
   parts: AdminParts,
   request: v1.IExplainRequest,
@@ -166,21 +167,21 @@ async function explained(
   };
   const reply = await explain(world, request, othersFirst);
   const zeroWallMs = replica.state.cluster().zeroWallMs;
-  // What records tell has cluster time alone: right but for the time without a leader since.
+  // Records have only cluster time, which omits the periods without a leader.
   const shares = replica.state.cluster().shares.map(({ name }) => name ?? "");
   const dated = reply.steps
     ?.filter(({ text }) => view.mayRead(text))
     .map((step) => ({
       ...step,
-      text: typedPaths(step.text ?? "", shares),
+      text: typedPaths(reword(step.text ?? ""), shares),
       wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
     }));
-  const summary = view.text(reply.summary);
+  const summary = reword(view.text(reply.summary));
   const marked = alone ? `${summary} (From this node's local state, without a quorum.)` : summary;
   return { ...reply, steps: dated ?? [], summary: marked, clusterTimeMs: Math.round(world.nowMs) };
 }
 
-/** A unary handler from an async function; what it throws travels with its typed detail. */
+/** A unary handler from an async function; a thrown error is sent with its typed detail. */
 export function unary<Request, Reply>(
   run: (request: Request, call: ServerUnaryCall<Request, Reply>) => Promise<Reply>,
 ) {

@@ -13,10 +13,10 @@ import { build } from "../runtime/version.js";
 
 /** Records in one piece: a millisecond of work. */
 const PIECE_BYTES = 32 * 1024;
-/** Between two pieces: a call takes many turns of the loop, and should not find a piece in each of them. */
+/** Between two pieces: a client's call takes many event loop turns, and should not wait for a piece in each. */
 const PAUSE_MS = 2;
-/** Between two looks whether the disk has what the cluster had answered. */
-const LOOK_MS = 20;
+/** How often to check whether the disk has caught up with the acknowledged state. */
+const POLL_MS = 20;
 
 /** What a snapshot is taken from. */
 export interface SnapshotParts {
@@ -29,7 +29,7 @@ export interface SnapshotParts {
 
 type Call = ServerWritableStream<v1.ISaveSnapshotRequest, v1.ISnapshotPiece>;
 
-/** Sends the whole state as it lies on this node's disk: nothing is copied in memory, and the state goes on meanwhile. */
+/** Streams the whole state from this node's disk: nothing is copied in memory, and writes continue meanwhile. */
 export async function saveSnapshot(parts: SnapshotParts, call: Call): Promise<void> {
   try {
     await closing(await openView(parts, call.request.stale === true), (view) => send(parts, view, call));
@@ -39,7 +39,7 @@ export async function saveSnapshot(parts: SnapshotParts, call: Call): Promise<vo
   }
 }
 
-/** A view that holds everything that was answered before the call. */
+/** A view that holds everything that was acknowledged before the call. */
 async function openView(parts: SnapshotParts, stale: boolean): Promise<StateSnapshot> {
   const { replica, clock, storage } = parts;
   const deadlineMs = clock.monotonicMs() + parts.timeoutMs;
@@ -52,7 +52,7 @@ async function openView(parts: SnapshotParts, stale: boolean): Promise<StateSnap
       throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `the disk of ${parts.nodeName} lags behind`, {
         next: "ask another member: holdfast --endpoints HOST:PORT snapshot save FILE",
       });
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
 }
 

@@ -1,11 +1,13 @@
 import type { RefusedOpen } from "../filenode/files/refused-opens.js";
 import type { SessionRecord, StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
+import { reword } from "../wire/reword.js";
 
 const HOLDERS_SHOWN = 8;
 
 /**
- * Who waits for a file, and who has it: calls that are parked in the log, and programs that were refused at this node and ask again.
+ * Blocked clients and the holders that block them: calls blocked in the log, and opens that this node rejected and that are
+ * being retried.
  */
 export function listWaits(
   state: StateView,
@@ -18,7 +20,7 @@ export function listWaits(
       ...waiter(state, sessionId),
       share,
       path,
-      why: waitsFor,
+      why: reword(waitsFor),
       holders: holders(state, share, fileId || path || "", sessionId),
     };
   });
@@ -31,7 +33,7 @@ export function listWaits(
     sinceMs: Math.round(nowMs - firstMs),
     holders: holders(state, share, path, sessionId),
   }));
-  // A program without holders in its way has only not asked again yet.
+  // A rejected client without holders has merely not retried yet.
   return { waits: [...parked, ...asking.filter((wait) => wait.holders.length > 0)] };
 }
 
@@ -39,7 +41,7 @@ function waiter(state: StateView, sessionId: number): { sessionId: number; who: 
   return { sessionId, who: nameOf(state.session(sessionId)) };
 }
 
-/** The person that the session belongs to, if it proved one; else what the program calls itself. */
+/** The session's authenticated user, or else its client name. */
 function nameOf(session: SessionRecord | undefined): string {
   const { principal, clientName, id } = session ?? {};
   const person = principal && principal !== "anonymous" ? principal.replace(/^user:/, "") : "";

@@ -95,7 +95,7 @@ export function parseDuration(text: string, flag: string): number {
   const unit = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 }[match?.[2] ?? "s"];
   if (match === null || unit === undefined || Number(match[1]) <= 0) {
     throw usageError(
-      `${flag} ${text} is no duration`,
+      `${flag} ${text} is not a duration`,
       `write for example ${flag} 250ms, ${flag} 10s or ${flag} 2m`,
     );
   }

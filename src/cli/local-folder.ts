@@ -39,8 +39,8 @@ export function prepareFolder(
   } catch (error) {
     throw new HoldfastError(
       ErrorCode.STORAGE_FAILED,
-      `data folder ${data} cannot be written: ${(error as Error).message}`,
-      { next: "choose another with --data FOLDER" },
+      `data directory ${data} cannot be written: ${(error as Error).message}`,
+      { next: "choose another with --data DIRECTORY" },
     );
   }
 }
@@ -58,8 +58,8 @@ function refuseOtherPorts(data: string, basePort: number): void {
   }
   if (former === String(basePort)) return;
   throw usageError(
-    `data folder ${shown(data)} is of a cluster that was made with --base-port ${former}, not ${basePort}`,
-    `start it with ${former} (make up: BASE_PORT=${former}), or choose another folder with --data`,
+    `data directory ${shown(data)} belongs to a cluster that was created with --base-port ${former}, not ${basePort}`,
+    `start it with ${former} (make up: BASE_PORT=${former}), or choose another directory with --data`,
   );
 }
 
@@ -79,8 +79,8 @@ function refuseStrangers(data: string, nodes: readonly LocalNode[]): void {
   if (strangers.length === 0) return;
   const some = strangers.slice(0, NAMED).join(", ") + (strangers.length > NAMED ? ", ..." : "");
   throw usageError(
-    `folder ${shown(data)} holds files that are not Holdfast's: ${some}`,
-    "choose another with --data FOLDER",
+    `directory ${shown(data)} holds files that are not Holdfast's: ${some}`,
+    "choose another with --data DIRECTORY",
   );
 }
 

@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { logVerbosity, setLogVerbosity } from "@grpc/grpc-js";
 import { CommanderError } from "commander";
 import { HoldfastError } from "../wire/errors.js";
+import { reword } from "../wire/reword.js";
 import { typedPaths } from "../wire/typed-paths.js";
 import { EXIT, exitCodeOf } from "./exit-codes.js";
 import { printable } from "../wire/format.js";
@@ -15,7 +16,7 @@ function failed(thrown: unknown, words: readonly string[]): number {
   const next = error.extras.next;
   const line = `${error.codeName}: ${error.message}${next === undefined ? "" : `. Next: ${next}`}`;
   const shares = words.flatMap((word) => /^([^:/]+):\//.exec(word)?.[1] ?? []);
-  process.stderr.write(`holdfast: ${printable(typedPaths(line, new Set(shares)))}\n`);
+  process.stderr.write(`holdfast: ${printable(typedPaths(reword(line), new Set(shares)))}\n`);
   if (process.env["HOLDFAST_DEBUG"] !== undefined) process.stderr.write(`${error.stack ?? ""}\n`);
   return exitCodeOf(error);
 }

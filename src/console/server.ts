@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
 import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { reword } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
@@ -301,5 +302,5 @@ function failed(response: ServerResponse, thrown: unknown): void {
   if (response.headersSent) return void response.destroy();
   const message = error.extras.next ? `${error.message}. Next: ${error.extras.next}` : error.message;
   response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
-  response.end(JSON.stringify({ error: message }));
+  response.end(JSON.stringify({ error: reword(message) }));
 }

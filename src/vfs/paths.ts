@@ -87,6 +87,6 @@ export async function rejectReservedAlias(vfs: Pick<Vfs, "stat">, path: string):
     };
     const own = await idOf(EFFECTS_FOLDER);
     if (own !== undefined && own === (await idOf(part)))
-      throw invalid(path, `has "${EFFECTS_FOLDER}" in other letters, which Holdfast keeps for itself`);
+      throw invalid(path, `has a case variant of "${EFFECTS_FOLDER}", which Holdfast reserves`);
   }
 }

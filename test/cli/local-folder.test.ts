@@ -42,7 +42,7 @@ describe("the folder of holdfast up", () => {
     prepare();
     prepare(8401);
     noteBasePort(data, 8401);
-    assert.throws(() => prepare(7401), /made with --base-port 8401, not 7401/);
+    assert.throws(() => prepare(7401), /created with --base-port 8401, not 7401/);
   });
 
   it("is in use by the nodes that are alive and answer", async () => {

@@ -276,7 +276,7 @@ describe("holdfast up", function () {
     }
     const elsewhere = await run(["up", "--base-port", String(base + 1), "--data", data]);
     assert.equal(elsewhere.code, 2);
-    const line = `was made with --base-port ${base}, not ${base + 1}\\. Next: start it with ${base} `;
+    const line = `was created with --base-port ${base}, not ${base + 1}\\. Next: start it with ${base} `;
     assert.match(elsewhere.stderr, new RegExp(line));
   });
 

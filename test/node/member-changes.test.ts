@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { changeMembersPatiently } from "../../src/admin-server/members.js";
+import { changeMembersWithRetries } from "../../src/admin-server/members.js";
 import type { MemberChange, Replica } from "../../src/replica/api.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
@@ -28,7 +28,7 @@ class Leader {
         return Promise.resolve();
       },
     };
-    return changeMembersPatiently(this.replica, { action: "demote", member: { name: "n2" } }, world);
+    return changeMembersWithRetries(this.replica, { action: "demote", member: { name: "n2" } }, world);
   }
 }
 

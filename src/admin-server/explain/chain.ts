@@ -16,13 +16,13 @@ const SESSION_KINDS: ReadonlySet<string> = new Set([
   EventKind.sessionFrozen,
 ]);
 
-/** Whether an event tells of the session itself, not of one of its handles or calls. */
+/** Whether an event is about the session itself, not one of its handles or calls. */
 export const isOfSession = (event: v1.IEvent, id: number): boolean =>
   num(event.sessionId) === id && SESSION_KINDS.has(event.kind ?? "");
 
 /**
- * What happened to a session, cause before effect: the node that died in the same entry that moved it, the operation that
- * froze it. What is older than the events kept here is told from its record.
+ * A session's history, cause first: the node that failed in the entry that moved it, the operation that froze it. Steps
+ * older than the kept events are derived from its record.
  */
 export function sessionChain(world: ExplainWorld, id: number): Step[] {
   const moved = new Set<number>();
@@ -62,7 +62,7 @@ const isDown = (event: v1.IEvent, node: string): boolean =>
 const concerns = (operation: v1.IOperationRecord | null | undefined, id: number): boolean =>
   operation?.items?.some((item) => num(item.sessionId) === id) ?? false;
 
-/** The beginning, where no event of it is kept: only what the record still says. */
+/** The first steps, derived from the record where their events were evicted. */
 function fromRecord(world: ExplainWorld, id: number, more: boolean): Step[] {
   const session = world.state.session(id);
   if (session === undefined) return [];

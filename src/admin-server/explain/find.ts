@@ -4,13 +4,13 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { hex } from "../../wire/format.js";
 
-/** Handles looked at before others get a turn: a prefix is searched among millions without holding the loop up. */
+/** Handles scanned between yields, so that a prefix search among millions does not block the event loop. */
 const SLICE = 5_000;
 
-/** A prefix that more handles or sessions have is ambiguous enough. */
+/** The search stops after so many matches: the prefix is ambiguous. */
 const FOUND_MAX = 6;
 
-/** The session that an id or a unique prefix of one means. Ids of sessions that are gone have to be complete. */
+/** The session with this id or unique prefix. A session that is gone needs its full id. */
 export function findSession(state: StateView, text: string): number {
   if (!/^\d{1,15}$/.test(text)) {
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is not a session id`, {
@@ -27,7 +27,7 @@ export function findSession(state: StateView, text: string): number {
   return found.length === 0 ? exact : Number(only(found, "sessions", text, "holdfast sessions"));
 }
 
-/** The node that a name or a unique prefix of one means. */
+/** The node with this name or unique prefix. */
 export function findNode(state: StateView, events: readonly v1.IEvent[], text: string): string {
   const names = new Set([...state.nodes()].map((node) => node.name));
   if (names.has(text)) return text;
@@ -37,7 +37,7 @@ export function findNode(state: StateView, events: readonly v1.IEvent[], text: s
   throw unknownName("node", text, [...names]);
 }
 
-/** The handle, in hex, that an id or a unique prefix means; closed and gone ones too. `pause` lets others run. */
+/** The handle, in hex, with this id or unique prefix, including closed ones. `pause` yields to the event loop. */
 export async function findHandle(
   state: StateView,
   events: readonly v1.IEvent[],
@@ -52,12 +52,12 @@ export async function findHandle(
   }
   if (prefix.length === 32) return prefix;
   const found = new Set<string>();
-  let looked = 0;
+  let scanned = 0;
   for (const handle of state.handles()) {
     const id = hex(handle.id);
     if (id.startsWith(prefix)) found.add(id);
     if (found.size === FOUND_MAX) break;
-    if (++looked % SLICE === 0) await pause();
+    if (++scanned % SLICE === 0) await pause();
   }
   if (found.size === 0)
     for (const event of events) if (hex(event.handleId).startsWith(prefix)) found.add(hex(event.handleId));

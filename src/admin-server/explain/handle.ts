@@ -19,7 +19,7 @@ const HANDLE_KINDS: ReadonlySet<string> = new Set([
   EventKind.pendingDone,
 ]);
 
-/** Why a handle is where it is: its own steps and, since ownership is its session's, those that moved or cut that. */
+/** Explains a handle's state: its own history, and the steps that moved or disconnected its session. */
 export function explainHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {
   const handle = world.state.handle(Buffer.from(idHex, "hex"));
   if (handle === undefined || world.shows?.(handle) === false) return goneHandle(world, idHex);
@@ -58,12 +58,12 @@ function goneHandle(world: ExplainWorld, idHex: string): v1.IExplainReply {
 const isOfHandle = (event: v1.IEvent, idHex: string): boolean =>
   HANDLE_KINDS.has(event.kind ?? "") && hex(event.handleId) === idHex;
 
-/** Own steps, and the session's from the time on at which the handle was opened. */
+/** The handle's steps, and those of its session since the handle was opened. */
 function handleChain(world: ExplainWorld, idHex: string, handle: HandleRecord): Step[] {
   const own: Step[] = [];
   let told = "";
   for (const event of world.events) {
-    // A move of one handle is told to both owners.
+    // A handle transfer has an event for each of the two owners.
     if (!isOfHandle(event, idHex) || told === `${num(event.revision)} ${event.text}`) continue;
     told = `${num(event.revision)} ${event.text}`;
     own.push(stepOf(event));

@@ -9,7 +9,7 @@ import type { ExplainWorld } from "./world.js";
 
 export type { ExplainWorld, LeadershipView, LeaderNote } from "./world.js";
 
-/** Why something is where it is and in the state it is in. Rejects when there is no such thing. */
+/** Explains the state of a session, handle, node or the leader. Rejects if it does not exist. */
 export async function explain(
   world: ExplainWorld,
   request: v1.IExplainRequest,

@@ -2,10 +2,10 @@ import type { Replica } from "../../replica/api.js";
 import { memberName } from "../members.js";
 import type { LeaderNote, LeadershipView } from "./world.js";
 
-/** Notes kept: elections are rare, and a storm of them shows in its latest part. */
+/** Elections are rare, and the latest notes are enough to show an election storm. */
 const NOTES_MAX = 64;
 
-/** What this node saw of leadership since its process started, and what it was asked for. */
+/** The leadership changes and transfer requests that this node has seen since it started. */
 export class LeaderLog {
   private readonly notes: (Omit<LeaderNote, "text"> & { text(): string })[] = [];
   private known = "";
@@ -14,7 +14,7 @@ export class LeaderLog {
     replica.onRoleChange(() => this.look());
   }
 
-  /** An operator asked for another leader here. */
+  /** An operator requested a leadership transfer at this node. */
   asked(to: string, reason: string): void {
     const target = to === "" ? "" : ` to ${to}`;
     const why = reason === "" ? "" : ` (${reason})`;
@@ -44,7 +44,7 @@ export class LeaderLog {
     if (key === this.known) return;
     this.known = key;
     const why = isLeader ? `: ${this.replica.status().lastElectionCause}` : "";
-    // The name is looked up when it is shown: before the first entries are applied no member has one.
+    // The name is scanned up when it is shown: before the first entries are applied no member has one.
     this.note(() =>
       leaderId === 0
         ? `no leader is known to this node in term ${term}`

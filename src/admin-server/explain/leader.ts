@@ -3,7 +3,7 @@ import type { v1 } from "../../wire/index.js";
 import { reply, step } from "./text.js";
 import type { ExplainWorld, LeadershipView } from "./world.js";
 
-/** Who leads the consensus group, since when, and what brought it there; or why there is no leader. */
+/** Explains who the Raft leader is and how it was elected, or why there is none. */
 export function explainLeader(world: ExplainWorld): v1.IExplainReply {
   const { leadership: at } = world;
   const names = new Map([...world.state.members()].map((member) => [member.raftId, member.name]));
@@ -25,15 +25,15 @@ export function explainLeader(world: ExplainWorld): v1.IExplainReply {
   const how = at.leaderId === at.self ? ` Its election: ${at.cause}.` : "";
   const unready = at.leaderId === at.self && !at.ready;
   const reads = unready ? " It has not committed an entry of its term yet, so it does not serve reads." : "";
-  const ill = problemsOf(at);
+  const unhealthy = problemsOf(at);
   return reply(
     steps,
-    `${name(at.leaderId)} leads in term ${at.term}, as ${name(at.self)} sees it; ${needed}.${how}${reads}${ill.text}`,
-    unready ? "holdfast status shows which voters do not respond" : ill.next,
+    `${name(at.leaderId)} leads in term ${at.term}, as ${name(at.self)} sees it; ${needed}.${how}${reads}${unhealthy.text}`,
+    unready ? "holdfast status shows which voters do not respond" : unhealthy.next,
   );
 }
 
-/** What the leader lacks for leading well. Only the leader itself knows. */
+/** The leader's health problems. Only the leader itself knows them. */
 function problemsOf({ self, leaderId, problems }: LeadershipView): { text: string; next: string } {
   if (leaderId !== self || problems.length === 0)
     return { text: "", next: "no action needed; to move it: holdfast leader move" };

@@ -5,7 +5,7 @@ import { count, num } from "../../wire/format.js";
 import { isOperationStep, openEffects, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
-/** Why a file node has what it has and gets what it gets. */
+/** Explains a file node's state and whether it accepts new sessions. */
 export function explainNode(world: ExplainWorld, name: string): v1.IExplainReply {
   const node = world.state.node(name);
   if (node === undefined) {
@@ -47,7 +47,7 @@ function nodeChain(world: ExplainWorld, node: NodeRecord): Step[] {
   ];
 }
 
-/** A takeover's first event; a later one with the same record only adds what was measured. */
+/** A takeover's first event; a later one with the same record only adds measurements. */
 const isNew = (event: v1.IEvent): boolean => num(event.failover?.revision) === num(event.revision);
 
 const isDrainOf = (event: v1.IEvent, name: string): boolean =>

@@ -6,7 +6,7 @@ import { effectStep, openEffects, reply, span } from "./text.js";
 import type { SessionRecord } from "../../state/index.js";
 import type { ExplainWorld } from "./world.js";
 
-/** Why a session is at its owner, in the state it is in. Of one that is gone, how it went, as far as that is kept. */
+/** Explains a session's owner and state, or how it ended if its events are still kept. */
 export function explainSession(world: ExplainWorld, id: number): v1.IExplainReply {
   const session = world.state.session(id);
   const chain = sessionChain(world, id);
@@ -15,7 +15,7 @@ export function explainSession(world: ExplainWorld, id: number): v1.IExplainRepl
   chain.sort((a, b) => a.revision - b.revision);
   const { state, next } = sessionState(world, session);
   const where = `Session ${id} of client ${session.clientName || "(unnamed)"} is owned by ${session.owner} at epoch ${session.epoch}`;
-  return reply(chain, `${where}${came(session)}, with ${handleCount(world, id)}. ${state}`, next);
+  return reply(chain, `${where}${origin(session)}, with ${handleCount(world, id)}. ${state}`, next);
 }
 
 function goneSession(world: ExplainWorld, id: number): v1.IExplainReply {
@@ -34,7 +34,7 @@ function goneSession(world: ExplainWorld, id: number): v1.IExplainReply {
   );
 }
 
-const came = (session: SessionRecord): string =>
+const origin = (session: SessionRecord): string =>
   session.previousOwner && session.previousOwner !== session.owner
     ? `, moved from ${session.previousOwner}`
     : "";
@@ -46,7 +46,7 @@ function handleCount(world: ExplainWorld, id: number): string {
   return count(live, "handle");
 }
 
-/** What a session is doing, in a sentence, and what an operator may safely do about it. The most pressing first. */
+/** A session's state in one sentence, and a safe next step. The most urgent condition wins. */
 export function sessionState(
   world: ExplainWorld,
   session: SessionRecord,

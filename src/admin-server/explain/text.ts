@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { type EffectRecord, EventKind } from "../../state/index.js";
 import type { ExplainWorld, Step } from "./world.js";
 
-/** Steps of one answer: what lies between the first and the latest ones is left out, and said to be. */
+/** Steps per explanation; those between the first and the latest are omitted. */
 const STEPS_MAX = 40;
 
 /** An id as the lists show it: twelve digits are enough to find it again. */
@@ -26,31 +26,31 @@ export const step = (revision: number, clusterTimeMs: number, text: string): Ste
   text,
 });
 
-/** The step that an event is. */
+/** The step for an event. */
 export const stepOf = (event: v1.IEvent, text = event.text ?? ""): Step => ({
   ...step(num(event.revision), num(event.clusterTimeMs), text),
   wallMs: num(event.wallMs),
 });
 
-/** How an effect is called: "rename demo:/a to demo:/b". */
+/** Describes a file system operation: "rename demo:/a to demo:/b". */
 function effectText(effect: EffectRecord): string {
   const kind = (v1.EffectKind[effect.kind] ?? "effect").replace("EFFECT_", "").toLowerCase();
   const target = effect.targetPath ? ` to ${fileName(effect.share, effect.targetPath)}` : "";
   return `${kind.replaceAll("_", " ")} ${fileName(effect.share, effect.path)}${target}`;
 }
 
-/** The step that an effect without an outcome is. */
+/** The step for a file system operation without an outcome. */
 export function effectStep(effect: EffectRecord): Step {
   const text = `file system operation ${effect.id} has an intent but no outcome yet: ${effectText(effect)}, at ${effect.owner}`;
   return step(effect.begunRevision, 0, text);
 }
 
-/** Effects that are announced and whose outcome is not recorded, of one session. */
+/** A session's file system operations that have an intent and no outcome. */
 export function openEffects(world: ExplainWorld, sessionId: number): EffectRecord[] {
   return [...world.state.effects()].filter((effect) => effect.sessionId === sessionId);
 }
 
-/** The step in which an operation began, with who asked for it and why, or in which it ended. */
+/** The step in which an operation began, with its requester and reason, or in which it ended. */
 export function operationStep(event: v1.IEvent): Step {
   const { kind, id, state, requestedBy, reason, error } = event.operation ?? {};
   const began = `began${requestedBy ? `, requested by ${requestedBy}` : ""}${reason ? ` (${reason})` : ""}`;
@@ -62,7 +62,7 @@ export function operationStep(event: v1.IEvent): Step {
 export const isOperationStep = ({ kind }: v1.IEvent): boolean =>
   kind === EventKind.operationBegun || kind === EventKind.operationEnded;
 
-/** An answer, with a chain that fits a screen. */
+/** An explanation, shortened to fit a screen. */
 export function reply(chain: readonly Step[], summary: string, next: string): v1.IExplainReply {
   const left = chain.length - STEPS_MAX;
   if (left <= 0) return { steps: [...chain], summary, next };

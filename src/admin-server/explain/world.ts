@@ -1,7 +1,7 @@
 import type { StateView } from "../../state/index.js";
 import type { v1 } from "../../wire/index.js";
 
-/** Everything that an explanation is made of: a picture of one moment, so that explaining is a pure function. */
+/** The input of an explanation: the state at one moment, so that explaining is a pure function. */
 export interface ExplainWorld {
   readonly state: StateView;
   /** Events that this node has kept, oldest first. They begin at its start or at its latest snapshot. */
@@ -13,7 +13,7 @@ export interface ExplainWorld {
   readonly leadership: LeadershipView;
 }
 
-/** Who leads the consensus group, as one member sees it. */
+/** Raft leadership as one member sees it. */
 export interface LeadershipView {
   /** The member whose view this is. */
   readonly self: number;
@@ -22,13 +22,13 @@ export interface LeadershipView {
   readonly term: number;
   /** At the leader: it has committed an entry of its own term. True elsewhere. */
   readonly ready: boolean;
-  /** What keeps this member from working as it should, as `status` shows it; empty when nothing does. */
+  /** This member's health problems, as `status` shows them. */
   readonly problems: readonly string[];
   readonly voters: readonly number[];
   readonly learners: readonly number[];
   /** Why this member last took part in an election. */
   readonly cause: string;
-  /** What this member saw of elections and was asked for, oldest first. */
+  /** The elections and transfer requests that this member has seen, oldest first. */
   readonly notes: readonly LeaderNote[];
 }
 
@@ -37,7 +37,7 @@ export interface LeaderNote {
   /** Index that was applied when it happened. */
   readonly revision: number;
   readonly clusterTimeMs: number;
-  /** Unix time, for people. */
+  /** Unix time. */
   readonly wallMs?: number;
   readonly text: string;
 }
@@ -47,6 +47,6 @@ export interface Step {
   readonly revision: number;
   readonly clusterTimeMs: number;
   readonly text: string;
-  /** Unix time; absent: to be told from cluster time. */
+  /** Unix time; if absent, it is derived from cluster time. */
   readonly wallMs?: number;
 }

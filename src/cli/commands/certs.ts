@@ -77,9 +77,7 @@ export async function listCertificates(context: CliContext, { folder }: CertsOpt
   printListing(context, { kind: "CertificateList", columns: COLUMNS, rows: shown });
   const soon = shown.filter((row) => row.daysLeft < SOON_DAYS).map(({ name }) => name);
   if (soon.length === 0) return EXIT.ok;
-  context.say(
-    `${soon.join(", ")}: less than ${SOON_DAYS} days. Next: the command that made it makes it anew`,
-  );
+  context.say(`${soon.join(", ")}: less than ${SOON_DAYS} days. Next: the command that made it renews it`);
   return EXIT.degraded;
 }
 

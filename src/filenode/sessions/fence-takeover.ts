@@ -78,7 +78,7 @@ async function fenceFile(core: NodeCore, session: OwnedSession, handle: v1.IHand
     });
     const effect = result.effect?.effect;
     if (result.effect?.status !== v1.EffectResult.Status.PERFORM || !effect)
-      return log("another effect is under way");
+      return log("another file system operation is in flight");
     await perform(core, effect, session);
   } catch (thrown) {
     if (fateOf(thrown) !== "recorded") throw thrown;

@@ -3,7 +3,7 @@ import { LOCAL_TYPES } from "../../vfs/local-storage.js";
 import { PosixVfs } from "../../vfs/posix-vfs.js";
 import { readIdentities, type ShareIdentity } from "../../vfs/shares/identity.js";
 
-/** The clusters that have marked a directory as their share. Writes nothing. */
+/** The clusters that have claimed a directory as their share. Writes nothing. */
 export async function ownersOf(path: string): Promise<ShareIdentity[]> {
   const vfs = await PosixVfs.open(path);
   try {

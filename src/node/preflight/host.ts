@@ -13,13 +13,13 @@ import { checkShare, type Finding } from "./share.js";
 
 const SYNCS = 50;
 const SYNC_BYTES = 4096;
-/** Each change waits for one sync: above these the cluster is slow, or takes its leader for stuck. */
+/** Each change waits for one fsync: above these limits the cluster is slow, or considers its leader stalled. */
 const SYNC_WARN_MS = 20;
 const SYNC_FAIL_MS = 500;
 const ASK_MS = 2_000;
 const CLOCK_WARN_MS = 5_000;
 const FREE_MIN = 1024 ** 3;
-/** Magic numbers of statfs: the data folder belongs on a disk of the host's own. */
+/** statfs magic numbers of network file systems: the data directory must be on a local disk. */
 const NETWORK: Readonly<Record<number, string>> = {
   [0x6969]: "NFS",
   [0xff534d42]: "SMB",
@@ -28,9 +28,9 @@ const NETWORK: Readonly<Record<number, string>> = {
   [0x01161970]: "GFS2",
 };
 
-/** Whether this host can run the node of the configuration: looked at before its first start, or while it is stopped. */
+/** Checks whether this host can run the configured node, before its first start or while it is stopped. */
 export async function checkHost(config: NodeConfig): Promise<Finding[]> {
-  const findings = [await dataFolder(config)];
+  const findings = [await dataDirectory(config)];
   for (const kind of ["grpc", "http"] as const) findings.push(await port(kind, config.listen[kind]));
   for (const kind of ["smb", "dav", "console"] as const) {
     const address = config[kind]?.listen;
@@ -44,7 +44,7 @@ export async function checkHost(config: NodeConfig): Promise<Finding[]> {
 
 const found = (check: string, result: Finding["result"], text: string): Finding => ({ check, result, text });
 
-async function dataFolder({ data }: NodeConfig): Promise<Finding> {
+async function dataDirectory({ data }: NodeConfig): Promise<Finding> {
   const check = "data directory";
   try {
     prepareDataFolder(data);
@@ -63,9 +63,9 @@ async function dataFolder({ data }: NodeConfig): Promise<Finding> {
   return found(check, "ok", text);
 }
 
-/** Appends and syncs as a log does. */
-async function syncMs(folder: string): Promise<number> {
-  const work = await mkdtemp(join(folder, "sync-"));
+/** Appends and calls fsync as the write-ahead log does. */
+async function syncMs(directory: string): Promise<number> {
+  const work = await mkdtemp(join(directory, "sync-"));
   const file = await open(join(work, "log"), "w");
   const took: number[] = [];
   try {
@@ -95,13 +95,13 @@ async function port(kind: string, address: string): Promise<Finding> {
     return found(check, "fail", `${address} is in use: is the node already running?`);
   if (error.code === "EADDRNOTAVAIL")
     return found(check, "fail", `${address} is not an address of this host`);
-  // The service may have the right that this command lacks.
+  // The service may have the capability that this command lacks.
   if (error.code === "EACCES")
     return found(check, "warn", `${address} was not tested: the node needs CAP_NET_BIND_SERVICE for it`);
   return found(check, "fail", `${address}: ${error.message}`);
 }
 
-/** Another member may not run yet. Where it does, its clock is compared: certificates and dates go by it. */
+/** A peer may not be running yet. If it is, the clocks are compared: certificates and file times depend on them. */
 async function peer({ name, http }: NodeConfig["cluster"]["members"][number]): Promise<Finding> {
   const check = `member ${name}`;
   const host = parseAddress(http)?.host ?? "";

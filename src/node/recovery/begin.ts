@@ -12,7 +12,7 @@ import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 import { claimStorage } from "../open-storage.js";
 
-/** Work on a data folder while no node runs from it. */
+/** The runtime for work on the data directory of a stopped node. */
 export const offline: Runtime = {
   clock: realClock,
   random: realRandom,
@@ -22,8 +22,8 @@ export const offline: Runtime = {
 };
 
 /**
- * Revisions are tokens of locks, and a program that has seen one takes only greater ones: the new history begins behind all
- * that the old one can have given out since, which is a week at full speed.
+ * Revisions are fencing tokens, so they must keep increasing: the new history skips more of them than the old cluster can
+ * issue in a week at full speed.
  */
 const REVISIONS_PASSED = 10_000_000_000;
 
@@ -38,18 +38,18 @@ export function membersOf(config: NodeConfig): v1.IMemberRecord[] {
   }));
 }
 
-/** Opens the store in `folder` as that of the configuration's node. */
-export async function openFolder(folder: string, config: NodeConfig): Promise<NodeStorage> {
+/** Opens the store in `directory` for the configured node. */
+export async function openDirectory(directory: string, config: NodeConfig): Promise<NodeStorage> {
   const identity = { clusterId: config.cluster.id, name: config.name, raftId: config.member.raftId };
-  return claimStorage(await openStore(folder, { store: config.store }), offline, identity, null);
+  return claimStorage(await openStore(directory, { store: config.store }), offline, identity, null);
 }
 
-/** Everything that an opened data folder holds, its log included. */
-export function loadFolder(storage: NodeStorage): Promise<WholeState> {
+/** The whole state of an opened data directory, with its log applied. */
+export function loadDirectory(storage: NodeStorage): Promise<WholeState> {
   return loadWhole(storage, createStateMachine, offline.scheduler, { newestLevel: NEWEST_LEVEL });
 }
 
-/** Makes a loaded state that of another cluster; answers what changes, and where its log begins. */
+/** Turns a loaded state into that of a new cluster; returns the changes, and where its log begins. */
 export function renew(
   { machine, position }: WholeState,
   command: v1.IBeginAnew & { readonly members: v1.IMemberRecord[] },
@@ -69,7 +69,7 @@ export function renew(
   };
 }
 
-/** The id of a cluster that several hosts make by themselves from the same things. */
+/** A cluster id that several hosts derive independently from the same inputs. */
 export function uidOf(...parts: readonly string[]): string {
   return createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, 32);
 }

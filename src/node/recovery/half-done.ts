@@ -13,15 +13,15 @@ type Shares = readonly { readonly name: string; readonly path: string }[];
 const MESSAGE = "it was in flight when the quorum was lost: check the file";
 
 /**
- * Ends the pending effects whose resolution could destroy something, and leaves their files as they are. A survivor may be
- * behind: what it takes for half done the others may have finished, and have answered writes to that file since.
+ * Abandons the pending file system operations whose recovery could destroy data, and leaves their files as they are. A
+ * survivor may lag: the others may have completed such an operation, and acknowledged later writes to the file.
  */
-export async function giveUpDestructive(whole: WholeState, shares: Shares): Promise<WholeState> {
+export async function abandonDestructive(whole: WholeState, shares: Shares): Promise<WholeState> {
   const { machine, position } = whole;
   const { clusterTimeMs } = machine.cluster();
   let { index } = position;
   const seen = new Set<number>();
-  // Looked for anew each time: the end of one lets those begin that waited for it.
+  // Searched again each time: ending one operation starts those that waited for it.
   for (;;) {
     const effect = [...machine.effects()].find(({ id }) => !seen.has(id));
     if (effect === undefined) return { ...whole, position: { ...position, index } };
@@ -38,11 +38,11 @@ export async function giveUpDestructive(whole: WholeState, shares: Shares): Prom
   }
 }
 
-/** The others only add something, or tell by a name of their own on the share whether they are over. */
+/** The other kinds only add data, or show by a temporary name on the share whether they have completed. */
 async function mayDestroy(effect: EffectRecord, shares: Shares): Promise<boolean> {
   switch (effect.kind) {
     case v1.EffectKind.EFFECT_APPEND:
-      return otherBytesStand(effect, shares).catch(() => true);
+      return holdsOtherData(effect, shares).catch(() => true);
     case v1.EffectKind.EFFECT_DELETE:
     case v1.EffectKind.EFFECT_OVERWRITE:
     case v1.EffectKind.EFFECT_SET_ATTRIBUTES:
@@ -57,8 +57,8 @@ async function mayDestroy(effect: EffectRecord, shares: Shares): Promise<boolean
   }
 }
 
-/** Whether the place of an append holds something else than its data: that would be taken back. */
-async function otherBytesStand(append: EffectRecord, shares: Shares): Promise<boolean> {
+/** Whether an append's range holds other data than its own, which recovery would truncate. */
+async function holdsOtherData(append: EffectRecord, shares: Shares): Promise<boolean> {
   const share = shares.find(({ name }) => name === append.share);
   if (share === undefined) return true;
   return closing(await open(join(share.path, append.path)), async (file) => {

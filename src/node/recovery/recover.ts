@@ -6,11 +6,11 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { WholeState } from "../../replica/index.js";
 import type { NodeConfig } from "../config.js";
-import { loadFolder, membersOf, offline, openFolder, renew } from "./begin.js";
-import { giveUpDestructive } from "./half-done.js";
+import { loadDirectory, membersOf, offline, openDirectory, renew } from "./begin.js";
+import { abandonDestructive } from "./half-done.js";
 import { ownedLike } from "./owner.js";
 
-/** A member of a cluster whose majority is lost, as its data folder has it. To be closed. */
+/** A surviving member of a cluster that has lost its quorum, loaded from its data directory. Must be closed. */
 export class Survivor {
   private constructor(
     private readonly config: NodeConfig,
@@ -21,15 +21,15 @@ export class Survivor {
   ) {}
 
   static async open(config: NodeConfig): Promise<Survivor> {
-    const folder = join(config.data, "db");
-    if (!existsSync(folder))
-      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} has no data in ${folder}`, {
+    const directory = join(config.data, "db");
+    if (!existsSync(directory))
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} has no data in ${directory}`, {
         next: "mount its data disk, or choose another surviving member",
       });
-    const writtenMs = lastWrite(folder);
-    const storage = await openFolder(folder, config);
+    const writtenMs = lastWrite(directory);
+    const storage = await openDirectory(directory, config);
     try {
-      return new Survivor(config, storage, await loadFolder(storage), writtenMs);
+      return new Survivor(config, storage, await loadDirectory(storage), writtenMs);
     } catch (error) {
       await storage.close();
       throw error;
@@ -52,17 +52,17 @@ export class Survivor {
     return this.whole.machine.cluster().uid;
   }
 
-  /** The other members, which are left out. */
+  /** The other members, which are excluded. */
   get others(): readonly v1.IMemberRecord[] {
     const own = this.config.member.raftId;
     return [...this.whole.machine.members()].filter(({ raftId }) => raftId !== own);
   }
 
-  /** Makes it the only member of a cluster that goes on from here, and closes it. */
+  /** Makes it the only member of the recovered cluster, and closes it. */
   async begin(): Promise<void> {
     const members = membersOf(this.config).filter(({ name }) => name === this.config.name);
     const uid = Buffer.from(offline.random.bytes(16)).toString("hex");
-    const whole = await giveUpDestructive(this.whole, this.config.shares);
+    const whole = await abandonDestructive(this.whole, this.config.shares);
     const { changes, at } = renew(whole, { clusterId: this.config.cluster.id, uid, members });
     await this.storage.beginAnew(changes, at);
     await this.close();
@@ -74,12 +74,12 @@ export class Survivor {
   }
 }
 
-/** What is written at each synced batch: a journal, or RocksDB's witness. */
+/** The files that every fsynced batch writes: a journal segment, or RocksDB's SYNCED file. */
 const SYNCED = /^SYNCED$|\.journal$/;
 
-function lastWrite(folder: string): number {
-  const times = readdirSync(folder).flatMap((name) =>
-    SYNCED.test(name) ? [statSync(join(folder, name)).mtimeMs] : [],
+function lastWrite(directory: string): number {
+  const times = readdirSync(directory).flatMap((name) =>
+    SYNCED.test(name) ? [statSync(join(directory, name)).mtimeMs] : [],
   );
   return Math.max(0, ...times);
 }

@@ -9,32 +9,32 @@ import { fromSnapshotMeta } from "../../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataFolder } from "../data-folder.js";
-import { loadFolder, membersOf, openFolder, renew, uidOf } from "./begin.js";
+import { loadDirectory, membersOf, openDirectory, renew, uidOf } from "./begin.js";
 import { ownedLike } from "./owner.js";
 import { recordsOf, type SnapshotFile } from "./snapshot-file.js";
 
-/** Changes that are written at a time. */
+/** Changes written per batch. */
 const SLICE = 10_000;
 
-/** What came out of a snapshot. */
+/** A summary of the restored state. */
 export interface Restored {
   readonly clusterUid: string;
   readonly revision: number;
   readonly counts: StateCounts;
 }
 
-/** Why this node's data folder cannot take a snapshot; throws before anything is touched. */
+/** Throws, before anything is changed, if this node's data directory is not empty. */
 export function mustBeFree(config: NodeConfig): void {
-  const folder = join(config.data, "db");
-  if (!existsSync(folder)) return;
-  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} already has data in ${folder}`, {
-    next: `stop the node, and move its data aside: mv ${folder} ${folder}.old`,
+  const directory = join(config.data, "db");
+  if (!existsSync(directory)) return;
+  throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} already has data in ${directory}`, {
+    next: `stop the node, and move its data aside: mv ${directory} ${directory}.old`,
   });
 }
 
 /**
- * Makes the data folder of a member of a new cluster out of a snapshot. Members that do the same with the same file and
- * configuration are members of one cluster, and those that begin with an empty folder get the state from them.
+ * Creates the data directory of a new cluster's member from a snapshot. Members restored from the same file and
+ * configuration form one cluster; those that start with an empty directory get the state from them.
  */
 export async function restoreSnapshot(
   snapshot: SnapshotFile,
@@ -49,12 +49,12 @@ export async function restoreSnapshot(
   const members = membersOf(config);
   const clusterId = config.cluster.id;
   const uid = uidOf(snapshot.digest, clusterId, JSON.stringify(members));
-  const storage = await openFolder(making, config);
+  const storage = await openDirectory(making, config);
   try {
-    const whole = await loadFolder(storage);
+    const whole = await loadDirectory(storage);
     const { changes, at } = renew(whole, { clusterId, uid, members, fromSnapshot: true, beside });
     const writeState = promisify(storage.writeState.bind(storage));
-    // No node uses the folder yet, so it need not come in one piece.
+    // No node uses the directory yet, so the write need not be atomic.
     for (let from = 0; from < changes.length; from += SLICE)
       await writeState(changes.slice(from, from + SLICE), storage.applied);
     await storage.beginAnew([], at);
@@ -70,9 +70,9 @@ export async function restoreSnapshot(
   }
 }
 
-/** The folder takes the snapshot in as a member does that is far behind. */
-async function fill(folder: string, snapshot: SnapshotFile, config: NodeConfig): Promise<void> {
-  await closing(await openFolder(folder, config), async (storage) => {
+/** Installs the snapshot as a lagging follower does. */
+async function fill(directory: string, snapshot: SnapshotFile, config: NodeConfig): Promise<void> {
+  await closing(await openDirectory(directory, config), async (storage) => {
     await storage.loadDurable();
     const meta = fromSnapshotMeta(snapshot.head.position ?? {});
     const transferId = snapshot.digest;

@@ -9,16 +9,16 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 
 /**
- * A snapshot of a cluster's state in a file: a first line, then pieces as the Admin service gives them, each behind its length (32
- * bits, big-endian), then the SHA-256 of all that.
+ * The format of a snapshot file: a first line, then the pieces from the Admin service, each after its length (32 bits,
+ * big-endian), then the SHA-256 of all that.
  */
 const FIRST_LINE = Buffer.from("holdfast snapshot 1\n");
 const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;
-/** Goes to the disk in such portions: a node on the same disk never waits for the whole file. */
+/** Flushed in such portions, so that the fsync of a node on the same disk never waits for the whole file. */
 const FLUSHED_BYTES = 4 << 20;
 
-/** Writes one, under another name until it is whole. */
+/** Writes a snapshot file, under a temporary name until it is complete. */
 export class SnapshotFileWriter {
   private readonly hash: Hash = createHash("sha256");
   private bytes = 0;
@@ -29,7 +29,7 @@ export class SnapshotFileWriter {
     private readonly handle: FileHandle,
   ) {}
 
-  /** It holds the secrets of clients: for its owner's eyes alone. */
+  /** It holds clients' secrets, so only its owner may read it. */
   static async create(file: string): Promise<SnapshotFileWriter> {
     const handle = await open(partOf(file), "w", 0o600);
     const writer = new SnapshotFileWriter(file, handle);
@@ -44,15 +44,15 @@ export class SnapshotFileWriter {
     await this.put(Buffer.concat([length, body]));
   }
 
-  /** Puts it in its place; answers its size. */
+  /** Renames it into place; returns its size. */
   async finish(): Promise<number> {
     await this.put(this.hash.copy().digest());
     await this.handle.sync();
     await this.handle.close();
     await rename(partOf(this.file), this.file);
-    const folder = await open(dirname(this.file), "r");
-    await folder.sync();
-    await folder.close();
+    const directory = await open(dirname(this.file), "r");
+    await directory.sync();
+    await directory.close();
     return this.bytes;
   }
 
@@ -74,7 +74,7 @@ export class SnapshotFileWriter {
 
 const partOf = (file: string): string => `${file}.part`;
 
-/** A snapshot whose checksum is right. */
+/** A snapshot whose checksum matches. */
 export interface SnapshotFile {
   readonly file: string;
   readonly bytes: number;
@@ -83,18 +83,18 @@ export interface SnapshotFile {
   readonly head: v1.ISnapshotHead;
 }
 
-/** Reads it once from end to end. Throws where it is no snapshot, or not as it was written. */
+/** Reads the whole file once. Throws if it is not a snapshot, or is corrupt. */
 export async function openSnapshot(file: string): Promise<SnapshotFile> {
   const { size, first } = await looksLike(file);
   if (!first.equals(FIRST_LINE))
-    throw refused(file, "is not a Holdfast snapshot", "holdfast snapshot save creates one");
+    throw invalid(file, "is not a Holdfast snapshot", "holdfast snapshot save creates one");
   const end = size - DIGEST_BYTES;
   const hash = createHash("sha256");
   if (end > 0) for await (const part of createReadStream(file, { end: end - 1 })) hash.update(part as Buffer);
   const written = end > 0 ? await buffer(createReadStream(file, { start: end })) : NONE;
   const digest = hash.digest();
   if (!digest.equals(written))
-    throw refused(
+    throw invalid(
       file,
       "is corrupt or truncated: its checksum does not match",
       "use another copy of it, or an older snapshot",
@@ -103,7 +103,7 @@ export async function openSnapshot(file: string): Promise<SnapshotFile> {
     if (!head) break;
     return { file, bytes: size, digest: digest.toString("hex"), head };
   }
-  throw refused(file, "has no valid header", "use another snapshot");
+  throw invalid(file, "has no valid header", "use another snapshot");
 }
 
 /** The pieces that hold records. */
@@ -127,7 +127,7 @@ async function looksLike(file: string): Promise<{ readonly size: number; readonl
     const { size } = await stat(file);
     return { size, first: await buffer(createReadStream(file, { end: FIRST_LINE.length - 1 })) };
   } catch (error) {
-    throw refused(file, `cannot be read: ${(error as Error).message}`, "correct the path");
+    throw invalid(file, `cannot be read: ${(error as Error).message}`, "correct the path");
   }
 }
 
@@ -142,7 +142,7 @@ async function* piecesOf(file: string, end: number): AsyncGenerator<v1.SnapshotP
     for (;;) {
       const length = rest.length < LENGTH_BYTES ? Infinity : rest.readUInt32BE();
       if (Number.isFinite(length) && length > limits.messageBytesMax)
-        throw refused(file, "holds a chunk that is too large", "use another snapshot");
+        throw invalid(file, "holds a chunk that is too large", "use another snapshot");
       if (rest.length < LENGTH_BYTES + length) break;
       yield v1.SnapshotPiece.decode(rest.subarray(LENGTH_BYTES, LENGTH_BYTES + length));
       rest = rest.subarray(LENGTH_BYTES + length);
@@ -150,6 +150,6 @@ async function* piecesOf(file: string, end: number): AsyncGenerator<v1.SnapshotP
   }
 }
 
-function refused(file: string, what: string, next: string): HoldfastError {
+function invalid(file: string, what: string, next: string): HoldfastError {
   return new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${file} ${what}`, { next });
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { loadFolder, offline } from "../../../src/node/recovery/begin.js";
+import { loadDirectory, offline } from "../../../src/node/recovery/begin.js";
 import { Survivor } from "../../../src/node/recovery/recover.js";
 import { restoreSnapshot } from "../../../src/node/recovery/restore.js";
 import { loadSnapshot, openSnapshot, SnapshotFileWriter } from "../../../src/node/recovery/snapshot-file.js";
@@ -102,7 +102,7 @@ describe("a cluster that begins anew from what is left", function () {
     assert.deepEqual(restored.counts, counts);
     await assert.rejects(restoreSnapshot(snapshot, second, false), /n1 already has data in/);
     const storage = await opened(second);
-    const { machine, position } = await loadFolder(storage);
+    const { machine, position } = await loadDirectory(storage);
     await storage.close();
     const { clusterId, uid, formerUids } = machine.cluster();
     assert.deepEqual([clusterId, uid, formerUids], ["second", restored.clusterUid, [OLD]]);
@@ -132,7 +132,7 @@ describe("a cluster that begins anew from what is left", function () {
     assert.ok(survivor.writtenMs > beganMs - 1_000 && survivor.writtenMs <= filledMs);
     await survivor.begin();
     const storage = await opened(config);
-    const { machine, position } = await loadFolder(storage);
+    const { machine, position } = await loadDirectory(storage);
     await storage.close();
     assert.deepEqual(position.confState.voters, [1]);
     assert.deepEqual(machine.cluster().formerUids, [OLD]);

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { digestOf } from "../../../src/filenode/effects/append.js";
-import { giveUpDestructive } from "../../../src/node/recovery/half-done.js";
+import { abandonDestructive } from "../../../src/node/recovery/half-done.js";
 import { v1 } from "../../../src/wire/index.js";
 import { World } from "../../state/harness.js";
 import { conf } from "../../storage/fixtures.js";
@@ -34,7 +34,7 @@ describe("an append that a survivor takes for half done", () => {
       writeFileSync(file, content);
       const { machine, index } = world;
       const position = { index, term: 1, confState: conf(1), confIndex: 1 };
-      await giveUpDestructive({ machine, position, committed: index }, [
+      await abandonDestructive({ machine, position, committed: index }, [
         { name: handle.share ?? "", path: share },
       ]);
       assert.equal([...machine.effects()].length, pending);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { loadFolder, renew } from "../../../src/node/recovery/begin.js";
+import { loadDirectory, renew } from "../../../src/node/recovery/begin.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { createStateMachine } from "../../../src/state/index.js";
 import { NodeStorage } from "../../../src/storage/index.js";
@@ -43,7 +43,7 @@ describe("two of three members are lost under load", function () {
 
       const member = cluster.member(survivor);
       const storage = await world.settled(NodeStorage.open(member.kv, world.runtime(90)));
-      const whole = await loadFolder(storage);
+      const whole = await loadDirectory(storage);
       const last = whole.position.index;
       for (const [key, revision] of answered)
         assert.equal(
