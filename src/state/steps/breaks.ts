@@ -4,6 +4,7 @@ import { LeaseBit, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { LeaseRow, LeaseTraits } from "../tables/leases.js";
 import type { Tx } from "../tx.js";
+import { followsFsa } from "./changes.js";
 import { closeHandle } from "./closing.js";
 import { notify, setState, startBreak, storeBreak } from "./lease-rows.js";
 import { byHandleId } from "./order.js";
@@ -33,14 +34,14 @@ export function breakLeases(
   return waiting;
 }
 
-/** True when a write through this handle would end no lease, neither of the file nor of the folder that lists it. */
+/** True when a write through this handle would end no lease, neither of the file nor of its directory. */
 export function endsNoLease(tx: Tx, handle: HandleRow): boolean {
   const { share, path, fileId } = handle;
   const { leases } = tx.store;
   const own = leases.of(handle);
   return (
     !leases.among(share, fileId).some((lease) => lease !== own || isSharedOplock(lease)) &&
-    !leases.paths.at(share, parentOf(path)).some((lease) => lease.r.directory)
+    (followsFsa(tx) || !leases.paths.at(share, parentOf(path)).some((lease) => lease.r.directory))
   );
 }
 

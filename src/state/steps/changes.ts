@@ -10,6 +10,11 @@ export function parentKeyOf(tx: Tx, handle: HandleRow): Id {
   return idOf(tx.store.leases.of(handle)?.r.parentKey);
 }
 
+/** From this level on, directory leases follow MS-FSA (semantics.md F3). */
+export function followsFsa(tx: Tx): boolean {
+  return levelOf(tx.store.cluster.r) >= 5;
+}
+
 /** The file of a handle was changed through it. */
 export function noteChanged(tx: Tx, handle: HandleRow): void {
   const { share, path, client } = handle;
@@ -29,4 +34,16 @@ export function markDeleted(tx: Tx, handle: HandleRow): void {
   tx.touchHandle(handle);
   if (!handle.directory || levelOf(tx.store.cluster.r) < 2) return;
   tx.emitHandle(EventKind.folderGoes, "", handle, `${handle.share}:${handle.path} is marked for deletion`);
+}
+
+/**
+ * Hands a pending delete to another handle of the file. Unless that handle names the same directory lease as the deleter, its client
+ * does not know that its close deletes the file, so its directory lease is no longer exempt from the break.
+ */
+export function passDelete(tx: Tx, heir: HandleRow, deleterParentKey: Id): void {
+  markDeleted(tx, heir);
+  const lease = tx.store.leases.of(heir);
+  if (!followsFsa(tx) || !lease?.r.parentKey.length || idOf(lease.r.parentKey) === deleterParentKey) return;
+  lease.r.parentKey = new Uint8Array(0);
+  tx.store.touch(lease);
 }

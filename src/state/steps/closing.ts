@@ -12,7 +12,7 @@ import type { EffectRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
-import { markDeleted, noteChanged, parentKeyOf } from "./changes.js";
+import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { doomOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
 import { announceLocks, otherNodesOn } from "./file-locks.js";
@@ -131,7 +131,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
     .filter((other) => other !== handle && other.holds && other.fileId === file.fileId);
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
-    markDeleted(tx, heir);
+    passDelete(tx, heir, parentKey);
     if (levelOf(tx.store.cluster.r) >= 4) recallHandles(tx, handle, file.fileId);
     return null;
   }

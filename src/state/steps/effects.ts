@@ -13,7 +13,7 @@ import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
-import { markDeleted, parentKeyOf } from "./changes.js";
+import { followsFsa, parentKeyOf, passDelete } from "./changes.js";
 import { allowEarly } from "./early.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
@@ -219,17 +219,28 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
     const below = noneBelow(tx, attempt);
     if (below !== null) return below;
   }
-  return folderTakes(tx, effect) ?? targetFree(tx, attempt) ?? breaks(tx, attempt, "rename");
+  return targetDirectoryFree(tx, attempt) ?? targetFree(tx, attempt) ?? breaks(tx, attempt, "rename");
 }
 
-/** As on Windows, nothing gets a name in a folder that is open with the right to delete it (semantics.md F4). */
-function folderTakes(tx: Tx, { share, targetPath }: v1.IEffectRecord): Step {
+/**
+ * As on Windows, nothing is renamed into a directory that is open with DELETE access (semantics.md F4). Clients that only cache such a
+ * handle are asked to close it first.
+ */
+function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
   if (levelOf(tx.store.cluster.r) < 2) return null;
-  const folder = parentOf(targetPath ?? "");
-  const deleter = tx.store.handles.paths
-    .at(share ?? "", folder)
-    .some((other) => other.holds && (other.grantedAccess & Access.delete) !== 0);
-  return deleter ? refuse(ErrorCode.SHARING_VIOLATION, `${share}:${folder} is open for deletion`) : null;
+  const { share, targetPath } = attempt.effect;
+  const directory = parentOf(targetPath ?? "");
+  const deleters = tx.store.handles.paths
+    .at(share ?? "", directory)
+    .filter((other) => other.holds && (other.grantedAccess & Access.delete) !== 0)
+    .sort(byHandleId);
+  if (deleters.length === 0) return null;
+  if (followsFsa(tx) && deleters.every((other) => canGiveUp(tx, other, actorOf(attempt)))) {
+    const leases = new Set(deleters.flatMap((other) => tx.store.leases.of(other) ?? []));
+    const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
+    if (waiting.length > 0) return { waitFor: waitingText(waiting) };
+  }
+  return refuse(ErrorCode.SHARING_VIOLATION, `${share}:${directory} is open for deletion`);
 }
 
 /** Without a handle the call stands for an open with the right to delete, shared with everybody. */
@@ -335,7 +346,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   if (waiting !== null) return waiting;
   const heir = holders.filter((other) => other.holds).sort(byHandleId)[0];
   if (heir === undefined) return deferDelete(tx, share, path, effect).length > 0 ? "done" : null;
-  markDeleted(tx, heir);
+  passDelete(tx, heir, idOf(effect.parentKey));
   return "done";
 }
 

@@ -67,7 +67,9 @@ function changesOf(entry: Entry): Change[] {
   const { finishEffect, closeHandle, breakLeases } = entry.command;
   if (finishEffect && !finishEffect.error) return ofEffect(entry, finishEffect.effectId ?? 0);
   if (closeHandle && !closeHandle.unmodified) return ofHandle(entry, closeHandle.handleId, closes);
-  if (breakLeases?.operation === "write") return ofHandle(entry, breakLeases.handleId, () => true);
+  // From level 5 on a write counts at the close.
+  if (breakLeases?.operation === "write" && (entry.view.cluster()?.level ?? 0) < 5)
+ return ofHandle(entry, breakLeases.handleId, () => true);
   return [];
 }
 

@@ -5,8 +5,8 @@ import { inEachSituation } from "../situations.js";
 
 const E = v1.EffectKind;
 
-function world(): World {
-  const made = new World();
+function world(level?: number): World {
+  const made = new World(level === undefined ? {} : { level });
   for (const dir of ["one", "two"]) made.file(dir, true);
   made.file("one/old");
   return made;
@@ -148,4 +148,44 @@ describe("leases of directories: whose, and what becomes of them", () => {
     on.close(a, on.opened(a, { path: "one/old", access: 0x4 }));
     assert.equal(on.lease(b, "kb")?.breaking, true);
   });
+});
+
+describe("directory leases follow MS-FSA from level 5 on", () => {
+  for (const level of [4, 5]) {
+    const isFsa = level === 5;
+
+    it(`level ${level}: a write breaks them ${isFsa ? "at the close" : "at once"}`, () => {
+      const on = world(level);
+      const [a, b] = [on.client("a"), on.client("b")];
+      leased(on, b, "one", "kb");
+      const handle = on.opened(a, { path: "one/old", access: ALL });
+      on.ok({ breakLeases: { fence: on.fence(a), handleId: handle.id ?? null, operation: "write" } });
+      assert.equal(on.lease(b, "kb")?.breaking, !isFsa);
+      on.close(a, handle);
+      assert.equal(on.lease(b, "kb")?.breaking, true);
+    });
+
+    it(`level ${level}: a rename into a directory that is cached with DELETE access ${isFsa ? "waits" : "fails"}`, () => {
+      const on = world(level);
+      const [a, b] = [on.client("a"), on.client("b")];
+      on.opened(b, { path: "two", directory: true, access: ALL, leaseKey: "kb", lease: RH });
+      const effect = { kind: E.EFFECT_RENAME, share: "ca", path: "one/old", targetPath: "two/new" };
+      const result = on.run({ beginEffect: { fence: on.fence(a), effect } });
+      assert.equal(result.effect?.status, isFsa ? v1.EffectResult.Status.PARKED : undefined);
+      assert.equal(on.lease(b, "kb")?.breaking, isFsa);
+    });
+
+    for (const parentKey of ["ka", "kb"])
+      it(`level ${level}: the last close of a file that was deleted under parent key ${parentKey}`, () => {
+        const on = world(level);
+        const a = on.client("a");
+        leased(on, a, "one", "kb");
+        const file = { path: "one/old", lease: R };
+        const deleter = on.opened(a, { ...file, access: ALL, leaseKey: "f1", parentKey, deleteOnClose: true });
+        const last = on.opened(a, { ...file, access: READ, leaseKey: "f2", parentKey: "kb" });
+        on.ok({ closeHandle: { fence: on.fence(a), handleId: deleter.id ?? null, unmodified: true } });
+        on.perform(on.ok({ closeHandle: { fence: on.fence(a), handleId: last.id ?? null } }));
+        assert.equal(on.lease(a, "kb")?.breaking, isFsa && parentKey === "ka");
+      });
+  }
 });

@@ -31,7 +31,11 @@ const CHANGES: Readonly<
     const data = new Uint8Array(4);
     await a.must({ write: { handle: reply.handle ?? null, append: true, data } }, { request: a.requestId() });
   },
-  write: async (a, path, parentKey) => a.must(a.writeRequest(await old(a, path, parentKey), "more")),
+  write: async (a, path, parentKey) => {
+    const held = await old(a, path, parentKey);
+    await a.must(a.writeRequest(held, "more"));
+    await a.close(held);
+  },
   "remove by path": (a, path, parentLeaseKey) =>
     a.must({ remove: { share: "ca", path: `${path}/old`, parentLeaseKey } }),
   "rename by path": (a, path, parentLeaseKey) =>
