@@ -69,7 +69,7 @@ function changesOf(entry: Entry): Change[] {
   if (closeHandle && !closeHandle.unmodified) return ofHandle(entry, closeHandle.handleId, closes);
   // From level 5 on a write counts at the close.
   if (breakLeases?.operation === "write" && (entry.view.cluster()?.level ?? 0) < 5)
- return ofHandle(entry, breakLeases.handleId, () => true);
+    return ofHandle(entry, breakLeases.handleId, () => true);
   return [];
 }
 

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { SMB2_QUERY_INFO, SMB2_WRITE } from "../../../src/protocols/smb/wire/header.js";
-import { STATUS_BUFFER_OVERFLOW, STATUS_INFO_LENGTH_MISMATCH, STATUS_INVALID_INFO_CLASS } from "../../../src/protocols/smb/wire/status.js";
+import {
+  STATUS_BUFFER_OVERFLOW,
+  STATUS_INFO_LENGTH_MISMATCH,
+  STATUS_INVALID_INFO_CLASS,
+} from "../../../src/protocols/smb/wire/status.js";
 import { fixed } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -19,7 +23,10 @@ const CASES: readonly [name: string, infoClass: number, length: number, at: numb
 async function queryOf(name: string) {
   const anna = await client(await new SmbWorld().server());
   const { file } = await anna.create(name);
-  await anna.must(SMB2_WRITE, Buffer.concat([fixed(49, { u16_2: 112, u32_4: 5, b_16: file }), Buffer.from("hello")]));
+  await anna.must(
+    SMB2_WRITE,
+    Buffer.concat([fixed(49, { u16_2: 112, u32_4: 5, b_16: file }), Buffer.from("hello")]),
+  );
   return async (infoClass: number, outputBufferLength = 1024) => {
     const request = fixed(41, { u8_2: 1, u8_3: infoClass, u32_4: outputBufferLength, b_24: file });
     const { status, body } = await anna.one(SMB2_QUERY_INFO, request);

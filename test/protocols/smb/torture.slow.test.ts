@@ -45,26 +45,34 @@ const LANES = 12;
 const LANES_AGAIN = [4, 1];
 /** Tests of one suite in one process; what a process needs to start is more than many of them take. */
 const TOGETHER = 8;
-const ALL = process.env["TORTURE"] === "all";
+/** "all", or a regular expression for the names to run. */
+const CHOICE = process.env["TORTURE"] ?? "";
+const ALL = CHOICE === "all";
 const WITHIN_MS = ALL ? 600_000 : 200_000;
 
 interface Expected {
-  readonly name: string;
+  /** "slow", "extra", "elsewhere", or empty: see the head of the list. */
+  readonly mark: string;
   readonly result: string;
-  readonly slow: boolean;
+  readonly name: string;
+  readonly reason: string;
 }
 
-/** The list, without the extra ones unless they are asked for. */
-function list(): Expected[] {
-  const lines = readFileSync("test/protocols/smb/torture.txt", "utf8").split("\n");
-  return lines
-    .filter((line) => line !== "" && !line.startsWith("#"))
-    .filter((line) => !line.startsWith("extra ") || ALL)
-    .map((line) => {
-      const [, mark, result = "", name = ""] =
-        /^(slow |extra )?(pass|fail|skip) (\S+)/.exec(line) ?? assert.fail(line);
-      return { name, result, slow: mark !== undefined };
-    });
+const LIST: readonly Expected[] = readFileSync("test/protocols/smb/torture.txt", "utf8")
+  .split("\n")
+  .filter((line) => line !== "" && !line.startsWith("#"))
+  .map((line) => {
+    const [, mark = "", result = "", name = "", reason = ""] =
+      /^(?:(slow|extra|elsewhere) )?(pass|fail|skip) (.+?)(?: {2}\((.+)\))?$/.exec(line) ?? assert.fail(line);
+    return { mark, result, name, reason };
+  });
+const PASSING = LIST.filter(({ result }) => result === "pass");
+
+/** The tests that this run covers. */
+function chosen(): Expected[] {
+  const here = LIST.filter(({ mark }) => mark !== "elsewhere");
+  if (CHOICE === "") return here.filter(({ mark }) => mark !== "extra");
+  return ALL ? here : here.filter(({ name }) => new RegExp(CHOICE).test(name));
 }
 
 const suiteOf = (name = "") => name.split(".")[0];
@@ -73,12 +81,12 @@ const alone = ({ name }: Expected) => [name];
 /** The slow ones first, so that none is waited for at the end; then a few tests of one suite each. */
 function groupsOf(tests: readonly Expected[]): string[][] {
   const groups: string[][] = [];
-  for (const { name } of tests.filter(({ slow }) => !slow)) {
+  for (const { name } of tests.filter(({ mark }) => mark === "")) {
     const last = groups.at(-1);
     if (last !== undefined && last.length < TOGETHER && suiteOf(last[0]) === suiteOf(name)) last.push(name);
     else groups.push([name]);
   }
-  return [...tests.filter(({ slow }) => slow).map(alone), ...groups];
+  return [...tests.filter(({ mark }) => mark !== "").map(alone), ...groups];
 }
 
 const RESULTS: Readonly<Record<string, string>> = {
@@ -88,13 +96,14 @@ const RESULTS: Readonly<Record<string, string>> = {
   skip: "skip",
 };
 
-/** Runs some tests against a node of their own; answers what each has come to, with the reason that it gives. */
+/** Runs some tests against a node of their own. Returns the result of each, with smbtorture's reason. */
 async function torture(config: string, names: readonly string[]): Promise<Map<string, string>> {
   const nodes = new LoopbackNodes({ continuouslyAvailable: true });
   const port = await nodes.start("n1");
   const args = [
     ...["//127.0.0.1/demo", "-p", `${port}`, "-U", `anna%${PASSWORD}`, "-s", config],
-    ...["--fullname", "--option=torture:progress=no", ...names.map((name) => `smb2.${name}`)],
+    ...["--fullname", "--option=torture:progress=no", "--option=client min protocol=SMB2_02"],
+    ...names.map((name) => `smb2.${name}`),
   ];
   const child = spawn("smbtorture", args, { cwd: dirname(config), stdio: ["ignore", "pipe", "pipe"] });
   let said = "";
@@ -106,7 +115,7 @@ async function torture(config: string, names: readonly string[]): Promise<Map<st
   nodes.close();
   const results = new Map<string, string>();
   for (const [, word = "", name = "", why = ""] of said.matchAll(
-    /^(success|failure|error|skip): smb2\.(\S+)(?: \[\n(.*))?/gm,
+    /^(success|failure|error|skip): smb2\.(.+?)(?: \[\n(.*)|$)/gm,
   ))
     results.set(name, `${RESULTS[word]}${why === "" ? "" : ` ${why}`}`);
   return results;
@@ -114,11 +123,22 @@ async function torture(config: string, names: readonly string[]): Promise<Map<st
 
 describe("SMB: the tests of Samba", () => {
   it("are listed as passing, as many as each gate wants", () => {
-    const passing = list().filter(({ result }) => result === "pass");
     for (const [suite, wanted] of Object.entries(GATES)) {
-      const count = passing.filter(({ name }) => suiteOf(name) === suite).length;
+      const count = PASSING.filter(({ name }) => suiteOf(name) === suite).length;
       assert.ok(count >= wanted, `${suite}: ${count}, not ${wanted}`);
     }
+  });
+
+  it("are listed once, with a reason if they do not pass", () => {
+    const names = LIST.map(({ name }) => name);
+    assert.deepEqual(
+      names.filter((name, i) => names.indexOf(name) !== i),
+      [],
+    );
+    assert.deepEqual(
+      LIST.filter(({ result, reason }) => result !== "pass" && reason === ""),
+      [],
+    );
   });
 
   it("come to what the list says", async function () {
@@ -129,7 +149,8 @@ describe("SMB: the tests of Samba", () => {
     this.timeout(3.5 * WITHIN_MS);
     const folder = mkdtempSync(join(tmpdir(), "holdfast-smb-"));
     const config = sambaConfig(folder);
-    const expected = list();
+    const expected = chosen();
+    assert.notEqual(expected.length, 0, `TORTURE=${CHOICE} matches no test`);
     const came = new Map<string, string>();
     const run = async (groups: string[][], lanes: number) => {
       const lane = async () => {
@@ -150,6 +171,7 @@ describe("SMB: the tests of Samba", () => {
       ({ name, result }) => `${name}: ${came.get(name) ?? "did not end"}, not ${result}`,
     );
     assert.deepEqual(different, []);
-    console.log(`      ${expected.filter(({ result }) => result === "pass").length} tests pass`);
+    const passed = expected.filter(({ result }) => result === "pass").length;
+    console.log(`      ${passed} smb2.* tests passed in this run; ${PASSING.length} are listed as passing`);
   });
 });

@@ -181,7 +181,13 @@ describe("directory leases follow MS-FSA from level 5 on", () => {
         const a = on.client("a");
         leased(on, a, "one", "kb");
         const file = { path: "one/old", lease: R };
-        const deleter = on.opened(a, { ...file, access: ALL, leaseKey: "f1", parentKey, deleteOnClose: true });
+        const deleter = on.opened(a, {
+          ...file,
+          access: ALL,
+          leaseKey: "f1",
+          parentKey,
+          deleteOnClose: true,
+        });
         const last = on.opened(a, { ...file, access: READ, leaseKey: "f2", parentKey: "kb" });
         on.ok({ closeHandle: { fence: on.fence(a), handleId: deleter.id ?? null, unmodified: true } });
         on.perform(on.ok({ closeHandle: { fence: on.fence(a), handleId: last.id ?? null } }));
