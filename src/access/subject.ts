@@ -11,6 +11,7 @@ export interface Policy {
   isOperator(name: string): boolean;
   /** False too for a share that this node has no rules of. */
   mayUse(principal: string, share: string): boolean;
+  hasAcls?(share: string): boolean;
 }
 
 /** The caller of an RPC. */
@@ -38,6 +39,11 @@ export class Subject {
   /** Operators see all shares: they close what is open there, and a snapshot has it all. */
   sees(share: string): boolean {
     return this.is("operator") || this.policy.mayUse(this.principal, share);
+  }
+
+  /** What others have open may be in a directory whose ACL keeps the caller out. */
+  seesPaths(share: string): boolean {
+    return this.is("operator") || (this.sees(share) && !this.policy.hasAcls?.(share));
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

@@ -187,6 +187,7 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   ackLease: "client",
   cancel: "client",
   ping: "client",
+  lookup: "client",
   pauseReport: "client",
   closeSession: "client",
 };
@@ -227,6 +228,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   blob: "reader",
   // These act only where the open creates, overwrites or writes.
   fileAttributes: "reader",
+  descriptor: "reader",
   sparesMarked: "reader",
   putsOnly: "reader",
   desiredAccess: {

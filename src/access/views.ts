@@ -15,12 +15,21 @@ export class View {
     private readonly shares: () => readonly string[],
   ) {}
 
-  readonly has = ({ share }: { readonly share?: string | null }): boolean => this.subject.sees(share ?? "");
+  readonly has = ({
+    share,
+    principal,
+  }: {
+    readonly share?: string | null;
+    readonly principal?: string | null;
+  }): boolean =>
+    principal === this.subject.principal
+      ? this.subject.sees(share ?? "")
+      : this.subject.seesPaths(share ?? "");
 
   /** False for a text that names a share which the caller may not use, as `share NAME` or `NAME:path`. */
   readonly mayRead = (text: string | null | undefined): boolean =>
     this.subject.is("operator") ||
-    !this.shares().some((share) => names(text ?? "", share) && !this.subject.sees(share));
+    !this.shares().some((share) => names(text ?? "", share) && !this.subject.seesPaths(share));
 
   readonly text = (text: string | null | undefined): string =>
     this.mayRead(text) ? (text ?? "") : "(about a share that you may not use)";
@@ -93,7 +102,12 @@ export class View {
   private readonly effect = (effect: v1.IEffectRecord): v1.IEffectRecord =>
     effect.key
       ? effect
-      : this.withoutGuid({ ...effect, description: NONE, parentKey: masked(effect.parentKey) });
+      : this.withoutGuid({
+          ...effect,
+          description: NONE,
+          descriptor: NONE,
+          parentKey: masked(effect.parentKey),
+        });
 
   /** A session under another client's guid could acknowledge its oplock breaks: their keys follow from the handle ids. */
   private withoutGuid<Shown extends { clientGuid?: Uint8Array | null }>(record: Shown): Shown {

@@ -208,6 +208,11 @@ export class Handle {
     await this.#setInfo({ attributes: others | (readOnly ? Attribute.READ_ONLY : 0) }, options);
   }
 
+  /** Takes the `parts` owner (1), group (2) and DACL (4) from a security descriptor. Needs WRITE_OWNER or WRITE_DAC. */
+  async setSecurityDescriptor(descriptor: Uint8Array, parts: number, options?: CallOptions): Promise<void> {
+    await this.#setInfo({ security: { descriptor, parts } }, options);
+  }
+
   /** Marks or unmarks the file for deletion when its last handle closes. */
   async setDeleteOnClose(value: boolean, options?: CallOptions): Promise<void> {
     await this.#setInfo({ deleteOnClose: value }, options);

@@ -171,6 +171,18 @@ export class Session {
     return response.stat?.info ?? {};
   }
 
+  /** The self-relative security descriptor of a file on a share with ACLs. */
+  async securityDescriptor(file: string, options?: CallOptions): Promise<Uint8Array> {
+    const response = await this.#call({ stat: { ...parsePath(file), descriptor: true } }, false, options);
+    return response.stat?.descriptor ?? new Uint8Array(0);
+  }
+
+  /** The accounts that names or SIDs stand for, in order. An unknown one has no `sid`. */
+  async lookUpAccounts(accounts: readonly string[], options?: CallOptions): Promise<v1.IAccount[]> {
+    const response = await this.#call({ lookup: { accounts: [...accounts] } }, false, options);
+    return response.lookup?.accounts ?? [];
+  }
+
   /** The entries of a directory, in pages as they are consumed. */
   async *list(directory: string, options?: CallOptions): AsyncGenerator<v1.IFileInfo> {
     const at = parsePath(directory);

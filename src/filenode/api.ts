@@ -22,6 +22,7 @@ export interface FileNode {
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
   /** A session's peer has authenticated again and may be in other groups now. */
   identityChanged(sessionId: number): void;
+  aclMode(share: string): AclMode;
   /** Names for SIDs, and SIDs for names. */
   readonly accounts: Accounts;
   /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */
@@ -45,6 +46,9 @@ export interface ShareChange {
   readonly target: string;
   readonly directory: boolean;
 }
+
+/** Whether a share enforces ACLs; "access-based": it also hides from listings what a user may not read. */
+export type AclMode = "off" | "on" | "access-based";
 
 /** What a principal may do with a share. */
 export type ShareRight = "write" | "read" | "none";

@@ -67,7 +67,8 @@ function openAction(open: v1.IOpenRequest, reply: v1.IOpenReply | null | undefin
   return `open-${useOf({ desiredAccess: reply.grantedAccess ?? 0, disposition: v1.Disposition.OPEN })}`;
 }
 
-function infoAction({ deleteOnClose, endOfFile }: v1.ISetInfoRequest): string {
+function infoAction({ deleteOnClose, endOfFile, security }: v1.ISetInfoRequest): string {
+  if (security) return "set-acl";
   if (typeof deleteOnClose === "boolean") return deleteOnClose ? "delete" : "undelete";
   return (endOfFile ?? null) === null ? "set-attributes" : "truncate";
 }

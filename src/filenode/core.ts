@@ -6,7 +6,7 @@ import { Signal } from "../runtime/signal.js";
 import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { NodeLease, PeerInfo, ShareRight } from "./api.js";
+import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/runs.js";
@@ -41,6 +41,8 @@ export interface FileNodeOptions {
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
   readonly identify?: (principal: string) => Identity;
+  /** Read at each use. Default: "off". */
+  readonly aclMode?: (share: string) => AclMode;
   /** Default: well-known SIDs alone. */
   readonly accounts?: Accounts;
 }
@@ -133,6 +135,10 @@ export class NodeCore {
   /** The identity of a peer or a session now. */
   identityOf({ principal, identity }: Pick<PeerInfo, "principal" | "identity">): Identity {
     return identity ?? this.options.identify?.(principal) ?? localIdentity("", principal);
+  }
+
+  aclMode(share: string): AclMode {
+    return this.options.aclMode?.(share) ?? "off";
   }
 
   rightOf(who: Identity | string, share: string): ShareRight {

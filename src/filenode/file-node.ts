@@ -4,7 +4,7 @@ import { sleep } from "../runtime/wait.js";
 import { PathProperties } from "../vfs/metadata.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
+import type { AclMode, FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
 import { Channel } from "./channel.js";
 import { type FileNodeOptions, NodeCore } from "./core.js";
 import { endEffect, endUnfinished } from "./effects/runs.js";
@@ -94,6 +94,10 @@ export class FileNodeImpl implements FileNode {
 
   identityChanged(sessionId: number): void {
     this.core.onIdentityChanged(sessionId);
+  }
+
+  aclMode(share: string): AclMode {
+    return this.core.aclMode(share);
   }
 
   get accounts(): Accounts {

@@ -10,6 +10,8 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
+import { access } from "../wire/access.js";
+import { Permissions } from "./acls.js";
 
 /** The right to a share that a call needs. */
 export type Use = "read" | "write";
@@ -35,6 +37,10 @@ export interface Wanted {
   readonly access: number;
   /** What the call creates if the file does not exist. */
   readonly creates?: "file" | "directory" | undefined;
+  /** It adds a name to the directory even if it replaces a file. */
+  readonly replaces?: boolean;
+  /** Access that the caller has to an existing file whatever its ACL says. */
+  readonly holds?: ((path: string) => Promise<number>) | undefined;
   /** The path may be the share's root. */
   readonly allowsRoot?: boolean;
 }
@@ -53,6 +59,10 @@ export interface Resolved {
    * any time. So read `core.revision` before resolving, and change nothing until the state has accepted an intent with it.
    */
   readonly vfs: Vfs;
+  /** Null on a share without ACLs. */
+  readonly permissions: Permissions | null;
+  /** What the file's ACL grants the caller; everything without ACLs, and for a file that does not exist. */
+  readonly rights: number;
   /** Closes the directory before the call ends. `vfs` walks from the root afterwards. */
   close(): void;
 }
@@ -74,18 +84,63 @@ export async function resolve(
   const root = resolveShare(core, identity, share, wanted.use);
   const start = beside?.vfs ?? root;
   await rejectReservedAlias(start, asked);
-  const { path, stat, parent } = request.ignoreCase
-    ? await core.caseIndex.find(start, share, asked)
-    : await findExact(start, asked);
-  caller.directories.push(parent);
-  const resolved = { share, asked, path, stat, vfs: parent.vfs, close: parent.close };
-  authorizeFile(core, identity, resolved, wanted);
-  return resolved;
+  for (let tries = 1; ; tries++) {
+    const { path, stat, parent } = request.ignoreCase
+      ? await core.caseIndex.find(start, share, asked)
+      : await findExact(start, asked);
+    caller.directories.push(parent);
+    if (stat === null && wanted.creates !== undefined) checkShareRight(core, identity, share, "write");
+    const { vfs, close } = parent;
+    if (core.aclMode(share) === "off")
+      return { share, asked, path, stat, vfs, close, permissions: null, rights: access.all };
+    const permissions = await permissionsOn(core, caller, { share, vfs });
+    try {
+      const rights = await authorizeFile(permissions, path, stat, wanted);
+      return { share, asked, path, stat, vfs, close, permissions, rights };
+    } catch (error) {
+      // It was removed between the stat and the read of its descriptor.
+      const isGone = error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND;
+      if (!isGone || tries >= core.limits.observationTriesMax) throw error;
+    }
+  }
 }
 
-/** Where a create, an open or any other call by path is authorized, once it is known whether the file exists. */
-function authorizeFile(core: NodeCore, identity: Identity, { share, stat }: Resolved, wanted: Wanted): void {
-  if (stat === null && wanted.creates !== undefined) checkShareRight(core, identity, share, "write");
+/** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs and all members can apply their commands. */
+export async function permissionsOn(
+  core: NodeCore,
+  caller: Caller,
+  { share, vfs }: Pick<Resolved, "share" | "vfs">,
+): Promise<Permissions> {
+  if (core.aclMode(share) === "off")
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
+      next: "set acls: true for it in the configuration of the nodes",
+    });
+  if (await core.hasLevel(5)) return new Permissions(core.identityOf(caller.session), vfs);
+  throw new HoldfastError(
+    ErrorCode.NOT_SUPPORTED,
+    `share ${share} has ACLs, which not every member supports yet`,
+    {
+      next: "upgrade all nodes",
+    },
+  );
+}
+
+/** Where ACLs decide a create, an open or any other call by path (MS-FSA 2.1.5.1.2.1). Returns the caller's rights. */
+async function authorizeFile(
+  permissions: Permissions,
+  path: string,
+  stat: VfsStat | null,
+  wanted: Wanted,
+): Promise<number> {
+  if (wanted.creates !== undefined && (stat === null || wanted.replaces))
+    await permissions.checkAdding({ path, directory: wanted.creates === "directory" });
+  if (stat === null) return access.all;
+  return permissions.check({ path, directory: stat.directory }, wanted.access, await wanted.holds?.(path));
+}
+
+/** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */
+export function wasAuthorized({ permissions, stat }: Resolved, opened: VfsStat): boolean {
+  return permissions === null || stat?.fileId === opened.fileId;
 }
 
 async function findExact(vfs: Vfs, path: string) {

@@ -65,7 +65,7 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
       fileIds: register,
       budget,
       acceptIncoherent: share.acceptIncoherent ?? false,
-      contentRefusal: async () => (share.acceptSambaAcls ? "" : sambaAclRefusal(path)),
+      contentRefusal: () => sambaAclRefusal(path, share),
     });
   });
 }

@@ -1,7 +1,7 @@
 import { sleep } from "../runtime/wait.js";
 import { createHash } from "node:crypto";
 import { type Identity, PrincipalList } from "../auth/identity.js";
-import type { ShareRight } from "../filenode/api.js";
+import type { AclMode, ShareRight } from "../filenode/api.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import { levelOf } from "../state/index.js";
@@ -99,13 +99,23 @@ export function rightsOf(
   };
 }
 
+export function aclModeOf(share: Share | undefined): AclMode {
+  if (!share?.acls) return "off";
+  return share.accessBasedEnumeration ? "access-based" : "on";
+}
+
 /** Tells whether two nodes would judge alike; empty where everybody may do everything. */
 export function rightsDigest(shares: readonly Share[]): string {
-  if (rightsOf(shares) === undefined) return "";
+  if (rightsOf(shares) === undefined && !shares.some(({ acls }) => acls)) return "";
   const sorted = (names: readonly string[] | undefined) => names && [...new Set(names)].sort();
   const rules = [...shares]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(({ name, users, writers }) => [name, sorted(users), sorted(writers)]);
+    .map((share) => [
+      share.name,
+      sorted(share.users),
+      sorted(share.writers),
+      ...(share.acls ? [aclModeOf(share)] : []),
+    ]);
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }
 

@@ -32,7 +32,7 @@ import { shareKeepers, startShares } from "./open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
-import { settingDoubts } from "./share-settings.js";
+import { aclModeOf, settingDoubts } from "./share-settings.js";
 import type { v1 } from "../wire/index.js";
 import { shareStates } from "./share-states.js";
 
@@ -228,6 +228,7 @@ async function startFileNode(
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
     accounts: rights.accounts,
+    aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),
     identify: (principal) => rights.identityOf(principal),
     get rights() {
       return rights.ofShares;

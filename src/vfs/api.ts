@@ -110,6 +110,8 @@ export interface Vfs {
   syncDirectory(path: string): Promise<void>;
   /** Durable when it resolves. */
   setAttributes(path: string, attributes: VfsAttributes): Promise<void>;
+  /** The file's security descriptor, as Samba's NTACL attribute has it; null: none. Absent: the storage cannot keep them. */
+  descriptor?(path: string): Promise<Uint8Array | null>;
   /** Gives `path` the owner, group, mode and ACL of what stands at `from`; false when it cannot have them all. */
   adopt(path: string, from: string): Promise<boolean>;
   /** A new file at `to` (COLLISION when something stands there) with the same content: shared blocks where the file system can. */
@@ -145,6 +147,8 @@ export interface FileAttributes {
 /** What a client may set besides content; what is absent stays. */
 export interface VfsAttributes extends FileAttributes {
   readonly readOnly?: boolean;
+  /** As `Vfs.descriptor` returns it. */
+  readonly descriptor?: Uint8Array;
   /** As in `VfsStat`; kept where the storage can. */
   readonly marks?: number;
   /** Kept where marks are. A new `modifiedMs` without it counts as a change of the file. */

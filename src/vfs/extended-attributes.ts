@@ -2,6 +2,10 @@ import { constants } from "node:os";
 import { errnoOf } from "../wire/errno.js";
 import { callLater } from "./system-call.js";
 
+/** Where Holdfast keeps a security descriptor, and where Samba does by default. Only root can write the latter. */
+export const NTACL = "user.NTACL";
+export const SAMBA_NTACL = "security.NTACL";
+
 /** The most that Linux keeps in one attribute, and in the list of their names. */
 const BYTES_MAX = 65_536;
 const XATTR_CREATE = 1;
@@ -17,6 +21,8 @@ export interface ExtendedAttributes {
   getOwn(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
   /** The same again, for a worker thread. */
   getOwnSync(path: string, name: string, bytesMax: number): Buffer | null;
+  /** False where the storage of `path` has no `user.` attributes at all. */
+  areKept(path: string): Promise<boolean>;
   list(path: string): Promise<string[]>;
   /** `onlyNew`: fails with EEXIST if the file has one of that name. */
   set(path: string, name: string, value: Buffer, onlyNew?: boolean): Promise<void>;
@@ -91,6 +97,10 @@ async function systemCalls(): Promise<ExtendedAttributes> {
       const value = Buffer.alloc(bytesMax);
       const length = Number(getOwn.call(path, bytesOf(name), value, bytesMax));
       return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
+    },
+    async areKept(path) {
+      const errno = -(await get.later(path, bytesOf(NTACL), null, 0));
+      return errno !== constants.errno.ENOTSUP && errno !== constants.errno.ENOSYS;
     },
     async list(path) {
       const buffer = Buffer.allocUnsafe(BYTES_MAX);

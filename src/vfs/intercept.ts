@@ -1,5 +1,5 @@
 import type { Vfs, VfsFile } from "./api.js";
-import { openDirectory } from "./directory.js";
+import { openDirectory, readDescriptor } from "./directory.js";
 
 /** One call into a share. */
 export interface VfsCall {
@@ -55,6 +55,7 @@ export function interceptVfs(
     statAll: (path, names) => byName("read", path, () => vfs.statAll(path, names)),
     syncDirectory: (path) => byName("sync", path, () => vfs.syncDirectory(path)),
     setAttributes: (path, attributes) => byName("change", path, () => vfs.setAttributes(path, attributes)),
+    descriptor: (path) => byName("lookup", path, () => readDescriptor(vfs, path)),
     adopt: (path, from) => byName("change", path, () => vfs.adopt(path, from)),
     copy: (from, to) => byName("change", to, () => vfs.copy(from, to)),
     space: () => byName("lookup", "", () => vfs.space()),

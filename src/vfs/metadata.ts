@@ -4,6 +4,7 @@
  * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
  * - The id of its named streams (streams.ts), in `user.holdfast.streams`.
  * - What Samba left in `user.DOSATTRIB` and `user.DosStream.*`. It is only read.
+ * - The security descriptor, in Samba's attribute `user.NTACL`. It follows the inode too.
  * - WebDAV's dead properties, in a tree `.holdfast-dav` that mirrors the share. They follow the path.
  */
 import { createHash } from "node:crypto";
@@ -16,7 +17,13 @@ import { limits } from "../wire/limits.js";
 import { errnoOf } from "../wire/errno.js";
 import { withoutBirth } from "../wire/file-ids.js";
 import type { Vfs, VfsAttributes, VfsStat } from "./api.js";
-import { type ExtendedAttributes, extendedAttributes, isUnsupported } from "./extended-attributes.js";
+import {
+  type ExtendedAttributes,
+  extendedAttributes,
+  isUnsupported,
+  NTACL,
+  SAMBA_NTACL,
+} from "./extended-attributes.js";
 import { setAttribute } from "./ownership.js";
 import { clientName, clientPath, parentOf } from "./paths.js";
 import { floorOf, toVfsStat } from "./posix-stat.js";
@@ -53,6 +60,9 @@ export interface InodeMetadata {
   readLater(path: string): Promise<DosInfo>;
   /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
   change(name: string, change: Partial<DosInfo>): Promise<void>;
+  /** No link is followed. Null: it has none. */
+  readDescriptor(path: string): Promise<Uint8Array | null>;
+  writeDescriptor(name: string, value: Uint8Array): Promise<void>;
 }
 
 /** Null where the optional package `koffi` is not installed. */
@@ -87,6 +97,9 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
       }
     },
     readLater: (path) => readBy("getOwn", path).catch(orNone),
+    readDescriptor: async (path) =>
+      (await readLarge(system, path, NTACL)) ?? (await readLarge(system, path, SAMBA_NTACL)),
+    writeDescriptor: (name, value) => setAttribute(system, name, NTACL, Buffer.from(value)),
     async change(name, change) {
       const before = await readBy("get", name).catch(orNone);
       const wanted = { ...before, ...change };
@@ -96,6 +109,16 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
       });
     },
   };
+}
+
+/** Most descriptors fit, and a buffer for the largest would have to be cleared at each open. */
+const USUAL_DESCRIPTOR_BYTES = 1024;
+
+function readLarge(system: ExtendedAttributes, path: string, attribute: string): Promise<Buffer | null> {
+  return system.getOwn(path, attribute, USUAL_DESCRIPTOR_BYTES).catch((error: unknown) => {
+    if (errnoOf(error) !== "ERANGE") throw error;
+    return system.getOwn(path, attribute);
+  });
 }
 
 function decoded(value: Buffer | null): DosInfo {

@@ -3,7 +3,7 @@ import { type BigIntStats, constants, readFileSync } from "node:fs";
 import { access, chmod, chown, stat } from "node:fs/promises";
 import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js";
+import { type ExtendedAttributes, isUnsupported, NTACL, SAMBA_NTACL } from "./extended-attributes.js";
 import { closeFd, O_PATH, openFd } from "./posix-calls.js";
 
 const OWNER_WRITES = 0o200;
@@ -128,7 +128,7 @@ export async function adopt(
   // Before the ACLs: chmod rewrites them. Set-user-ID must not pass to another user.
   await chmod(name, Number(mode & (owned ? 0o7777n : 0o777n)));
   if (system !== null)
-    for (const attribute of attributes.filter(isCopied))
+    for (const attribute of attributes.filter((each) => isCopied(each) && !isSuperseded(each, attributes)))
       await orNotSupported(attribute, () => copyAttribute(system, old.name, name, attribute));
   return owned;
 }
@@ -147,6 +147,11 @@ const NOT_COPIED: ReadonlySet<string> = new Set([
 /** Other namespaces, such as `trusted.` and `ceph.`, are the storage's own records of one inode. */
 function isCopied(attribute: string): boolean {
   return /^(user|security|system)\./.test(attribute) && !NOT_COPIED.has(attribute);
+}
+
+/** Samba's descriptor no longer counts once the file has ours, and the node could not copy it. */
+function isSuperseded(attribute: string, all: readonly string[]): boolean {
+  return attribute === SAMBA_NTACL && all.includes(NTACL);
 }
 
 async function copyAttribute(

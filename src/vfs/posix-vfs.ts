@@ -195,6 +195,8 @@ export class PosixVfs implements Vfs {
     this.guard.check();
     const what = `set attributes of ${path}`;
     return this.pinned(path, what, async (name, stats) => {
+      if (attributes.descriptor !== undefined)
+        await this.metadata().writeDescriptor(name, attributes.descriptor);
       const change = changeOf(attributes);
       if (Object.keys(change).length > 0) await this.extended?.change(name, change);
       if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
@@ -212,6 +214,15 @@ export class PosixVfs implements Vfs {
       if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
       await this.syncNamed(name, what);
     });
+  }
+
+  descriptor(path: string): Promise<Uint8Array | null> {
+    return this.at(path, placeOf(path), (name) => this.metadata().readDescriptor(name));
+  }
+
+  private metadata(): InodeMetadata {
+    if (this.extended !== null) return this.extended;
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "ACLs need the optional package koffi");
   }
 
   adopt(path: string, from: string): Promise<boolean> {

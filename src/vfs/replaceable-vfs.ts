@@ -10,7 +10,7 @@ import type {
   VfsSpace,
   VfsStat,
 } from "./api.js";
-import { openDirectory } from "./directory.js";
+import { openDirectory, readDescriptor } from "./directory.js";
 
 type Closable = Vfs & { close(): Promise<void> };
 
@@ -105,6 +105,10 @@ class ForwardingVfs implements Vfs {
   async statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
     const stats = await this.on((vfs) => vfs.statAll(path, names));
     return this.numbersAlone() ? stats.map((stat) => stat && this.known(stat)) : stats;
+  }
+
+  descriptor(path: string): Promise<Uint8Array | null> {
+    return this.on((vfs) => readDescriptor(vfs, path));
   }
 
   adopt(path: string, from: string): Promise<boolean> {

@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Vfs } from "./api.js";
-import { openDirectory } from "./directory.js";
+import { openDirectory, readDescriptor } from "./directory.js";
 import type { VfsCall } from "./intercept.js";
 
 /** Runs `use` with the share and the path at which `path` is stored. */
@@ -54,6 +54,7 @@ export function routedVfs(
     syncDirectory: (path) => at(path, "sync", (there, stored) => there.syncDirectory(stored)),
     setAttributes: (path, attributes) =>
       at(path, "change", (there, stored) => there.setAttributes(stored, attributes)),
+    descriptor: (path) => at(path, "lookup", (there, stored) => readDescriptor(there, stored)),
     adopt: (path, from) => between(from, path, (there, a, b) => there.adopt(b, a)),
     copy: (from, to) => between(from, to, (there, a, b) => there.copy(a, b)),
     space: () => vfs.space(),

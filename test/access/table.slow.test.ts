@@ -186,6 +186,7 @@ describe("each row of the authorization table", function () {
       ackLease: () => ({ key: randomBytes(16) }),
       cancel: () => ({}),
       ping: () => ({}),
+      lookup: () => ({ accounts: ["Everyone"] }),
       pauseReport: () => ({}),
       closeSession: () => ({}),
     };
@@ -249,6 +250,7 @@ describe("each row of the authorization table", function () {
       handleId: () => [randomBytes(16)],
       blob: () => [Buffer.from(`webdav-lock ${JSON.stringify(lockNote)}`)],
       fileAttributes: () => [0x7],
+      descriptor: () => [randomBytes(20)],
       sparesMarked: () => [true],
       putsOnly: () => [true],
       desiredAccess: () => [

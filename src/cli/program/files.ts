@@ -1,4 +1,5 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
+import type { AclOptions } from "../files/acl.js";
 import { action } from "./action.js";
 import { addCommand } from "./help.js";
 
@@ -81,9 +82,34 @@ export function addFiles(program: Command): void {
         (await import("../files/attrib.js")).attrib(context, file, o),
       ),
     );
+  addAcl(files);
   addCommand(files, "mkdir <directory>", {
     does: "Create a directory",
     examples: ["holdfast files mkdir demo:/photos"],
     globals: "cluster",
   }).action(action<[string]>(async (context, folder) => (await commands()).mkdir(context, folder)));
+}
+
+function addAcl(files: Command): void {
+  const repeated = (value: string, earlier: string[] = []) => [...earlier, value];
+  addCommand(files, "acl <file>", {
+    does: "Show or change the owner and ACL of a file or directory",
+    examples: [
+      "holdfast files acl office:/plans",
+      "holdfast files acl office:/plans --inherit off --allow group:sales=modify",
+    ],
+    notes:
+      "Rights: full, modify, read, write, or a mask such as 0x120089. The change of a\ndirectory is passed on to everything that inherits from it.",
+  })
+    .option("--allow <account=rights>", "allow; may be repeated", repeated)
+    .option("--deny <account=rights>", "deny; may be repeated", repeated)
+    .option("--remove <account>", "remove its entries; may be repeated", repeated)
+    .option("--this-only", "the new entries are not inherited")
+    .addOption(new Option("--inherit <state>", "off drops inherited entries").choices(["on", "off"]))
+    .option("--owner <account>", "change the owner")
+    .action(
+      action<[string, AclOptions]>(async (context, file, o) =>
+        (await import("../files/acl.js")).acl(context, file, o),
+      ),
+    );
 }

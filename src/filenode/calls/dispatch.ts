@@ -17,6 +17,7 @@ import { callInPassing, openInPassing } from "./passing.js";
 import { putCall, stageCall } from "./put.js";
 import { resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
+import { lookupCall, recordedIfDenied } from "./security.js";
 
 /** Hands a request to what serves it. The most frequent kinds come first. */
 export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
@@ -45,18 +46,20 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.reconnect) return reconnectCall(core, call, request.reconnect);
   if (request.list) return listCall(core, call, request.list);
   if (request.setInfo) return setInfoCall(core, call, request.setInfo);
-  if (request.rename) return renameCall(core, call, request.rename);
+  const { rename, put } = request;
+  if (rename) return recordedIfDenied(core, call, () => renameCall(core, call, rename));
   if (request.remove?.tree) return removeTreeCall(core, call, request.remove);
   if (request.remove) return removeCall(core, call, request.remove);
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
   if (request.link) return linkCall(core, call, request.link);
   if (request.flush) return flushCall(core, call, request.flush);
   if (request.stage) return stageCall(core, call, request.stage);
-  if (request.put) return putCall(core, call, request.put);
+  if (put) return recordedIfDenied(core, call, () => putCall(core, call, put));
   if (request.fetch) return fetchCall(core, call, request.fetch);
   if (request.ackLease) return ackLeaseCall(core, call, request.ackLease);
   if (request.space) return spaceCall(core, call, request.space);
   if (request.resolve) return resolveCall(core, call, request.resolve);
+  if (request.lookup) return lookupCall(core, request.lookup);
   if (request.closeSession) return closeSessionCall(core, call);
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request has no body that this node knows");
 }

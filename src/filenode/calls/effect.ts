@@ -27,6 +27,8 @@ export interface EffectWish {
   readonly replace?: boolean;
   readonly directory?: boolean;
   readonly description?: Uint8Array;
+  /** See `EffectRecord.descriptor`. */
+  readonly descriptor?: Uint8Array | null | undefined;
   /** Of a call by path: the client's lease of the directory, which does not end by it. */
   readonly parentKey?: Uint8Array | null;
   /** The paths in the client's letters, where they may stand there in others. */
@@ -132,6 +134,7 @@ function effectRecord(call: Call, wish: EffectWish): v1.IEffectRecord {
     replace: wish.replace ?? false,
     directory: wish.directory ?? false,
     description: wish.description ?? null,
+    descriptor: wish.descriptor ?? null,
     parentKey: wish.parentKey ?? null,
     begunRevision: wish.seenRevision ?? 0,
     requestDigest: requestDigest(wish),

@@ -4,7 +4,7 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, type Resolved, resolveShare } from "../resolve.js";
+import { resolve, type Resolved, resolveShare, wasAuthorized } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import type { Call, Reply } from "./call.js";
@@ -70,14 +70,12 @@ async function fetchMany(
   );
 }
 
-async function fetchOne(
-  core: NodeCore,
-  { vfs, share, path }: Resolved,
-  room: number,
-): Promise<v1.IFetchReply> {
+async function fetchOne(core: NodeCore, resolved: Resolved, room: number): Promise<v1.IFetchReply> {
+  const { vfs, share, path } = resolved;
   const file = await vfs.open(path, { write: false });
   try {
     const before = await file.stat();
+    if (!wasAuthorized(resolved, before)) return {};
     const info = fileInfo(path, before);
     const read = { share, path, fileId: before.fileId, shareMode: {} };
     if (before.size > room || !(await mayReadUnlogged(core, read, false))) return { info };

@@ -19,6 +19,7 @@ import {
 } from "./call.js";
 import { effectCall } from "./effect.js";
 import { closeWhole, holdingTail } from "./tail.js";
+import { descriptorFor, setSecurity } from "./security.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -28,17 +29,20 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     return onHandle(core, call, handle, rules, async () => {
       const info = fileInfo(handle.path, await mustStat(handle.vfs, handle.path));
       info.deletePending = await isMarked(core, handle);
-      return { stat: { info } };
+      if (!request.descriptor) return { stat: { info } };
+      needAccess(handle, access.readControl, "read the ACL of");
+      return { stat: { info, descriptor: await descriptorFor(core, call, handle, info.directory ?? false) } };
     });
   }
   core.admit(call.session);
-  const { path, stat } = await resolve(core, call, request, {
-    use: "read",
-    access: access.readAttributes,
-    allowsRoot: true,
-  });
+  const needed =
+    (request.descriptor ? access.readControl : 0) | (request.needsAccess ?? 0) | access.readAttributes;
+  const resolved = await resolve(core, call, request, { use: "read", access: needed, allowsRoot: true });
+  const stat = resolved.stat ?? missing(resolved.path);
+  const reply: v1.IStatReply = { info: fileInfo(resolved.path, stat) };
+  if (request.descriptor) reply.descriptor = await descriptorFor(core, call, resolved, stat.directory);
   core.admitReply(call.session);
-  return { stat: { info: fileInfo(path, stat ?? missing(path)) } };
+  return { stat: reply };
 }
 
 /** Any handle of the file may bear the mark, at any node. */
@@ -69,7 +73,7 @@ async function mustStat(vfs: Vfs, path: string) {
   return (await vfs.stat(path)) ?? missing(path);
 }
 
-function missing(path: string): never {
+export function missing(path: string): never {
   throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there`);
 }
 
@@ -81,6 +85,7 @@ export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequ
       return setDisposition(core, call, handle, request.deleteOnClose);
     if (request.endOfFile !== null && request.endOfFile !== undefined)
       return setEnd(core, call, handle, request.endOfFile);
+    if (request.security) return setSecurity(core, call, handle, request.security);
     return setAttributes(core, call, handle, request);
   });
 }

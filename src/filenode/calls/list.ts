@@ -2,9 +2,10 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
-import { resolve, type Resolved } from "../resolve.js";
+import { permissionsOn, resolve, type Resolved } from "../resolve.js";
 import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
+import { missing } from "./info.js";
 
 /**
  * One page of a folder, by name. Files may go between the look at their names and the look at themselves: the answer says
@@ -20,7 +21,10 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
   }
   core.admit(call.session);
   const wanted = { use: "read", access: access.readData, allowsRoot: true } as const;
-  return listFolder(core, call, await resolve(core, call, request, wanted), request);
+  const resolved = await resolve(core, call, request, wanted);
+  // A directory that appears now has not been authorized.
+  if (resolved.permissions !== null && resolved.stat === null) missing(resolved.path);
+  return listFolder(core, call, resolved, request);
 }
 
 async function listFolder(
@@ -32,11 +36,14 @@ async function listFolder(
   const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);
   // A client that knows nothing of kept listings goes on behind its last entry: it needs one on each page but the last.
   const kept = request.listing ? await core.listings.open(request.listing, vfs, share, path) : null;
+  const hiding =
+    core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;
   const entries: v1.IFileInfo[] = [];
   let after = request.after ?? "";
   for (;;) {
     const { names, more } = kept ? kept.names.page(after, limit) : await vfs.list(path, after, limit);
-    const stats = await vfs.statAll(path, names);
+    const all = await vfs.statAll(path, names);
+    const stats = hiding === null ? all : await hiding.visible(path, names, all);
     stats.forEach((stat, i) => {
       if (stat !== null) entries.push(entryInfo(names[i] ?? "", stat));
     });

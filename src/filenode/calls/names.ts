@@ -5,12 +5,12 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { type Named, resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
-import { baseName, clientName } from "../../vfs/paths.js";
+import { baseName, clientName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectWish, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
-import { needPuts, stagedId } from "./put.js";
+import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 
 export const DELETES: Wanted = { use: "write", access: access.delete };
 
@@ -73,7 +73,7 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   );
 }
 
-type NewName = Pick<EffectWish, "vfs" | "targetPath" | "targetFileId" | "replace" | "asked">;
+type NewName = Pick<EffectWish, "vfs" | "targetPath" | "targetFileId" | "replace" | "asked" | "descriptor">;
 
 /** For a handle, with nothing in the way that its client has forgotten. */
 async function newNameFor(
@@ -108,14 +108,16 @@ function newNameOf(
   return async (source) => {
     const named = { share: source.share, path: asked, ignoreCase: request.ignoreCase };
     const creates = source.directory ? "directory" : "file";
-    const wanted = { use: "write", access: replace ? access.delete : 0, creates } as const;
-    const { vfs, path, stat } = await resolve(core, call, named, wanted, source);
+    const wanted = { use: "write", access: replace ? access.delete : 0, creates, replaces: true } as const;
+    const { vfs, path, stat, permissions } = await resolve(core, call, named, wanted, source);
     // A case variant of its own name is a new name.
     const targetPath = path === source.path ? path.slice(0, -baseName(path).length) + baseName(asked) : path;
     const target = targetPath === path ? stat : await vfs.stat(targetPath);
     const targetFileId = await targetOf(vfs, call, source, targetPath, target, replace);
+    const leaves = source.fileId !== "" && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
+      descriptor: leaves ? await permissions?.attributeIfInherited(source) : null,
       targetPath,
       targetFileId,
       replace,
@@ -149,8 +151,16 @@ async function targetOf(
 
 /** Deletes a file or an empty folder; one that others have open and share for deletion goes with its last handle. */
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
-  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
+  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, permissions }) => {
     const there = existing(call, path, stat);
+    // The usual error names some of the content.
+    if (
+      permissions !== null &&
+      there?.directory &&
+      request.directory &&
+      (await vfs.list(path, "", 1)).names.length > 0
+    )
+      throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
     if (there !== null) await checkRemovable(vfs, share, path, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
@@ -206,8 +216,7 @@ export async function makeDirectoryCall(
     await needPuts(core);
     await core.staging.end(call.session, request.share ?? "", staged);
   }
-  const wanted = { use: "write", access: 0, creates: "directory" } as const;
-  return byPath(core, call, request, wanted, async ({ share, path, stat }) => {
+  return byPath(core, call, request, MAKES_DIRECTORY, async ({ share, path, stat, permissions }) => {
     if (stat !== null && !call.replay)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
     return {
@@ -216,6 +225,7 @@ export async function makeDirectoryCall(
       path,
       directory: true,
       fileId: stat?.fileId ?? "",
+      descriptor: await permissions?.attributeOfNew({ path, directory: true }),
       ...(staged === null ? {} : { description: staged }),
     };
   });

@@ -3,9 +3,9 @@ import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
-import type { Vfs, VfsStat } from "../../vfs/api.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, resolveShare, type Wanted } from "../resolve.js";
+import { resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { perform } from "../effects/runs.js";
 import { descriptor, dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../files/handles.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
@@ -20,6 +20,7 @@ import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
 import { closeWhole, holdingTail } from "./tail.js";
+import { accessAsCreator, aclFieldsOf } from "./security.js";
 
 /**
  * Opens a file: one round through the log, two if the file has to be created, cut or replaced. The state decides by the
@@ -34,11 +35,15 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     ? checkGuid(request.handleId, "handle id")
     : core.options.runtime.random.bytes(limits.guidBytes);
   const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
+  const holds = call.replay
+    ? (path: string) => accessAsCreator(core, call, request.share ?? "", path)
+    : undefined;
   for (let tries = 1; ; tries++) {
     const revision = core.revision;
-    const resolved = await resolve(core, call, request, wantedBy(request));
+    const resolved = await resolve(core, call, request, { ...wantedBy(request), holds });
     const { vfs, share, path, stat } = resolved;
-    if (request.unrecorded && tries === 1) {
+    // An unlogged create makes the name visible at once, before the file could have a descriptor.
+    if (request.unrecorded && tries === 1 && resolved.permissions === null) {
       const held = await openHeld(core, call, { request, resolved, handleId });
       if (held !== null) return held;
     }
@@ -50,14 +55,16 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
       if (recordsAsked && resolved.asked !== "" && command.openHandle)
         command.openHandle.askedPath = resolved.asked;
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
+      if (resolved.permissions !== null)
+        Object.assign(command.openHandle ?? {}, await aclFieldsOf(resolved, request));
       if (stat === null || !CUTS.has(request.disposition ?? 0))
-        return await opened(core, call, await executeToEnd(core, call, command, take), vfs, path);
+        return await opened(core, call, await executeToEnd(core, call, command, take), resolved);
       return await holdingTail(core, call, share, stat.fileId, async (file, hold) => {
         await closeWhole(file, hold);
         const result = await executeToEnd(core, call, command, take);
         // Writes that were let go while it was parked are cut now, and only once.
         await file.writesEnded(0);
-        return opened(core, call, result, vfs, path);
+        return opened(core, call, result, resolved);
       });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
@@ -66,10 +73,18 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
 }
 
 function wantedBy(request: v1.IOpenRequest): Wanted {
-  const { disposition, desiredAccess, wantDirectory } = request;
-  const wanted = { use: useOf(request), access: desiredAccess ?? 0 };
+  const { disposition, wantDirectory } = request;
+  const wanted = { use: useOf(request), access: accessNeeded(request) };
   if (disposition === v1.Disposition.OPEN) return { ...wanted, allowsRoot: true };
   return { ...wanted, creates: wantDirectory ? "directory" : "file" };
+}
+
+/** Of a file that exists (MS-FSA 2.1.5.1.2). A CREATE fails there for another reason. */
+function accessNeeded({ disposition, desiredAccess }: v1.IOpenRequest): number {
+  const asked = desiredAccess ?? 0;
+  if (disposition === v1.Disposition.CREATE) return 0;
+  if (disposition === v1.Disposition.OPEN || disposition === v1.Disposition.OPEN_IF) return asked;
+  return asked | access.writeData | (CUTS.has(disposition ?? 0) ? 0 : access.delete);
 }
 
 /** Dispositions that may cut a file that stands there. */
@@ -123,8 +138,7 @@ async function opened(
   core: NodeCore,
   call: Call,
   result: v1.ICommandResult,
-  vfs: Vfs,
-  path: string,
+  { vfs, path, permissions, rights }: Resolved,
 ): Promise<Reply> {
   let open = result.open ?? {};
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
@@ -140,7 +154,9 @@ async function opened(
   if (!result.repeated) takenHandle(core, call.session, record);
   const now = await statGranted(core, record, vfs);
   core.admitReply(call.session);
-  return { open: openReply(record, open, now) };
+  const reply = openReply(record, open, now);
+  if (permissions !== null) reply.maximalAccess = rights;
+  return { open: reply };
 }
 
 /** Takes a handle up again under this connection, with a new volatile id (semantics.md A6). */

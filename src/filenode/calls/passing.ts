@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
-import { resolve } from "../resolve.js";
+import { resolve, wasAuthorized } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { type PassingRead, Running } from "../sessions/sessions.js";
@@ -34,13 +34,20 @@ export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpe
   const ordinary = { ...request, inPassing: false };
   if (!isQuiet(request) || passing.size >= PASSING_MAX) return openCall(core, call, ordinary);
   const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true } as const;
-  const { vfs, share, path, stat } = await resolve(core, call, request, wanted);
-  if (stat === null || stat.directory) return openCall(core, call, ordinary);
+  const resolved = await resolve(core, call, request, wanted);
+  const { vfs, share, path, stat, rights } = resolved;
+  // Such a handle reads, whatever it was opened for.
+  if (stat === null || stat.directory || (rights & access.readData) === 0)
+    return openCall(core, call, ordinary);
   const file = await vfs.open(path, { write: false });
   try {
-    const { fileId } = await file.stat();
+    const opened = await file.stat();
+    const { fileId } = opened;
     // Not by what this node has heard: another client may have been given a lease already.
-    if (await mayReadUnlogged(core, { share, path, fileId, shareMode: SHARES_ALL }, false)) {
+    if (
+      wasAuthorized(resolved, opened) &&
+      (await mayReadUnlogged(core, { share, path, fileId, shareMode: SHARES_ALL }, false))
+    ) {
       // A client that cached writes may have flushed them and closed the file meanwhile.
       const now = await file.stat();
       const id = core.options.runtime.random.bytes(limits.guidBytes);

@@ -16,6 +16,7 @@ import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { closeWhole, holdingTail } from "./tail.js";
 
+export const MAKES_DIRECTORY: Wanted = { use: "write", access: 0, creates: "directory" };
 const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
 
 /** Takes a piece of content that has no name yet. Nothing of it goes through the log. */
@@ -30,8 +31,9 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
     await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name);
     return { done: {} };
   }
-  const { path } = await resolve(core, call, request, WRITES_CONTENT);
-  if (request.files?.length || request.folder) {
+  const isDirectory = !!request.files?.length || !!request.folder;
+  const { path } = await resolve(core, call, request, isDirectory ? MAKES_DIRECTORY : WRITES_CONTENT);
+  if (isDirectory) {
     const wish = request.folder ?? {};
     checkTime(wish.modified);
     const files = (request.files ?? []).map(stagedFile);
@@ -118,9 +120,12 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   };
   let tries = 0;
   const once = async (): Promise<Reply> => {
-    const { vfs, path, stat, seenRevision } = tries++ === 0 ? first : await resolveNow();
+    const { vfs, path, stat, seenRevision, permissions } = tries++ === 0 ? first : await resolveNow();
     if (!call.replay) checkReplaceable(path, stat, request);
-    if (stat === null) return effectOnce(core, call, { ...wish, vfs, path, seenRevision });
+    if (stat === null) {
+      const descriptor = await permissions?.attributeOfNew({ path, directory: false });
+      return effectOnce(core, call, { ...wish, vfs, path, seenRevision, descriptor });
+    }
     // Each try closes the tail of the very file that stands there then.
     const { fileId } = stat;
     return holdingTail(core, call, share, fileId, async (file, hold) => {

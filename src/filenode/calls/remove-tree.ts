@@ -19,23 +19,30 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
   let removed: { readonly vfs: Vfs; readonly path: string } | undefined;
-  const reply = await byPath(core, call, request, DELETES, async ({ vfs, share, path, stat }) => {
-    const there = existing(call, path, stat);
-    if (there !== null) {
-      await checkRemovable(vfs, share, path, there, true, true);
-      await checkBelow(vfs, share, path);
-    }
-    await ensureEffectsFolder(vfs);
-    removed = { vfs, path };
-    return {
-      kind: v1.EffectKind.EFFECT_RENAME,
-      share,
-      path,
-      targetPath,
-      fileId: there?.fileId ?? "",
-      directory: true,
-    };
-  });
+  const reply = await byPath(
+    core,
+    call,
+    request,
+    DELETES,
+    async ({ vfs, share, path, stat, permissions }) => {
+      const there = existing(call, path, stat);
+      if (there !== null) {
+        await checkRemovable(vfs, share, path, there, true, true);
+        await permissions?.checkDeletingBelow(path);
+        await checkBelow(vfs, share, path);
+      }
+      await ensureEffectsFolder(vfs);
+      removed = { vfs, path };
+      return {
+        kind: v1.EffectKind.EFFECT_RENAME,
+        share,
+        path,
+        targetPath,
+        fileId: there?.fileId ?? "",
+        directory: true,
+      };
+    },
+  );
   // What is left of it goes with the next sweep.
   if (removed !== undefined)
     void removeFromWorkspaces(removed.vfs, removed.path, targetPath).catch(() => undefined);

@@ -4,6 +4,7 @@ import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { expectIdentity, OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.js";
+import { changedDescriptor } from "./descriptors.js";
 
 /** Hidden, system. */
 const MARKS = Attribute.HIDDEN | Attribute.SYSTEM;
@@ -25,7 +26,10 @@ export function folderAttributesOf(attributes: number): VfsAttributes {
 /** Sets attributes or times of the file that the intent named. */
 export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const stat = await expectIdentity(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
-  const wanted = wantedOf(v1.SetInfoRequest.decode(effect.description), stat);
+  const change = v1.SetInfoRequest.decode(effect.description);
+  const wanted = change.security
+    ? { descriptor: await changedDescriptor(vfs, effect, change.security) }
+    : wantedOf(change, stat);
   try {
     await vfs.setAttributes(effect.path, wanted);
   } catch (error) {

@@ -9,6 +9,7 @@ import { attributesOf } from "./attributes.js";
 import { makeAsIn } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
+import { protectNew } from "./descriptors.js";
 
 /**
  * Creates a file so that a crash anywhere leaves a question with an answer: first under the effect's own name, durable,
@@ -42,6 +43,7 @@ export async function makeOwnFile(
 ): Promise<void> {
   await makeAsIn(vfs, effect.path, own, "file");
   crashPoint(made);
+  await protectNew(vfs, own, effect);
   if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
     await vfs.setAttributes(own, attributesOf(effect.attributes));
   if (isSynced) await Promise.all([syncFile(vfs, own), vfs.syncDirectory(EFFECTS_FOLDER)]);

@@ -16,6 +16,7 @@ import {
 } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
+import { protectNew, protectStaged } from "./descriptors.js";
 
 /**
  * Makes a folder under the effect's own name, writes down its identity beside it, and renames it into place. A folder
@@ -37,6 +38,8 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   }
   await (effect.description.length > 0 ? take(vfs, effect, own) : makeAsIn(vfs, effect.path, own, "folder"));
   crashPoint("mkdir.temp");
+  if (effect.description.length > 0) await protectStaged(vfs, own, effect);
+  await protectNew(vfs, own, effect);
   if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
     await vfs.setAttributes(own, folderAttributesOf(effect.attributes));
   const fileId = (await vfs.stat(own))?.fileId ?? "";

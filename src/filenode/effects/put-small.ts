@@ -8,6 +8,7 @@ import { birthplace } from "./birth.js";
 import { effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
+import { protectNew } from "./descriptors.js";
 
 /**
  * Gives a name a small content that came with the call. It is written as a whole before it stands under the effect's own name, where
@@ -24,6 +25,7 @@ export async function putSmall(
   await ensureEffectsFolder(vfs);
   const stands = how === "first" ? null : await vfs.stat(own);
   const fileId = stands?.fileId ?? (await make(vfs, effect, own, content));
+  await protectNew(vfs, own, effect);
   await vfs.syncDirectory(EFFECTS_FOLDER);
   crashPoint("put.complete");
   const placed =

@@ -14,6 +14,7 @@ import {
 } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, fateOf, orNobodyKnows } from "./outcome.js";
 import { openExpected, takesAllOf } from "./replace.js";
+import { protectNew } from "./descriptors.js";
 
 /** Bytes that are copied at a time. */
 const PIECE = 1024 * 1024;
@@ -85,6 +86,7 @@ async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<
     await file.setAttributes(attributesOf(wish, made));
     await file.sync();
   });
+  await protectNew(vfs, own, effect);
   await vfs.syncDirectory(EFFECTS_FOLDER);
   crashPoint("put.complete");
   if (before === null) return putNew(vfs, effect, own);

@@ -7,6 +7,7 @@ import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
+import { keepInherited } from "./descriptors.js";
 
 /**
  * Gives the file that the intent named another name. Decided by identity: the target is our file means that it is done
@@ -23,6 +24,7 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   if (!ours(target)) {
     if (!ours(source) || source === null)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${effect.path}: the file is gone`);
+    await keepInherited(vfs, effect);
     await moveTo(vfs, effect, source, target);
   } else if (source !== null && ours(source) && effect.path !== effect.targetPath) {
     if (await sameEntry(vfs, effect.path, effect.targetPath))
@@ -104,6 +106,7 @@ export async function linkNamed(vfs: Vfs, effect: Effect): Promise<EffectOutcome
   if (target?.fileId !== effect.fileId) {
     if (source === null || source.fileId !== effect.fileId)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${effect.path}: the file is gone`);
+    await keepInherited(vfs, effect);
     if (effect.replace) await linkOver(vfs, effect);
     else if (!(await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effect.path, effect.targetPath))))
       throw collision(effect.targetPath);

@@ -12,6 +12,7 @@ import { syncFile } from "./create.js";
 import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import { fateOf, TakenBack } from "./outcome.js";
+import { readDescriptor } from "../../vfs/directory.js";
 
 /** A directory that has a `.holdfast`. */
 export interface Workspace {
@@ -139,6 +140,7 @@ export function workspaceAt(share: Vfs, top: string): Workspace {
     statAll: (path, names) => share.statAll(at(path), names),
     syncDirectory: (path) => share.syncDirectory(at(path)),
     setAttributes: (path, attributes) => share.setAttributes(at(path), attributes),
+    descriptor: (path) => readDescriptor(share, at(path)),
     adopt: (path, from) => share.adopt(at(path), at(from)),
     copy: (from, to) => share.copy(at(from), at(to)),
     space: () => share.space(),

@@ -54,7 +54,7 @@ export async function checkShare(
           `no probe file of ${others.missing.join(" and ")} is visible here: run this on their hosts too; if you have, it is not the same share`,
         ),
       );
-    const acls = share.acceptSambaAcls ? "" : await sambaAclRefusal(share.path);
+    const acls = await sambaAclRefusal(share.path, share);
     if (acls !== "") findings.push(found("fail", acls));
     return [...findings, ...(await checkContent(check, share.path))];
   } catch (error) {

@@ -42,11 +42,21 @@ export const shareSchema = z.strictObject({
     .describe(
       "Serves the share from all nodes although a mount fails the coherence probe. Acknowledged writes can then be lost.",
     ),
+  acls: z
+    .boolean()
+    .optional()
+    .describe(
+      "Gives files owners and Windows ACLs, enforced for all protocols within `users` and `writers`. Needs extended attributes. Set it alike on all nodes.",
+    ),
+  accessBasedEnumeration: z
+    .boolean()
+    .optional()
+    .describe("With `acls`: directory listings leave out what the user may not read."),
   acceptSambaAcls: z
     .boolean()
     .optional()
     .describe(
-      "Serves a directory whose root or first level has Samba's Windows ACLs (`security.NTACL`). They are kept and not enforced: only `users` and `writers` count.",
+      "Without `acls`: serves a directory whose root or first level has Windows ACLs. They are kept and not enforced: only `users` and `writers` count.",
     ),
   users: z
     .array(principalEntry)

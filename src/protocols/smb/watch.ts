@@ -1,4 +1,4 @@
-import type { ShareChange } from "../../filenode/api.js";
+import type { AclMode, ShareChange } from "../../filenode/api.js";
 import { limits } from "../../wire/limits.js";
 import type { Cancellation } from "../caller.js";
 import { wirePath } from "./names.js";
@@ -29,6 +29,7 @@ export interface WatchOptions {
   readonly filter: number;
   readonly bufferBytes: number;
   readonly watchTree: boolean;
+  readonly aclMode: AclMode;
 }
 
 interface WatchResult {
@@ -123,6 +124,10 @@ export class Watch {
           : FILE_NOTIFY_CHANGE_FILE_NAME;
     const name = this.nameIn(path);
     if (name === null || (this.options.filter & kind) === 0 || this.hasOverflowed) return;
+    // The handle proves only the right to list this directory. The client is sent to list again, which shows what it may see.
+    const { aclMode } = this.options;
+    this.hasOverflowed = aclMode === "access-based" || (aclMode === "on" && name.includes("/"));
+    if (this.hasOverflowed) return;
     const text = utf16(wirePath(name));
     const made = Buffer.concat([
       FILE_NOTIFY_INFORMATION.write({ Action: action, FileNameLength: text.length }),

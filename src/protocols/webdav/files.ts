@@ -74,6 +74,21 @@ export class Files {
     }
   }
 
+  /** For what WebDAV keeps beside a file. True on a share without ACLs. */
+  async aclGrants({ share, path }: Place, needsAccess: number): Promise<boolean> {
+    try {
+      await this.read({ stat: { share, path, needsAccess } });
+      return true;
+    } catch (error) {
+      if (
+        error instanceof HoldfastError &&
+        (error.code === ErrorCode.ACCESS_DENIED || NOTHING_THERE.has(error.code))
+      )
+        return false;
+      throw error;
+    }
+  }
+
   /** Throws 409 where the folder that a new name goes into is not there. */
   async checkParent(place: Place): Promise<void> {
     const parent = await this.stat(parentOf(place));

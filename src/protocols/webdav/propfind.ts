@@ -16,6 +16,7 @@ import {
 } from "./properties.js";
 import { stream } from "./streaming.js";
 import { childNamed, DAV, elementsOf, escaped } from "./xml.js";
+import { access } from "../../wire/access.js";
 
 /** A listing goes out in parts of so many characters or so much work; others have their turn in between. */
 const PART_LENGTH = 256 * 1024;
@@ -126,10 +127,11 @@ async function response(
 ): Promise<string> {
   const { files, server } = exchange;
   const directory = info.directory ?? false;
+  const dead = mayHaveDead ? (await server.properties.read(place, directory)).properties : [];
   const item: Item = {
     place,
     info,
-    dead: mayHaveDead ? (await server.properties.read(place, directory)).properties : [],
+    dead: dead.length > 0 && (await files.aclGrants(place, access.readEa)) ? dead : [],
     locks,
     space:
       directory && place.share !== "" && question.names.some(needsSpace)

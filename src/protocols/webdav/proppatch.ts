@@ -6,6 +6,7 @@ import { statusLine } from "./multistatus.js";
 import { checkCount, element, liveProperty, type PropertyName, WINDOWS } from "./properties.js";
 import type { DeadProperty } from "./property-store.js";
 import { childNamed, DAV, type Element, elementsOf, escaped, textIn, writeXml, XML } from "./xml.js";
+import { access } from "../../wire/access.js";
 
 /** One step of the request, in its order. */
 interface Step {
@@ -29,6 +30,8 @@ export async function proppatch(exchange: Exchange): Promise<void> {
   const { place, info } = await files.find(exchange.place);
   if (place.share === "") throw new DavError(403, "the list of shares has no properties to set");
   if (info === null) throw new DavError(404, "not found");
+  if (!(await files.aclGrants(place, access.writeEa)))
+    throw new DavError(403, "the ACL does not allow changing properties");
   await exchange.admit(info, [{ place }]);
   const directory = info.directory ?? false;
   const before = await server.properties.read(place, directory);

@@ -12,6 +12,7 @@ export interface MemoryInode {
   readOnly: boolean;
   marks: number;
   archived?: boolean;
+  descriptor?: Uint8Array | undefined;
   mode: number;
   modifiedMs: number;
   modifiedTicks: number;

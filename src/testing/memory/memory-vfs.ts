@@ -119,6 +119,7 @@ export class MemoryVfs implements Vfs {
     return this.run("setAttributes", path, () => {
       const inode = this.must(path);
       if (attributes.readOnly !== undefined) inode.readOnly = attributes.readOnly;
+      if (attributes.descriptor !== undefined) inode.descriptor = attributes.descriptor.slice();
       if (attributes.marks !== undefined) inode.marks = attributes.marks;
       if (attributes.archived !== undefined || attributes.modifiedMs !== undefined)
         inode.archived = attributes.archived ?? false;
@@ -133,10 +134,15 @@ export class MemoryVfs implements Vfs {
     });
   }
 
+  descriptor(path: string): Promise<Uint8Array | null> {
+    return this.run("stat", path, () => this.must(path).descriptor ?? null);
+  }
+
   adopt(path: string, from: string): Promise<boolean> {
     return this.run("setAttributes", path, () => {
       this.must(path).mode = this.must(from).mode;
       this.must(path).marks = this.must(from).marks;
+      this.must(path).descriptor = this.must(from).descriptor;
       return true;
     });
   }

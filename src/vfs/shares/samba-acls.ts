@@ -1,30 +1,47 @@
 import { opendir } from "node:fs/promises";
 import { errnoOf } from "../../wire/errno.js";
-import { extendedAttributes } from "../extended-attributes.js";
+import { extendedAttributes, NTACL, SAMBA_NTACL } from "../extended-attributes.js";
 
-const NT_ACL = "security.NTACL";
 /** Entries of the first level that are looked at. */
 const ENTRIES_MAX = 1_000;
 
+/** The settings of a share that concern ACLs. */
+export interface AclSettings {
+  readonly acls?: boolean | undefined;
+  readonly acceptSambaAcls?: boolean | undefined;
+}
+
 /**
- * Why the directory is not served unless `acceptSambaAcls` is set; empty if nothing speaks against it. Samba's acl_xattr keeps
- * Windows ACLs in an attribute that only Samba enforces: served by Holdfast, those files would be open to every user of the share.
+ * Why the directory is not served with these settings; empty if nothing speaks against it. In both cases files would be open to
+ * every user of the share: their ACLs would not be enforced, or could not be read.
  */
-export async function sambaAclRefusal(root: string): Promise<string> {
-  const name = await firstWithAcl(root);
+export async function sambaAclRefusal(
+  root: string,
+  { acls, acceptSambaAcls }: AclSettings = {},
+): Promise<string> {
+  if (acls) return storageRefusal(root);
+  const name = acceptSambaAcls ? null : await firstWithAcl(root);
   if (name === null) return "";
   return (
-    `${name === "." ? "its root" : JSON.stringify(name)} has a Windows ACL from Samba (${NT_ACL}), which Holdfast does not enforce: ` +
-    "every user of the share could read every file. Set acceptSambaAcls: true for the share to serve it all the same"
+    `${name === "." ? "its root" : JSON.stringify(name)} has a Windows ACL, which this share would not enforce. ` +
+    "Set acls: true for the share (after holdfast import files, if Samba wrote it), " +
+    "or acceptSambaAcls: true to open every file to all users of the share"
   );
+}
+
+async function storageRefusal(root: string): Promise<string> {
+  const system = await extendedAttributes();
+  if (system === null) return "acls: true needs the optional package koffi";
+  if (await system.areKept(root)) return "";
+  return "acls: true needs extended attributes (user.*), and this storage or mount keeps none";
 }
 
 async function firstWithAcl(root: string): Promise<string | null> {
   const system = await extendedAttributes();
   if (system === null) return null;
   const hasAcl = (name: string) =>
-    system.getOwn(`${root}/${name}`, NT_ACL).then(
-      (value) => value !== null,
+    Promise.all([NTACL, SAMBA_NTACL].map((attribute) => system.getOwn(`${root}/${name}`, attribute))).then(
+      (values) => values.some((value) => value !== null),
       (error: unknown) => {
         // Removed meanwhile, named in another encoding, or closed to the node: not served either way.
         if (errnoOf(error) === "ENOENT" || errnoOf(error) === "EACCES") return false;

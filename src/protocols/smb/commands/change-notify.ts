@@ -1,6 +1,7 @@
 import { limits } from "../../../wire/limits.js";
 import type { Open } from "../model.js";
 import type { Body, Request } from "../request.js";
+import { aclModeOf } from "../security.js";
 import { Watch, type WatchOptions } from "../watch.js";
 import { FILE_LIST_DIRECTORY } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
@@ -27,6 +28,7 @@ export async function changeNotify(request: Request): Promise<Body> {
     filter: CompletionFilter,
     bufferBytes: OutputBufferLength,
     watchTree: (Flags & SMB2_WATCH_TREE) !== 0,
+    aclMode: aclModeOf(request),
   });
   const result = await open.watch.next(OutputBufferLength, request);
   // In a graceful close: the client misses the changes until it has reconnected.

@@ -18,7 +18,10 @@ import { fileIdOf, type Open, persistentOf, type Session, type Tree } from "../m
 import { replayedCreate } from "../replays.js";
 import type { Body, Request } from "../request.js";
 import { resolvePath } from "../resolve-path.js";
+import type { RpcService } from "../rpc/dcerpc.js";
+import { callLsarpc } from "../rpc/lsarpc.js";
 import { Pipe, PIPES_MAX } from "../rpc/pipe.js";
+import { callSrvsvc } from "../rpc/srvsvc.js";
 import {
   ACCESS_SYSTEM_SECURITY,
   type CreateContext,
@@ -55,18 +58,20 @@ import {
   SMB2_CREATE_EA_BUFFER,
   SMB2_CREATE_QUERY_MAXIMAL_ACCESS_REQUEST,
   SMB2_CREATE_QUERY_ON_DISK_ID,
+  SMB2_CREATE_SD_BUFFER,
   SMB2_CREATE_TIMEWARP_TOKEN,
   SMB2_OPLOCK_LEVEL_LEASE,
   SMB2_OPLOCK_LEVEL_NONE,
   writeContexts,
 } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
-import { FILE_ATTRIBUTE_VALID_FLAGS } from "../wire/fscc.js";
+import { FILE_ATTRIBUTE_READONLY, FILE_ATTRIBUTE_VALID_FLAGS } from "../wire/fscc.js";
 import { ALL_ONES, HEADER } from "../wire/header.js";
 import { part, type ValuesOf } from "../wire/layout.js";
 import {
   STATUS_ACCESS_DENIED,
   STATUS_BAD_IMPERSONATION_LEVEL,
+  STATUS_CANNOT_DELETE,
   STATUS_EAS_NOT_SUPPORTED,
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_INVALID_PARAMETER,
@@ -128,6 +133,9 @@ function validate(fields: CreateFields, contexts: CreateContexts): void {
   )
     throw new SmbError(STATUS_INVALID_PARAMETER);
   if (CreateOptions & UNSUPPORTED_OPTIONS) throw new SmbError(STATUS_NOT_SUPPORTED);
+  // MS-FSA 2.1.5.1.1
+  const makesReadOnly = CreateDisposition === FILE_CREATE && FileAttributes & FILE_ATTRIBUTE_READONLY;
+  if (makesReadOnly && CreateOptions & FILE_DELETE_ON_CLOSE) throw new SmbError(STATUS_CANNOT_DELETE);
   if (contexts.all.has(SMB2_CREATE_TIMEWARP_TOKEN)) throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
   if (contexts.all.has(SMB2_CREATE_EA_BUFFER)) throw new SmbError(STATUS_EAS_NOT_SUPPORTED);
 }
@@ -161,6 +169,7 @@ async function openFile(
     wantFile: (CreateOptions & FILE_NON_DIRECTORY_FILE) !== 0,
     fileAttributes: fields.FileAttributes & FILE_ATTRIBUTE_VALID_FLAGS,
     sparesMarked: true,
+    descriptor: contexts.all.get(SMB2_CREATE_SD_BUFFER) ?? null,
     lease,
     appInstance: contexts.appInstance,
     handleId,
@@ -232,14 +241,27 @@ async function pathToCompare(request: Request, name: string): Promise<string> {
   }
 }
 
-/** Any other pipe than srvsvc has to fail at once, or some clients wait. */
+/** Any other pipe has to fail at once, or some clients wait. */
+function serviceOn({ session, connection: { server } }: Request, name: string): RpcService {
+  const pipe = name.toLowerCase().replace(/^\\/, "");
+  const shares = () =>
+    server
+      .shares()
+      .filter((share) => rightOf(session, share) !== "none")
+      .map((share) => share.name ?? "");
+  const lsa = () => ({
+    accounts: server.node.accounts,
+    identity: server.node.identityOf(session.user ?? { principal: "" }),
+  });
+  if (pipe === "srvsvc") return { pipe, call: (opnum, stub) => callSrvsvc(opnum, stub, shares()) };
+  if (pipe === "lsarpc") return { pipe, call: (opnum, stub) => callLsarpc(opnum, stub, lsa()) };
+  throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
+}
+
 function openPipe(request: Request, name: string): Body {
   const { session, tree, connection } = request;
-  if (name.toLowerCase().replace(/^\\/, "") !== "srvsvc") throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
+  const pipe = new Pipe(serviceOn(request, name));
   const id = Buffer.from(connection.server.runtime.random.bytes(16));
-  const pipe = new Pipe(() =>
-    connection.server.shares().filter((share) => rightOf(session, share) !== "none"),
-  );
   const open = { ...newOpen(session, tree, id), pipe };
   const stillOpen = connection.pipes.filter((each) => each.session.opens.get(each.id) === each);
   if (stillOpen.length >= PIPES_MAX) throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
@@ -298,7 +320,7 @@ function opened(
       durableHandleResponse(open.kind, reply.timeoutMs ?? 0, contexts.durable.createGuid !== null),
     );
   if (contexts.all.has(SMB2_CREATE_QUERY_MAXIMAL_ACCESS_REQUEST))
-    responses.push(maximalAccessResponse(tree.maximalAccess));
+    responses.push(maximalAccessResponse(tree.maximalAccess & (reply.maximalAccess || FILE_ALL_ACCESS)));
   if (contexts.all.has(SMB2_CREATE_QUERY_ON_DISK_ID) && !open.isReconnected)
     responses.push(onDiskIdResponse(file.IndexNumber, volumeIdOf(tree.share?.name ?? "")));
   const CreateAction = CREATE_ACTIONS.get(reply.createAction ?? v1.CreateAction.OPENED) ?? FILE_OPENED;

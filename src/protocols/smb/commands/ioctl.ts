@@ -93,10 +93,15 @@ function enumerateSnapshots(request: Request, fileId: Buffer, _: Buffer, maxOutp
 }
 
 /** MS-SMB2 3.3.5.15.3 */
-function pipeTransceive(request: Request, fileId: Buffer, input: Buffer, maxOutput: number): Buffer {
+async function pipeTransceive(
+  request: Request,
+  fileId: Buffer,
+  input: Buffer,
+  maxOutput: number,
+): Promise<Buffer> {
   const { pipe } = request.open(fileId);
   if (pipe === null) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
-  pipe.write(input);
+  await pipe.write(input);
   return readPipe(request, pipe, maxOutput);
 }
 

@@ -4,8 +4,7 @@ import { CLUSTER_BYTES, fileInformation, type FileInformation, volumeIdOf } from
 import type { Open } from "../model.js";
 import { wirePath } from "../names.js";
 import type { Body, Request } from "../request.js";
-import { uint32s } from "../rpc/ndr.js";
-import { FILE_ALL_ACCESS } from "../wire/create.js";
+import { aclModeOf, querySecurity } from "../security.js";
 import { SmbError } from "../wire/errors.js";
 import {
   byClass,
@@ -32,6 +31,7 @@ import {
   FILE_MODE_INFORMATION,
   FILE_NAME_INFORMATION,
   FILE_NETWORK_OPEN_INFORMATION,
+  FILE_PERSISTENT_ACLS,
   FILE_POSITION_INFORMATION,
   FILE_STANDARD_INFORMATION,
   FILE_STREAM_INFORMATION,
@@ -45,10 +45,7 @@ import {
 import { ALL_ONES } from "../wire/header.js";
 import { utf16 } from "../wire/layout.js";
 import {
-  DACL_SECURITY_INFORMATION,
-  GROUP_SECURITY_INFORMATION,
   outputResponse,
-  OWNER_SECURITY_INFORMATION,
   QueryInfoRequest,
   SMB2_0_INFO_FILE,
   SMB2_0_INFO_FILESYSTEM,
@@ -56,7 +53,6 @@ import {
 } from "../wire/messages.js";
 import {
   STATUS_BUFFER_OVERFLOW,
-  STATUS_BUFFER_TOO_SMALL,
   STATUS_INFO_LENGTH_MISMATCH,
   STATUS_INVALID_INFO_CLASS,
   STATUS_NO_EAS_ON_FILE,
@@ -76,7 +72,8 @@ export async function queryInfo(request: Request): Promise<Body> {
   request.verifyCreditCharge(OutputBufferLength);
   const open = request.open(FileId);
   const maxOutput = Math.min(OutputBufferLength, limits.chunkBytesMax);
-  if (InfoType === SMB2_0_INFO_SECURITY) return querySecurity(AdditionalInformation, maxOutput);
+  if (InfoType === SMB2_0_INFO_SECURITY)
+    return querySecurity(request, open, AdditionalInformation, maxOutput);
   if (InfoType !== SMB2_0_INFO_FILE && InfoType !== SMB2_0_INFO_FILESYSTEM)
     throw new SmbError(STATUS_NOT_SUPPORTED);
   const query = InfoType === SMB2_0_INFO_FILE ? queryFile : queryFileSystem;
@@ -216,7 +213,7 @@ const FILE_SYSTEM_QUERIES = byClass<
       Characteristics: FILE_DEVICE_IS_MOUNTED,
     }),
   }),
-  FileFsAttributeInformation: () => ({ data: attributeInformation(), minLength: 16 }),
+  FileFsAttributeInformation: (_, request) => ({ data: attributeInformation(request), minLength: 16 }),
   FileFsControlInformation: () => ({
     data: FILE_FS_CONTROL_INFORMATION.write({ DefaultQuotaThreshold: NO_QUOTA, DefaultQuotaLimit: NO_QUOTA }),
   }),
@@ -246,11 +243,11 @@ function volumeInformation(share: string): Buffer {
   ]);
 }
 
-function attributeInformation(): Buffer {
+function attributeInformation(request: Request): Buffer {
   // Some programs work on no other file system.
   const name = utf16("NTFS");
   const head = FILE_FS_ATTRIBUTE_INFORMATION.write({
-    FileSystemAttributes: FILE_SYSTEM_ATTRIBUTES,
+    FileSystemAttributes: FILE_SYSTEM_ATTRIBUTES | (aclModeOf(request) === "off" ? 0 : FILE_PERSISTENT_ACLS),
     MaximumComponentNameLength: 255,
     FileSystemNameLength: name.length,
   });
@@ -270,35 +267,4 @@ async function sizesOf(share: string, request: Request) {
     SectorsPerAllocationUnit: CLUSTER_BYTES / SECTOR_BYTES,
     BytesPerSector: SECTOR_BYTES,
   };
-}
-
-/** MS-SMB2 3.3.5.20.3 */
-function querySecurity(securityInformation: number, maxOutput: number): Body {
-  const descriptor = securityDescriptor(securityInformation);
-  if (maxOutput < descriptor.length) throw new SmbError(STATUS_BUFFER_TOO_SMALL, uint32s(descriptor.length));
-  return outputResponse(descriptor);
-}
-
-/** S-1-1-0 */
-const EVERYONE = Buffer.from("010100000000000100000000", "hex");
-/** The headers of an ACL and of its one ACCESS_ALLOWED_ACE. */
-const DACL_HEAD = Buffer.from("02001c0001000000" + "00001400", "hex");
-const SE_SELF_RELATIVE = 0x8000;
-const SE_DACL_PRESENT = 0x4;
-
-/** A security descriptor (MS-DTYP 2.4.6) that grants Everyone full control: permissions are per share. */
-function securityDescriptor(wanted: number): Buffer {
-  const head = Buffer.alloc(20);
-  head.writeUInt8(1, 0);
-  head.writeUInt16LE(SE_SELF_RELATIVE | (wanted & DACL_SECURITY_INFORMATION ? SE_DACL_PRESENT : 0), 2);
-  const pieces: Buffer[] = [head];
-  const add = (at: number, piece: Buffer): void => {
-    head.writeUInt32LE(Buffer.concat(pieces).length, at);
-    pieces.push(piece);
-  };
-  if (wanted & OWNER_SECURITY_INFORMATION) add(4, EVERYONE);
-  if (wanted & GROUP_SECURITY_INFORMATION) add(8, EVERYONE);
-  if (wanted & DACL_SECURITY_INFORMATION)
-    add(16, Buffer.concat([DACL_HEAD, uint32s(FILE_ALL_ACCESS), EVERYONE]));
-  return Buffer.concat(pieces);
 }

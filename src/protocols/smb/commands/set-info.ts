@@ -5,6 +5,7 @@ import type { Open } from "../model.js";
 import { replayedLink } from "../replays.js";
 import type { Body, Request } from "../request.js";
 import { resolvePath } from "../resolve-path.js";
+import { setSecurity } from "../security.js";
 import { StickyWriteTime } from "../sticky-write-time.js";
 import { FILE_WRITE_ATTRIBUTES } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
@@ -21,7 +22,7 @@ import {
   FileInformationClass,
 } from "../wire/fscc.js";
 import { part, struct } from "../wire/layout.js";
-import { SetInfoRequest, SetInfoResponse, SMB2_0_INFO_FILE } from "../wire/messages.js";
+import { SetInfoRequest, SetInfoResponse, SMB2_0_INFO_FILE, SMB2_0_INFO_SECURITY } from "../wire/messages.js";
 import {
   STATUS_ACCESS_DENIED,
   STATUS_INVALID_INFO_CLASS,
@@ -59,10 +60,15 @@ const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>
 
 /** SMB2_SET_INFO (MS-SMB2 3.3.5.21). */
 export async function setInfo(request: Request): Promise<Body> {
-  const { InfoType, FileInfoClass, BufferLength, BufferOffset, FileId } = SetInfoRequest.read(request.body);
+  const { InfoType, FileInfoClass, BufferLength, BufferOffset, AdditionalInformation, FileId } =
+    SetInfoRequest.read(request.body);
   request.verifyCreditCharge(BufferLength);
   const data = part(request.message, BufferOffset, BufferLength);
   const open = request.file(FileId);
+  if (InfoType === SMB2_0_INFO_SECURITY) {
+    await setSecurity(request, open, AdditionalInformation, data);
+    return SetInfoResponse.write({});
+  }
   if (InfoType !== SMB2_0_INFO_FILE) throw new SmbError(STATUS_NOT_SUPPORTED);
   const setter = FILE_SETTERS.get(FileInfoClass) ?? STATUS_INVALID_INFO_CLASS;
   if (typeof setter === "number") throw new SmbError(setter);

@@ -10,6 +10,7 @@ import {
   SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY,
   SMB2_SHARE_TYPE_DISK,
   SMB2_SHARE_TYPE_PIPE,
+  SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM,
   SMB2_SHAREFLAG_NO_CACHING,
   TreeConnectRequest,
   TreeConnectResponse,
@@ -51,10 +52,11 @@ export function treeConnect(request: Request): Body {
   request.compound.tree = tree;
   // Continuous availability makes clients request persistent handles.
   const isContinuous = share?.continuouslyAvailable && connection.negotiated.supportsPersistentHandles;
+  const isAccessBased = connection.server.node.aclMode(share?.name ?? "") === "access-based";
   return TreeConnectResponse.write({
     ShareType: share === null ? SMB2_SHARE_TYPE_PIPE : SMB2_SHARE_TYPE_DISK,
     // No offline files: clients would not learn of changes to them.
-    ShareFlags: SMB2_SHAREFLAG_NO_CACHING,
+    ShareFlags: SMB2_SHAREFLAG_NO_CACHING | (isAccessBased ? SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM : 0),
     Capabilities: isContinuous ? SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY : 0,
     MaximalAccess: tree.maximalAccess,
   });

@@ -13,7 +13,7 @@ export async function write(request: Request): Promise<Body> {
   request.verifyCreditCharge(Length);
   const data = part(request.message, DataOffset, Length);
   const open = request.open(FileId);
-  if (open.pipe !== null) open.pipe.write(data);
+  if (open.pipe !== null) await open.pipe.write(data);
   else {
     if (Length > limits.pieceBytesMax || Offset + BigInt(Length) > MAXLONGLONG)
       throw new SmbError(STATUS_INVALID_PARAMETER);

@@ -2,7 +2,6 @@ import { SmbError } from "../wire/errors.js";
 import { bytes, gap, part, struct, u16, u32, u8 } from "../wire/layout.js";
 import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
 import { uint32s } from "./ndr.js";
-import { callSrvsvc } from "./srvsvc.js";
 
 /** The common header of a DCE/RPC PDU (C706, 12.6). */
 const HEAD = 16;
@@ -31,18 +30,46 @@ const call = struct(24, { contextId: u16(20), opnum: u16(22) });
 const NDR = Buffer.from("045d888aeb1cc9119fe808002b10486002000000", "hex");
 const NCA_S_OP_RNG_ERROR = 0x1c010002;
 
-/** The responses to the PDUs in `input`. */
-export function serveRpc(input: Buffer, shares: readonly string[]): Buffer {
-  const responses: Buffer[] = [];
-  for (let rest = input; rest.length > 0; ) {
-    const { version, type, length, callId } = head.read(rest);
-    if (version !== VERSION || length < HEAD) throw new SmbError(STATUS_INVALID_PARAMETER);
-    const message = part(rest, 0, length);
-    if (type === Type.BIND) responses.push(pdu(Type.BIND_ACK, callId, bindAck(message)));
-    else if (type === Type.REQUEST) responses.push(serveRequest(message, callId, shares));
-    rest = rest.subarray(length);
+/** The input parameters of one call, over all its fragments. */
+export const STUB_BYTES_MAX = 128 * 1024;
+
+/** What is served on a named pipe. */
+export interface RpcService {
+  readonly pipe: string;
+  /** The output parameters; null: there is no such operation. */
+  call(opnum: number, stub: Buffer): Buffer | null | Promise<Buffer | null>;
+}
+
+/** The server's end of one association. */
+export class RpcServer {
+  /** Of the request whose last fragment has not come yet. */
+  private stub = Buffer.alloc(0);
+
+  constructor(private readonly service: RpcService) {}
+
+  /** The responses to the PDUs in `input`. */
+  async serve(input: Buffer): Promise<Buffer> {
+    const responses: Buffer[] = [];
+    for (let rest = input; rest.length > 0; ) {
+      const { version, type, flags, length, callId } = head.read(rest);
+      if (version !== VERSION || length < HEAD) throw new SmbError(STATUS_INVALID_PARAMETER);
+      const message = part(rest, 0, length);
+      if (type === Type.BIND) responses.push(pdu(Type.BIND_ACK, callId, bindAck(message, this.service.pipe)));
+      else if (type === Type.REQUEST) responses.push(await this.request(message, flags, callId));
+      rest = rest.subarray(length);
+    }
+    return Buffer.concat(responses);
   }
-  return Buffer.concat(responses);
+
+  private async request(message: Buffer, flags: number, callId: number): Promise<Buffer> {
+    const { contextId, opnum } = call.read(message);
+    const stub = Buffer.concat([...(flags & PFC_FIRST_FRAG ? [] : [this.stub]), message.subarray(24)]);
+    this.stub = Buffer.alloc(0);
+    if (stub.length > STUB_BYTES_MAX) throw new SmbError(STATUS_INVALID_PARAMETER);
+    if (flags & PFC_LAST_FRAG) return response(await this.service.call(opnum, stub), contextId, callId);
+    this.stub = stub;
+    return Buffer.alloc(0);
+  }
 }
 
 function pdu(
@@ -59,7 +86,7 @@ function pdu(
 }
 
 /** Accepts each presentation context whose transfer syntax is NDR. */
-function bindAck(message: Buffer): Buffer {
+function bindAck(message: Buffer, pipe: string): Buffer {
   const { count } = binding.read(message);
   const results: Buffer[] = [];
   for (let at = 28, i = 0; i < count; i++) {
@@ -71,15 +98,13 @@ function bindAck(message: Buffer): Buffer {
     );
     at += 24 + 20 * syntaxes;
   }
-  const name = Buffer.from("\\PIPE\\srvsvc\0", "latin1");
+  const name = Buffer.from(`\\PIPE\\${pipe}\0`, "latin1");
   const address = Buffer.concat([Buffer.from([name.length, 0]), name]);
   const sizes = uint32s(FRAGMENT_MAX | (FRAGMENT_MAX << 16), 1);
   return Buffer.concat([sizes, address, Buffer.alloc(gap(address.length, 4)), uint32s(count), ...results]);
 }
 
-function serveRequest(message: Buffer, callId: number, shares: readonly string[]): Buffer {
-  const { contextId, opnum } = call.read(message);
-  const data = callSrvsvc(opnum, message.subarray(24), shares);
+function response(data: Buffer | null, contextId: number, callId: number): Buffer {
   if (data === null) return pdu(Type.FAULT, callId, uint32s(0, contextId, NCA_S_OP_RNG_ERROR, 0));
   const stubMax = FRAGMENT_MAX - HEAD - 8;
   const pieces: Buffer[] = [];

@@ -1,4 +1,7 @@
+import { decodeSid } from "../../../wire/sid.js";
+import { SmbError } from "../wire/errors.js";
 import { gap, part, utf16 } from "../wire/layout.js";
+import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
 
 /** Reads the parameters of a call in NDR (C706 chapter 14). Throws INVALID_PARAMETER where they end too early. */
 export class NdrReader {
@@ -8,6 +11,28 @@ export class NdrReader {
 
   uint32(): number {
     return this.take(4).readUInt32LE();
+  }
+
+  /** Only as the last parameter that is read: it skips the padding. */
+  uint16(): number {
+    return this.take(2).readUInt16LE();
+  }
+
+  skip(length: number): void {
+    this.take(length);
+  }
+
+  /** RPC_SID. */
+  sid(): string {
+    const decoded = decodeSid(this.take(8 + 4 * this.uint32()));
+    if (decoded === null) throw new SmbError(STATUS_INVALID_PARAMETER);
+    return decoded.sid;
+  }
+
+  /** The fixed part of an RPC_UNICODE_STRING; true if its characters follow later. */
+  countedStringHead(): boolean {
+    this.take(4);
+    return this.uint32() !== 0;
   }
 
   /** A conformant varying string, without its terminator. */
@@ -51,8 +76,17 @@ export function structures(list: readonly (readonly Member[])[]): Buffer {
   ]);
 }
 
+/** An RPC_UNICODE_STRING (MS-DTYP 2.3.10), and the characters that it points to. */
+export function countedString(value: string): [head: Buffer, characters: Buffer] {
+  return [uint32s(2 * value.length * 0x10001, POINTER), charactersOf(value)];
+}
+
 function stringOf(value: string): Buffer {
-  const characters = utf16(`${value}\0`);
+  return charactersOf(`${value}\0`);
+}
+
+function charactersOf(value: string): Buffer {
+  const characters = utf16(value);
   const count = characters.length / 2;
   return Buffer.concat([uint32s(count, 0, count), characters, Buffer.alloc(gap(characters.length, 4))]);
 }

@@ -1,23 +1,22 @@
-import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { SmbError } from "../wire/errors.js";
 import { STATUS_INSUFFICIENT_RESOURCES, STATUS_PIPE_EMPTY } from "../wire/status.js";
-import { serveRpc } from "./dcerpc.js";
+import { RpcServer, type RpcService } from "./dcerpc.js";
 
 /** Open pipes of a connection: each can hold `chunkBytesMax` of responses that the client has not read. */
 export const PIPES_MAX = 64;
 
-/** The named pipe srvsvc: RPC requests are written to it, and their responses read. */
+/** A named pipe: RPC requests are written to it, and their responses read. */
 export class Pipe {
   private output = Buffer.alloc(0);
+  private readonly server: RpcServer;
 
-  constructor(private readonly shares: () => readonly v1.IShareRecord[]) {}
+  constructor(service: RpcService) {
+    this.server = new RpcServer(service);
+  }
 
-  write(input: Buffer): void {
-    const responses = serveRpc(
-      input,
-      this.shares().map(({ name }) => name ?? ""),
-    );
+  async write(input: Buffer): Promise<void> {
+    const responses = await this.server.serve(input);
     if (this.output.length + responses.length > limits.chunkBytesMax)
       throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
     this.output = Buffer.concat([this.output, responses]);

@@ -100,6 +100,7 @@ const guidName = (hex: string) => Buffer.from(hex, "hex").toString("latin1");
 
 // A response context has the name of its request context.
 export const SMB2_CREATE_EA_BUFFER = "ExtA";
+export const SMB2_CREATE_SD_BUFFER = "SecD";
 export const SMB2_CREATE_DURABLE_HANDLE_REQUEST = "DHnQ";
 export const SMB2_CREATE_DURABLE_HANDLE_RECONNECT = "DHnC";
 export const SMB2_CREATE_QUERY_MAXIMAL_ACCESS_REQUEST = "MxAc";

@@ -104,6 +104,7 @@ export const FILE_NETWORK_OPEN_INFORMATION = struct(56, {
   EndOfFile: u64(40),
   FileAttributes: u32(48),
 });
+export const FILE_ATTRIBUTE_READONLY = 0x1;
 export const FILE_ATTRIBUTE_TAG_INFORMATION = struct(8, { FileAttributes: u32(0), ReparseTag: u32(4) });
 /** FileId has 128 bits, of which the upper half is zero here. */
 export const FILE_ID_INFORMATION = struct(24, { VolumeSerialNumber: u64(0), FileId: u64(8) });
@@ -152,6 +153,7 @@ export const FILE_FS_ATTRIBUTE_INFORMATION = struct(12, {
 export const FILE_CASE_SENSITIVE_SEARCH = 0x1;
 export const FILE_CASE_PRESERVED_NAMES = 0x2;
 export const FILE_UNICODE_ON_DISK = 0x4;
+export const FILE_PERSISTENT_ACLS = 0x8;
 export const FILE_SUPPORTS_HARD_LINKS = 0x400000;
 export const FILE_FS_CONTROL_INFORMATION = struct(48, {
   DefaultQuotaThreshold: u64(24),

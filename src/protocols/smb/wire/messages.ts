@@ -81,6 +81,7 @@ export const TreeConnectResponse = body(16, {
 export const SMB2_SHARE_TYPE_DISK = 0x1;
 export const SMB2_SHARE_TYPE_PIPE = 0x2;
 export const SMB2_SHAREFLAG_NO_CACHING = 0x30;
+export const SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM = 0x800;
 export const SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY = 0x10;
 
 /** 2.2.15 */
@@ -204,9 +205,6 @@ export const QueryInfoRequest = body(41, {
 export const SMB2_0_INFO_FILE = 0x1;
 export const SMB2_0_INFO_FILESYSTEM = 0x2;
 export const SMB2_0_INFO_SECURITY = 0x3;
-export const OWNER_SECURITY_INFORMATION = 0x1;
-export const GROUP_SECURITY_INFORMATION = 0x2;
-export const DACL_SECURITY_INFORMATION = 0x4;
 
 const OutputResponse = body(9, { OutputBufferOffset: u16(2), OutputBufferLength: u32(4) });
 

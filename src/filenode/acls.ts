@@ -1,0 +1,170 @@
+/** The permissions of one user on a share that has ACLs. `resolve.ts` asks here before any call by path. */
+import { FROM_PARENT, grantedBy, grantedByParent } from "../acl/access-check.js";
+import { type Descriptor, Part } from "../acl/descriptor.js";
+import { applyChange, inherit, OPEN_TO_ALL } from "../acl/inheritance.js";
+import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
+import { DirectoryRight, formatRights, mapGeneric } from "../acl/rights.js";
+import { type Identity, isAdministrator } from "../auth/identity.js";
+import type { Vfs, VfsStat } from "../vfs/api.js";
+import { ABSENT } from "../vfs/names.js";
+import { parentOf } from "../vfs/paths.js";
+import { access } from "../wire/access.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { readDescriptor } from "../vfs/directory.js";
+
+/** Stands for a descriptor that cannot be read. */
+const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
+
+/** What access-based enumeration requires of an entry. */
+const VISIBLE = access.readData | access.readEa | access.readAttributes;
+
+/** A stored descriptor; one that is corrupt grants nothing. */
+export function storedDescriptor(value: Uint8Array): Descriptor {
+  try {
+    return decodeNtacl(value);
+  } catch (error) {
+    if (error instanceof HoldfastError) return NOBODY;
+    throw error;
+  }
+}
+
+/** A file or directory that exists. */
+export interface Entry {
+  readonly path: string;
+  readonly directory: boolean;
+}
+
+/** Lives for one call. Nothing is cached for longer: another node may change a descriptor at any time. */
+export class Permissions {
+  private readonly sids: ReadonlySet<string>;
+  private readonly directories = new Map<string, Promise<Descriptor>>();
+
+  constructor(
+    private readonly identity: Identity,
+    private readonly vfs: Vfs,
+  ) {
+    this.sids = new Set(identity.sids);
+  }
+
+  /** A file without a descriptor, such as one that a local program made, has what it would inherit. */
+  async descriptorOf({ path, directory }: Entry): Promise<Descriptor> {
+    const read = async () => {
+      const value = await readDescriptor(this.vfs, path);
+      if (value !== null) return storedDescriptor(value);
+      if (path === "") return OPEN_TO_ALL;
+      const parent = await this.descriptorOf(parentEntry(path));
+      return inherit(parent, parent, directory);
+    };
+    if (!directory) return read();
+    const descriptor = this.directories.get(path) ?? read();
+    this.directories.set(path, descriptor);
+    return descriptor;
+  }
+
+  /** The user's rights. The parent is read only where it could add some of `wanted`. */
+  async rightsTo(entry: Entry, wanted = 0): Promise<number> {
+    if (isAdministrator(this.identity)) return access.all;
+    const own = grantedBy(await this.descriptorOf(entry), this.sids);
+    if (entry.path === "") return own | access.readAttributes;
+    const lacking = (wanted & access.maximumAllowed ? access.all : mapGeneric(wanted)) & ~own;
+    if ((lacking & FROM_PARENT) === 0) return own;
+    return own | grantedByParent(await this.rightsTo(parentEntry(entry.path)));
+  }
+
+  /** Returns the user's rights, with those that the user `holds` already; throws ACCESS_DENIED unless they include `wanted`. */
+  async check(entry: Entry, wanted: number, holds = 0): Promise<number> {
+    const rights = (await this.rightsTo(entry, wanted)) | holds;
+    // Servers ignore SYNCHRONIZE (MS-SMB2 2.2.13.1.1).
+    const lacking = mapGeneric(wanted) & access.all & ~access.synchronize & ~rights;
+    if (lacking !== 0) throw this.denied(entry.path, `lacks the permission ${formatRights(lacking)}`);
+    if (rights === 0 && wanted & access.maximumAllowed) throw this.denied(entry.path, "has no permissions");
+    return rights;
+  }
+
+  /** Throws ACCESS_DENIED unless the user may add this entry to its directory. */
+  async checkAdding({ path, directory }: Entry): Promise<void> {
+    const parent = parentEntry(path);
+    if ((await this.rightsTo(parent)) & (directory ? DirectoryRight.addSubdirectory : DirectoryRight.addFile))
+      return;
+    throw this.denied(parent.path, `may not add a ${directory ? "directory" : "file"}`);
+  }
+
+  /** Throws ACCESS_DENIED unless the user may list and delete everything in a directory. The error names nothing in it. */
+  async checkDeletingBelow(top: string, path = top): Promise<void> {
+    const denied = () => this.denied(top, "may not delete all of its content");
+    const rights = await this.rightsTo({ path, directory: true });
+    for await (const names of this.vfs.names(path)) {
+      if (names.length > 0 && (rights & DirectoryRight.list) === 0) throw denied();
+      const stats = await this.vfs.statAll(path, names);
+      for (const [i, stat] of stats.entries()) {
+        if (stat === null) continue;
+        const entry = { path: `${path}/${names[i]}`, directory: stat.directory };
+        if (!(rights & DirectoryRight.deleteChild) && !((await this.rightsTo(entry)) & access.delete))
+          throw denied();
+        if (entry.directory) await this.checkDeletingBelow(top, entry.path);
+      }
+    }
+  }
+
+  /** For access-based enumeration: the stats of a directory's entries, with null for those that the user may not read. */
+  async visible(
+    path: string,
+    names: readonly string[],
+    stats: readonly (VfsStat | null)[],
+  ): Promise<(VfsStat | null)[]> {
+    const shown: (VfsStat | null)[] = [];
+    // One at a time: a listing must not take all threads of the share.
+    for (const [i, stat] of stats.entries()) {
+      const inside = `${path === "" ? "" : `${path}/`}${names[i]}`;
+      shown.push(
+        stat !== null && (await this.maySee({ path: inside, directory: stat.directory })) ? stat : null,
+      );
+    }
+    return shown;
+  }
+
+  private async maySee(entry: Entry): Promise<boolean> {
+    try {
+      return ((await this.rightsTo(entry)) & VISIBLE) === VISIBLE;
+    } catch (error) {
+      if (
+        error instanceof HoldfastError &&
+        (ABSENT.has(error.code) || error.code === ErrorCode.ACCESS_DENIED)
+      )
+        return false;
+      throw error;
+    }
+  }
+
+  /** Only administrators may give a file away. */
+  checkNewOwner(path: string, owner: string | null): void {
+    if (owner === null || this.sids.has(owner) || isAdministrator(this.identity)) return;
+    throw this.denied(path, `may not make ${owner} the owner`);
+  }
+
+  /** The attribute for an entry that the user creates. `given`: the descriptor that the client has sent with it. */
+  async attributeOfNew({ path, directory }: Entry, given: Descriptor | null = null): Promise<Uint8Array> {
+    this.checkNewOwner(path, given?.owner ?? null);
+    const [user = null, primaryGroup = null] = this.identity.sids;
+    const owners = { owner: given?.owner ?? user, group: given?.group ?? primaryGroup };
+    const inherited = inherit(await this.descriptorOf(parentEntry(path)), owners, directory);
+    return encodeNtacl(given?.dacl === undefined ? inherited : applyChange(inherited, given, Part.DACL));
+  }
+
+  /** The attribute that fixes the permissions of an entry without a descriptor, before it leaves the directory that they come from. */
+  async attributeIfInherited(entry: Entry): Promise<Uint8Array | null> {
+    return (await readDescriptor(this.vfs, entry.path)) === null
+      ? encodeNtacl(await this.descriptorOf(entry))
+      : null;
+  }
+
+  private denied(path: string, what: string): HoldfastError {
+    return new HoldfastError(ErrorCode.ACCESS_DENIED, `/${path}: ${this.identity.name} ${what}`, {
+      next: "its owner or an administrator can change that with holdfast files acl",
+    });
+  }
+}
+
+function parentEntry(path: string): Entry {
+  return { path: parentOf(path), directory: true };
+}

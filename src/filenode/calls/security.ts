@@ -1,0 +1,123 @@
+/** Calls that read and change security descriptors, and what repeated calls need on a share with ACLs. */
+import { decodeDescriptor, encodeDescriptor, Part } from "../../acl/descriptor.js";
+import { partsGiven } from "../../acl/inheritance.js";
+import { access } from "../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import type { NodeCore } from "../core.js";
+import { permissionsOn, type Resolved } from "../resolve.js";
+import type { OpenHandle } from "../sessions/sessions.js";
+import { type Call, needAccess, type Reply } from "./call.js";
+import { effectCall } from "./effect.js";
+import { resolveCall } from "./outcome.js";
+
+/** The descriptor in force, as clients get it. */
+export async function descriptorFor(
+  core: NodeCore,
+  call: Call,
+  file: Pick<Resolved, "share" | "vfs" | "path">,
+  directory: boolean,
+): Promise<Uint8Array> {
+  const permissions = await permissionsOn(core, call, file);
+  return encodeDescriptor(await permissions.descriptorOf({ path: file.path, directory }));
+}
+
+/** What a share's ACLs add to the command of an open. */
+export async function aclFieldsOf(
+  { permissions, path, stat, rights }: Resolved,
+  request: v1.IOpenRequest,
+): Promise<v1.IOpenHandle> {
+  if (permissions === null) return {};
+  // With zero the state would take what was asked for.
+  if (stat !== null) return { limitsAccess: true, maximalAccess: rights || access.synchronize };
+  if (request.disposition === v1.Disposition.OPEN || request.disposition === v1.Disposition.OVERWRITE)
+    return {};
+  const given = request.descriptor?.length ? decodeDescriptor(request.descriptor) : null;
+  return {
+    descriptor: await permissions.attributeOfNew({ path, directory: request.wantDirectory ?? false }, given),
+  };
+}
+
+/** Changes the owner, the group or the DACL of an open file. */
+export async function setSecurity(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  change: v1.ISecurityChange,
+): Promise<Reply> {
+  const permissions = await permissionsOn(core, call, handle);
+  const given = decodeDescriptor(change.descriptor ?? new Uint8Array(0));
+  const parts = partsGiven(given, change.parts ?? 0);
+  if (parts & Part.DACL) needAccess(handle, access.writeDac, "change the ACL of");
+  if (parts & (Part.OWNER | Part.GROUP)) needAccess(handle, access.writeOwner, "change the owner of");
+  if (parts === 0) return { done: {} };
+  return effectCall(core, call, async () => {
+    const entry = { path: handle.path, directory: handle.record.directory ?? false };
+    if (parts & Part.OWNER && given.owner !== (await permissions.descriptorOf(entry)).owner)
+      permissions.checkNewOwner(entry.path, given.owner);
+    return {
+      kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
+      handle,
+      share: handle.share,
+      path: entry.path,
+      fileId: handle.record.fileId ?? "",
+      description: v1.SetInfoRequest.encode({ security: change }).finish(),
+      descriptor: await permissions.attributeIfInherited(entry),
+    };
+  });
+}
+
+/** Translates names and SIDs. */
+export async function lookupCall(core: NodeCore, { accounts }: v1.ILookupRequest): Promise<Reply> {
+  const names = accounts ?? [];
+  if (names.length > limits.pageMax || names.some((name) => name.length > limits.labelBytesMax))
+    throw new HoldfastError(
+      ErrorCode.LIMIT_EXCEEDED,
+      `a lookup takes at most ${limits.pageMax} names of ${limits.labelBytesMax} characters`,
+    );
+  const found: v1.IAccount[] = [];
+  for (const name of names) found.push((await core.accounts.lookupName(name)) ?? {});
+  return { lookup: { accounts: found } };
+}
+
+/**
+ * The access of the caller's handles that created the file. A creator gets all that it asks for, whatever the new file inherits,
+ * and so must the repeat of a create whose response was lost.
+ */
+export async function accessAsCreator(
+  core: NodeCore,
+  call: Call,
+  share: string,
+  path: string,
+): Promise<number> {
+  const { handles } = await core.options.coordinator.query({ file: { share, path } });
+  return (handles ?? [])
+    .filter(
+      ({ principal, state }) =>
+        principal === call.session.record.principal && state !== v1.HandleState.HANDLE_CLOSED,
+    )
+    .filter((handle) => handle.path === path && handle.createAction === v1.CreateAction.CREATED)
+    .reduce((mask, { grantedAccess }) => mask | (grantedAccess ?? 0), 0);
+}
+
+/** The repeat of a put or rename finds its own result, which the ACL may forbid it to replace: it gets the recorded response. */
+export async function recordedIfDenied(
+  core: NodeCore,
+  call: Call,
+  work: () => Promise<Reply>,
+): Promise<Reply> {
+  try {
+    return await work();
+  } catch (error) {
+    const isDenied = error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED;
+    if (!isDenied || !call.replay || call.request === null) throw error;
+    const { underWay, response } = (await resolveCall(core, call, { request: call.request })).resolve ?? {};
+    if (underWay)
+      throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
+        retryAfterMs: 20,
+      });
+    if (!response || response.error) throw error;
+    return response;
+  }
+}
