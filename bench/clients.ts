@@ -15,6 +15,7 @@ import { startHoldfast } from "./holdfast-cluster.js";
 import { figure, publish, table } from "./markdown.js";
 import { machine, machineText } from "./report.js";
 import { Samples } from "./samples.js";
+import { type Cost, sizingTables } from "./sizing.js";
 import { usersFile } from "./users.js";
 
 const clientCount = Number(process.env["CLIENTS"] || 1_000);
@@ -68,7 +69,7 @@ async function cost(): Promise<void> {
   const clients = await Promise.all(
     Array.from({ length: IN_FLIGHT }, () => WindowsClient.connect(cluster.smb(1))),
   );
-  const rows: string[][] = [];
+  const costs: Cost[] = [];
   for (const pass of ["warm-up", "measured"]) {
     for (let i = 0; i < IN_FLIGHT; i++) mkdirSync(join(cluster.share, `${pass}-${i}`));
     for (const [work, step] of Object.entries(STEPS)) {
@@ -76,15 +77,14 @@ async function cost(): Promise<void> {
       await inParallel(operations, (i, worker) =>
         step(clients[worker] as WindowsClient, `${pass}-${i % IN_FLIGHT}\\file-${i}`),
       );
-      const each = (at: number) => figure(((nodes[at]?.cpuMs() ?? 0) - (before[at] ?? 0)) / operations, "ms");
-      if (pass === "measured") rows.push([work, each(1), each(0), each(2)]);
+      const [leader = 0, server = 0, follower = 0] = nodes.map((node, at) => (node.cpuMs() - (before[at] ?? 0)) / operations);
+      if (pass === "measured") costs.push({ work, server, leader, follower });
     }
   }
   for (const client of clients) client.end();
-  publish("cost", [
-    where,
-    table(["CPU time of", "the follower that serves it", "the leader", "the other follower"], rows),
-  ]);
+  const [measured, derived] = sizingTables(costs);
+  publish("cost", [where, measured]);
+  publish("derived", [derived]);
 }
 
 async function manyClients(): Promise<void> {

@@ -3,6 +3,13 @@ import type { Scheduler } from "../runtime/api.js";
 /** Requests of one connection that are begun before the event loop goes on to other things. */
 export const REQUESTS_PER_TURN = 128;
 
+/** Signing or encrypting this many bytes counts as one more request, which makes 2 MiB a turn. */
+const BYTES_PER_REQUEST = 16 * 1024;
+
+export function requestsFor(bytes: number): number {
+  return Math.floor(bytes / BYTES_PER_REQUEST);
+}
+
 /**
  * Spreads the messages of a connection over turns of the event loop. A socket brings megabytes in one turn, and requests that
  * are refused wait for nothing.

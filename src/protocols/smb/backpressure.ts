@@ -1,4 +1,6 @@
+import type { Scheduler } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
+import { requestsFor, Turns } from "../turns.js";
 import { SmbError } from "./wire/errors.js";
 import { STATUS_CANCELLED } from "./wire/status.js";
 
@@ -12,11 +14,15 @@ interface Waiting {
 export class Backpressure {
   private held = 0;
   private readonly queue: Waiting[] = [];
+  /** Reads end together, and their responses are signed or encrypted on the event loop. */
+  private readonly turns: Turns<() => number>;
 
   /** `unsent`: bytes of responses that the client has not read yet. */
-  constructor(private readonly unsent: () => number) {}
+  constructor(private readonly unsent: () => number, scheduler: Pick<Scheduler, "soon">) {
+    this.turns = new Turns(scheduler, () => {}, (respond) => respond());
+  }
 
-  /** Runs work whose response has up to `bytes`, once they fit. */
+  /** Runs work whose response has up to `bytes`, once they fit. Large results are spread over turns of the event loop. */
   async reserve<T>(bytes: number, work: () => Promise<T>): Promise<T> {
     if (this.queue.length === 0 && this.fits(bytes)) this.held += bytes;
     else
@@ -24,7 +30,16 @@ export class Backpressure {
         this.queue.push({ bytes, resolve, cancel: () => reject(new SmbError(STATUS_CANCELLED)) });
       });
     try {
-      return await work();
+      const result = await work();
+      const weight = requestsFor(bytes);
+      if (weight > 0)
+        await new Promise<void>((resolve) =>
+          this.turns.take(() => {
+            resolve();
+            return weight;
+          }),
+        );
+      return result;
     } finally {
       this.held -= bytes;
       this.next();

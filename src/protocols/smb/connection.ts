@@ -59,7 +59,7 @@ export class ServerConnection implements Connection {
     readonly transport: Transport,
     readonly address: string,
   ) {
-    this.backpressure = new Backpressure(() => transport.unsent?.() ?? 0);
+    this.backpressure = new Backpressure(() => transport.unsent?.() ?? 0, server.runtime.scheduler);
     server.runtime.scheduler.after(limits.smbLogonWithinMs, () => {
       if (![...this.sessions.values()].some(({ user }) => user !== null)) this.end();
     });

@@ -6,7 +6,7 @@ import { sleep } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
 import type { Door, Protocol } from "../api.js";
-import { Turns } from "../turns.js";
+import { requestsFor, Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
 import { Clients, DisconnectedOpens, type SmbServer, type Transport } from "./model.js";
 import { frameOf, Framer } from "./wire/frames.js";
@@ -104,7 +104,7 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
   const turns = new Turns<Buffer>(server.runtime.scheduler, flow, (message) => {
     const before = connection.requestCount;
     void connection.receive(message).then(flow);
-    return connection.requestCount - before;
+    return connection.requestCount - before + requestsFor(message.length);
   });
   const framer = new Framer((message) => turns.take(message));
   socket.setNoDelay(true);

@@ -89,7 +89,7 @@ describe("SMB: limits hold at their edge", () => {
 
   it("bytes of answers that the client does not take", async () => {
     let unsent = 0;
-    const room = new Backpressure(() => unsent);
+    const room = new Backpressure(() => unsent, { soon: (run) => run() });
     const piece = limits.smbBytesUnderWayMax / 4;
     let done = 0;
     const send = () =>
@@ -104,6 +104,18 @@ describe("SMB: limits hold at their edge", () => {
     room.next();
     await quiet();
     assert.equal(done, 6);
+  });
+
+  it("bytes of responses that are signed in one turn of the event loop", async () => {
+    const nextTurn: (() => void)[] = [];
+    const backpressure = new Backpressure(() => 0, { soon: (run) => void nextTurn.push(run) });
+    let done = 0;
+    for (let i = 0; i < 5; i++) void backpressure.reserve(limits.pieceBytesMax, async () => {}).then(() => done++);
+    for (const expected of [2, 4, 5]) {
+      await quiet();
+      assert.equal(done, expected);
+      nextTurn.shift()?.();
+    }
   });
 
   it("bytes of requests that are not answered yet", async () => {
