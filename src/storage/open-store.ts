@@ -1,10 +1,14 @@
 import { existsSync } from "node:fs";
 import type { KvStore } from "../runtime/api.js";
+import { realRandom } from "../runtime/random.js";
 import { openError } from "./folder-errors.js";
 import { storeIn } from "./journal/catalog.js";
 import { realFiles } from "./journal/files.js";
 import { openJournal } from "./journal/open-journal.js";
 import { openRocks } from "./rocksdb/rocks-kv.js";
+
+/** Members have the same log, so their tables are due together. A quorum hides a busy disk only if the others are not busy too. */
+const TABLE_DELAY_MS_MAX = 1_500;
 
 /** The stores that a data folder can have. */
 export type StoreKind = "journal" | "rocksdb";
@@ -28,6 +32,6 @@ export function storeOf(folder: string, wished: StoreKind = "journal"): StoreKin
 
 /** Opens the store of a node. A folder keeps the store that it was made with. */
 export async function openStore(folder: string, options: StoreOptions = {}): Promise<KvStore> {
-  const open = storeOf(folder, options.store) === "rocksdb" ? openRocks : openJournal;
-  return open(folder, options);
+  if (storeOf(folder, options.store) === "rocksdb") return openRocks(folder, options);
+  return openJournal(folder, { ...options, tableDelayMs: () => realRandom.below(TABLE_DELAY_MS_MAX) });
 }

@@ -105,6 +105,7 @@ export class JournalStore implements KvStore {
 
   /** A segment was filled up: the tables may have something to do. */
   tidy(upTo: JournalPlace): void {
+    if (this.#closing !== null) return;
     this.#parts.tables.tidy(upTo).catch((error: Error) => {
       if (this.#closing === null) this.#failure ??= error;
     });

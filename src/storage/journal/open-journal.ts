@@ -19,6 +19,8 @@ export interface JournalOptions {
   readonly makeRoom?: () => Promise<boolean>;
   /** How long a segment of the journal is, unless a record needs more. Four of them make a table. */
   readonly segmentBytes?: number;
+  /** How long a table that is due waits; asked each time. Without it, not at all. */
+  readonly tableDelayMs?: () => number;
 }
 
 /**
@@ -77,7 +79,11 @@ function assemble(
       ...host,
       segmentBytes: options.segmentBytes ?? 4 * 1024 * 1024,
       makeRoom: options.makeRoom ?? null,
-      onBegun: (place) => store.tidy(place),
+      onBegun: (place) => {
+        // Each start begins a segment. With a delay there, a node that keeps crashing would never remove one.
+        if (options.tableDelayMs === undefined || place.record === tables.found.record) store.tidy(place);
+        else scheduler.after(options.tableDelayMs(), () => store.tidy(place));
+      },
     },
     (segmentsIn(files, folder).at(-1) ?? 0) + 1,
     tables.found,

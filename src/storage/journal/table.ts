@@ -7,6 +7,8 @@ import { type Run, RunWriter } from "./run.js";
 
 /** After how many written bytes others get a turn. */
 const TURN_BYTES = 128 * 1024;
+/** A table is fsynced in steps of this size: the log's next write waits in the disk's queue behind whatever one fsync brings. */
+export const SYNC_BYTES = 1024 * 1024;
 /** Length and checksum of a block, length of its first key. */
 const INDEX_HEADER_BYTES = 12;
 
@@ -44,11 +46,16 @@ export function* writeTable(
       key.copy(entry, INDEX_HEADER_BYTES);
       index.push(entry);
     });
+    let synced = 0;
     for (let turn = TURN_BYTES; view.next(); ) {
       if (last && isDeleted(view.bytes, view.at)) continue;
       writer.add(view.bytes, view.at, view.end);
       if (writer.bytes < turn) continue;
       turn = writer.bytes + TURN_BYTES;
+      if (writer.bytes - synced >= SYNC_BYTES) {
+        files.fsyncSync(file);
+        synced = writer.bytes;
+      }
       yield;
     }
     writer.finish();
