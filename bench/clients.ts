@@ -77,7 +77,9 @@ async function cost(): Promise<void> {
       await inParallel(operations, (i, worker) =>
         step(clients[worker] as WindowsClient, `${pass}-${i % IN_FLIGHT}\\file-${i}`),
       );
-      const [leader = 0, server = 0, follower = 0] = nodes.map((node, at) => (node.cpuMs() - (before[at] ?? 0)) / operations);
+      const [leader = 0, server = 0, follower = 0] = nodes.map(
+        (node, at) => (node.cpuMs() - (before[at] ?? 0)) / operations,
+      );
       if (pass === "measured") costs.push({ work, server, leader, follower });
     }
   }
@@ -89,19 +91,24 @@ async function cost(): Promise<void> {
 
 async function manyClients(): Promise<void> {
   const residentKb = () => nodes.reduce((sum, node) => sum + node.memoryMb("VmRSS") * 1_024, 0);
-  const empty = residentKb();
-  await inParallel(clientCount, async (i) => {
-    const node = i % nodes.length;
-    users[i] = {
-      client: await WindowsClient.connect(cluster.smb(node)),
-      node,
-      directory: `user-${i}`,
-      files: [],
-    };
-  });
-  const connected = residentKb();
-  await inParallel(clientCount, (i) => openFiles(users[i] as User));
-  const opened = residentKb();
+  const addUsers = (from: number, to: number) =>
+    inParallel(to - from, async (i) => {
+      const [number, node] = [from + i, (from + i) % nodes.length];
+      const user = {
+        client: await WindowsClient.connect(cluster.smb(node)),
+        node,
+        directory: `user-${number}`,
+        files: [],
+      };
+      users[number] = user;
+      await openFiles(user);
+    });
+  // The first half also makes V8's young generation grow, which no connection needs.
+  const half = Math.floor(clientCount / 2);
+  await addUsers(0, half);
+  const before = residentKb();
+  await addUsers(half, clientCount);
+  const eachKb = (residentKb() - before) / (clientCount - half);
   const latency = await busyTime(users.filter((_, i) => i % 10 === 0));
   const peakMb = Math.max(...nodes.map((node) => node.memoryMb("VmHWM")));
   const { moved, firstSeconds, allSeconds } = await killLeader();
@@ -110,11 +117,7 @@ async function manyClients(): Promise<void> {
     table(
       [`${clientCount} connections with ${fileCount} open files each`, "measured"],
       [
-        [
-          "memory of all nodes for a connection without files",
-          figure((connected - empty) / clientCount, "KB"),
-        ],
-        ["the same with its files", figure((opened - empty) / clientCount, "KB")],
+        ["memory for one more connection with its files, all nodes together", figure(eachKb, "KB")],
         ["peak memory of a node", figure(peakMb, "MB")],
         ["operations of the busy tenth", figure(latency.count / busySeconds, "a second")],
         ["their p50", figure(latency.percentile(0.5), "ms")],

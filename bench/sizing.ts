@@ -16,8 +16,14 @@ const OPERATIONS_PER_USER_SECOND = 0.2;
 
 /** The measured table of docs/sizing.md, and the one that is derived from it. */
 export function sizingTables(costs: readonly Cost[]): [string[], string[]] {
-  const meanOf = (role: "server" | "leader" | "follower") => costs.reduce((sum, cost) => sum + cost[role], 0) / costs.length;
-  const mean = { work: "mean", server: meanOf("server"), leader: meanOf("leader"), follower: meanOf("follower") };
+  const meanOf = (role: "server" | "leader" | "follower") =>
+    costs.reduce((sum, cost) => sum + cost[role], 0) / costs.length;
+  const mean = {
+    work: "mean",
+    server: meanOf("server"),
+    leader: meanOf("leader"),
+    follower: meanOf("follower"),
+  };
   const serve = mean.server - mean.follower;
   const replicate = Math.max(0, mean.leader - mean.follower) / 2;
   const derived = (nodes: number) => {
@@ -30,7 +36,10 @@ export function sizingTables(costs: readonly Cost[]): [string[], string[]] {
   return [
     table(
       ["CPU time of", "the follower that serves it", "the leader", "the other follower"],
-      [...costs, mean].map(({ work, server, leader, follower }) => [work, ...[server, leader, follower].map((ms) => figure(ms, "ms"))]),
+      [...costs, mean].map(({ work, server, leader, follower }) => [
+        work,
+        ...[server, leader, follower].map((ms) => figure(ms, "ms")),
+      ]),
     ),
     table(["nodes", "planned load", "users", "where the Raft group ends"], [3, 5, 9].map(derived)),
   ];

@@ -19,7 +19,7 @@ import { cephRows, kernelRows } from "./in-lab.js";
 import { listings } from "./listings.js";
 import { type Run, run } from "./run.js";
 import { type Samba, smbclient, startSamba } from "./samba.js";
-import { HEAD, windowsRows } from "./windows.js";
+import { headFor, windowsRows } from "./windows.js";
 
 const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "listing"];
 const PARTS = [...LOOPBACK_PARTS, "kernel", "ceph"];
@@ -47,7 +47,7 @@ if (LOOPBACK_PARTS.some((part) => parts.has(part))) await onLoopback();
 // Last, because this process stays in the network of a lab.
 for (const [part, measure] of Object.entries({ kernel: kernelRows, ceph: cephRows })) {
   const rows = parts.has(part) ? await measure(rounds, filesOr(300)) : null;
-  if (rows !== null) report(part, table(HEAD, rows));
+  if (rows !== null) report(part, table(headFor(filesOr(300)), rows));
 }
 if (process.env["JSON"])
   writeFileSync(
@@ -72,7 +72,7 @@ async function onLoopback(): Promise<void> {
     if (samba !== null && parts.has("smb")) await overSmb(samba);
     if (samba !== null && parts.has("windows")) {
       const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
-      report("windows", table(HEAD, await windowsRows(rounds, targets, filesOr(1_000))));
+      report("windows", table(headFor(filesOr(1_000)), await windowsRows(rounds, targets, filesOr(1_000))));
     }
     if (parts.has("listing"))
       report(

@@ -6,7 +6,10 @@ import { type SmbPlace, WindowsClient } from "./windows-client.js";
 /** Samba, then Holdfast with continuous availability and without. */
 export type Targets = readonly [SmbPlace, SmbPlace, SmbPlace];
 export const TARGET_NAMES = ["Samba", "Holdfast, CA on", "Holdfast, CA off"] as const;
-export const HEAD = ["work", "Samba", "CA on", "ratio", "CA off", "ratio"];
+
+export function headFor(files: number): string[] {
+  return [`${files} files`, "Samba", "CA on", "ratio", "CA off", "ratio"];
+}
 
 export const FILE_BYTES = 4_096;
 const DATA = randomBytes(FILE_BYTES);
@@ -20,7 +23,7 @@ export const STEPS: Record<string, (client: WindowsClient, name: string) => Prom
   delete: (client, name) => client.delete(`${name}.old`),
 };
 
-/** Small files, one request at a time. Returns the rows under `HEAD`. */
+/** Small files, one request at a time. Returns the rows under `headFor`. */
 export async function windowsRows(rounds: Rounds, targets: Targets, files: number): Promise<string[][]> {
   const steps = Object.entries(STEPS).map(([work, step], stepIndex) => {
     const run = async (place: SmbPlace, round: number): Promise<Run> => {

@@ -18,8 +18,15 @@ export class Backpressure {
   private readonly turns: Turns<() => number>;
 
   /** `unsent`: bytes of responses that the client has not read yet. */
-  constructor(private readonly unsent: () => number, scheduler: Pick<Scheduler, "soon">) {
-    this.turns = new Turns(scheduler, () => {}, (respond) => respond());
+  constructor(
+    private readonly unsent: () => number,
+    scheduler: Pick<Scheduler, "soon">,
+  ) {
+    this.turns = new Turns(
+      scheduler,
+      () => {},
+      (respond) => respond(),
+    );
   }
 
   /** Runs work whose response has up to `bytes`, once they fit. Large results are spread over turns of the event loop. */

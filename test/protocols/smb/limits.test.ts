@@ -110,7 +110,8 @@ describe("SMB: limits hold at their edge", () => {
     const nextTurn: (() => void)[] = [];
     const backpressure = new Backpressure(() => 0, { soon: (run) => void nextTurn.push(run) });
     let done = 0;
-    for (let i = 0; i < 5; i++) void backpressure.reserve(limits.pieceBytesMax, async () => {}).then(() => done++);
+    for (let i = 0; i < 5; i++)
+      void backpressure.reserve(limits.pieceBytesMax, async () => {}).then(() => done++);
     for (const expected of [2, 4, 5]) {
       await quiet();
       assert.equal(done, expected);

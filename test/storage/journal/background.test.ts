@@ -47,9 +47,16 @@ describe("the journal's tables stay out of the log's way", () => {
         return { cancel() {} };
       },
     };
-    store = openJournalOn({ folder, files, scheduler }, { segmentBytes: SEGMENT_BYTES, tableDelayMs: () => DELAY_MS });
+    store = openJournalOn(
+      { folder, files, scheduler },
+      { segmentBytes: SEGMENT_BYTES, tableDelayMs: () => DELAY_MS },
+    );
     for (let batch = 0; delayed.length < 6; batch++) {
-      const ops = Array.from({ length: 30 }, (_, i) => ({ type: "put" as const, key: Buffer.from([1 + batch, i]), value: value(batch) }));
+      const ops = Array.from({ length: 30 }, (_, i) => ({
+        type: "put" as const,
+        key: Buffer.from([1 + batch, i]),
+        value: value(batch),
+      }));
       await call((done) => store.write(ops, { sync: true }, done));
     }
   });
@@ -61,9 +68,14 @@ describe("the journal's tables stay out of the log's way", () => {
   it("a table waits for its delay, in whatever order the delays end, and is fsynced in steps", async () => {
     assert.deepEqual(tables(), []);
     for (const run of delayed.toReversed()) run();
-    await until("the first segments are removed", 30_000, () => tables().length === 1 && readdirSync(folder).length <= 6);
+    await until(
+      "the first segments are removed",
+      30_000,
+      () => tables().length === 1 && readdirSync(folder).length <= 6,
+    );
     assert.ok(fsyncs.reduce((sum, bytes) => sum + bytes) > 4 * SYNC_BYTES);
     assert.ok(Math.max(...fsyncs) < 1.25 * SYNC_BYTES, fsyncs.join());
-    for (let batch = 0; batch <= 10; batch++) assert.deepEqual(await store.get(Buffer.from([1 + batch, 29])), value(batch));
+    for (let batch = 0; batch <= 10; batch++)
+      assert.deepEqual(await store.get(Buffer.from([1 + batch, 29])), value(batch));
   });
 });
