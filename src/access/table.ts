@@ -247,8 +247,8 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   lease: { forReaders: ({ lease }) => ({ lease: lease ? withoutWriteCaching(lease) : null }) },
   // It closes the handles of other clients.
   appInstance: { forReaders: () => ({ appInstance: null }) },
-  // It has the directory delegated.
-  unrecorded: { forReaders: () => ({ unrecorded: false }) },
+  // Others wait for its node at most, never for the client.
+  unrecorded: "reader",
 };
 
 function withoutMaximum(asked: number): number {

@@ -91,7 +91,6 @@ export class Channel implements SessionChannel {
     // A node that leaves is about to give all its sessions away, which brings them back sooner than this would.
     if (this.core.leaving) await sleep(this.core.options.runtime.scheduler, LEAVING_MS);
     await session.running.drained();
-    await this.core.holds.giveAllBack(session);
     if (session.gone || session.channels.size > 0) return;
     await this.core.options.coordinator.execute({
       disconnectSession: { fence: session.fence(), connection },

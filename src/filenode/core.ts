@@ -10,7 +10,7 @@ import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/runs.js";
-import { FolderHolds } from "./files/delegations.js";
+import { DeferredCommands } from "./deferred.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -37,6 +37,8 @@ export interface FileNodeOptions {
    * late writes of the old owner land in a file without a name. Default "none".
    */
   readonly fence?: "none" | "copy-on-takeover";
+  /** How long a deferred command waits for another to share its entry. Default 0: it is sent at once. */
+  readonly deferMs?: number;
   /** Who may do what with a share; without it everybody may write. Read at each use. */
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
@@ -52,6 +54,9 @@ const GIVE_UP_LOOK_MS = 5;
 
 /** The tables of a file node, and what holds for everything that it does. */
 export class NodeCore {
+  readonly options: FileNodeOptions;
+  /** Also `options.coordinator`, so that no command overtakes a deferred one. */
+  readonly deferred: DeferredCommands;
   readonly limits = filenodeLimits;
   readonly sessions = new Map<number, OwnedSession>();
   readonly files = new OpenFiles();
@@ -70,7 +75,6 @@ export class NodeCore {
   readonly caseIndex: CaseIndex;
   readonly changes = new ShareChanges();
   readonly staging = new Staging(this);
-  readonly holds = new FolderHolds(this);
   readonly pageCache = new PageCache(this);
   private readonly writeGates = new Map<string, KernelGate>();
   /** Bytes of all writes that wait or run. */
@@ -88,13 +92,16 @@ export class NodeCore {
   private givenUp = false;
   private level = 1;
 
-  constructor(readonly options: FileNodeOptions) {
-    const { runtime, coordinator, node, lease } = options;
+  constructor(options: FileNodeOptions) {
+    const { runtime, node, lease } = options;
+    const coordinator = new DeferredCommands(options.coordinator, runtime.scheduler, options.deferMs ?? 0);
+    this.deferred = coordinator;
+    this.options = { ...options, coordinator };
     this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
     this.refusedOpens = new RefusedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
     this.listings = new Listings(runtime);
-    this.caseIndex = new CaseIndex(runtime);
+    this.caseIndex = new CaseIndex(runtime, coordinator);
   }
 
   get node(): string {
@@ -154,6 +161,14 @@ export class NodeCore {
     return this.level >= level;
   }
 
+  /** False only if the share is known to have continuous availability switched off. */
+  async isContinuouslyAvailable(share: string): Promise<boolean> {
+    const { cluster } = await this.options.coordinator.query({ stale: true, cluster: {} });
+    return !cluster?.shares?.some(
+      ({ name, continuouslyAvailable }) => name === share && !continuouslyAvailable,
+    );
+  }
+
   noteRevision(revision: number | null | undefined): void {
     if (revision && revision > this.revision) this.revision = revision;
   }
@@ -195,8 +210,20 @@ export class NodeCore {
    * Executes a command; throws what the state answered as an error. What the node's tables are to know of any other answer
    * is told to them by `take`, or a later event might be there first.
    */
-  async execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult> {
-    const result = await this.options.coordinator.execute(command, deadlineMs, (answer) => {
+  execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult> {
+    return this.applied((taken) => this.options.coordinator.execute(command, deadlineMs, taken), take);
+  }
+
+  /** The same for a command that the response does not wait for. The caller has asked `deferred.hasRoom`. */
+  defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
+    return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
+  }
+
+  private async applied(
+    send: (take: Take) => Promise<v1.ICommandResult>,
+    take?: Take,
+  ): Promise<v1.ICommandResult> {
+    const result = await send((answer) => {
       this.noteRevision(answer.revision);
       if (!answer.error) take?.(answer);
     });

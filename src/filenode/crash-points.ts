@@ -52,6 +52,7 @@ export const crashPoints = [
   "put.placed",
   "put.synced",
   "effect.performed",
+  "deferred.due",
   "outcome.recorded",
   "effect.cleaned",
   "write.written",

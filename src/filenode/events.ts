@@ -8,6 +8,7 @@ import { dropHandle } from "./files/handles.js";
 import { idKey } from "./ids.js";
 import { dropSession } from "./sessions/load-session.js";
 import { handleMoved, movesSoon, sessionMoved } from "./sessions/moves.js";
+import { releaseSole } from "./sessions/sole.js";
 import { sessionFrozen } from "./sessions/release.js";
 import type { OpenHandle } from "./sessions/sessions.js";
 import { sweep } from "./effects/sweep.js";
@@ -46,6 +47,7 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.sessionReplaced]: sessionEnded,
   [EventKind.handleOpened]: leaseGranted,
   [EventKind.handleResumed]: leaseGranted,
+  [EventKind.handleRecalled]: (core, { handle }) => void releaseSole(core, handle ?? {}),
   [EventKind.handleRenamed]: handleRenamed,
   [EventKind.folderGoes]: (core, { handle }) => core.changes.goes(handle ?? {}),
   [EventKind.handleMoved]: (core, event) => void handleMoved(core, event),

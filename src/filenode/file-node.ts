@@ -141,6 +141,7 @@ export class FileNodeImpl implements FileNode {
     this.endWatch();
     this.endLost();
     this.retry?.cancel();
+    this.core.deferred.stop();
     for (const channel of this.channels) channel.close();
   }
 

@@ -18,6 +18,15 @@ export const filenodeLimits = {
   channelsPerSessionMax: 32,
   /** Looks at the file system again when the open table says that an observation was overtaken. */
   observationTriesMax: 8,
+  /** Commands that wait to be committed after their response. All of them may share one entry with another command. */
+  deferredMax: 128,
+  /** Those of one session are repeated in each of its entries until they are committed. */
+  deferredPerSessionMax: 16,
+  /** A session with this many handles gets no more sole ones: renaming a directory recalls all that are below it. */
+  soleHandlesMax: 256,
   /** How long a new stream waits for what the session's older stream still has under way. */
   drainMs: 2000,
 } as const;
+
+/** How long a node lets a deferred command wait for another to share its entry. Other clients may wait as long for it. */
+export const DEFER_MS = 5;

@@ -112,12 +112,6 @@ export class Revocation {
     const identity = this.identityOf(session);
     if ([...core.options.shares.keys()].every((share) => rights.rightOf(identity, share) === "write"))
       return false;
-    // New files in a held directory are not on record until it is given back.
-    if (
-      owned &&
-      [...owned.handles.values()].some(({ isHeld, record }) => isHeld && !this.mayHave(identity, record))
-    )
-      await core.holds.giveAllBack(owned);
     return this.close(id, (handle) => !this.mayHave(identity, handle), "the right to its share was revoked");
   }
 

@@ -9,6 +9,7 @@ import {
   Witness,
   witnessHandlers,
 } from "../coordinator/index.js";
+import { DEFER_MS } from "../filenode/options.js";
 import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
 import type { RefusedOpen } from "../filenode/files/refused-opens.js";
@@ -221,6 +222,7 @@ async function startFileNode(
     );
   const { replica, security, users, domain, rights } = parts;
   const fileNode = createFileNode({
+    deferMs: DEFER_MS,
     node: config.name,
     runtime,
     coordinator: client,

@@ -9,6 +9,7 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import type { FILENODE_BUGS } from "../mutants/bugs/filenode.js";
+import { earlyWorld, PLAIN, READING } from "./early-world.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
 async function world(faults?: MemoryFaults) {
@@ -71,7 +72,7 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
   },
   async skipResolution() {
     const stuck: MemoryFaults = (operation, _path, phase) =>
-      operation === "link" && phase === "before" ? new Promise<void>(() => {}) : undefined;
+      operation === "create" && phase === "before" ? new Promise<void>(() => {}) : undefined;
     const { world: w, n1, n2, alice } = await world(stuck);
     const id = alice.requestId();
     void alice.ask(alice.openRequest("f"), { request: id });
@@ -232,32 +233,20 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
     await performEffect(vfs, effect, data).catch(() => {});
     assert.equal((await file.stat()).size, data.length);
   },
-  async heldFilesForgotten() {
-    const { n2, alice } = await world();
-    const held = await fill(alice);
-    const bob = await TestClient.make(2).open(n2);
-    const open = bob.openRequest("4", { disposition: v1.Disposition.OPEN });
-    await bob.refused(ErrorCode.SHARING_VIOLATION, open, { request: bob.requestId() });
-    await alice.write(held, 0, "still open");
+  async deferredOvertaken() {
+    const { alice } = await earlyWorld();
+    await alice.write(
+      await alice.openFile("f", { unrecorded: true }),
+      0,
+      "its first use needs the outcome of the create",
+    );
   },
-  async madeAfterGivenBack() {
-    const { world: w, n2, alice } = await world();
-    await fill(alice);
-    const bob = await TestClient.make(2).open(n2);
-    await bob.must({ remove: { share: "demo", path: "1" } }, { request: bob.requestId() });
-    await alice.openFile("5", UNRECORDED);
-    const known = [...w.coordinator.state.handles()].some(({ path }) => path === "5");
-    assert.ok(known);
+  async soleAfterRecall() {
+    const { alice, bob, flush } = await earlyWorld();
+    const { handle = null } = await alice.openFile("f", { ...PLAIN, shareMode: {} });
+    await flush();
+    await bob.refused(ErrorCode.SHARING_VIOLATION, bob.openRequest("f", READING));
+    await alice.must({ close: { handle } });
+    await bob.openFile("f", READING);
   },
 };
-
-const UNRECORDED = { kind: v1.HandleKind.PLAIN, createGuid: null, shareMode: {}, unrecorded: true };
-
-/** Makes files until the node holds their folder; the last one stays open. */
-async function fill(client: TestClient): Promise<v1.IOpenReply> {
-  for (const name of ["1", "2", "3"]) {
-    const open = await client.openFile(name, UNRECORDED);
-    await client.must({ close: { handle: open.handle ?? null } });
-  }
-  return client.openFile("4", UNRECORDED);
-}

@@ -82,7 +82,7 @@ export class World {
     this.coordinator = new LocalCoordinator(createStateMachine(), journal);
   }
 
-  init(): void {
+  init(level = NEWEST_LEVEL): void {
     const result = this.coordinator.apply({
       initCluster: {
         clusterId: "test",
@@ -93,7 +93,7 @@ export class World {
     });
     assert.equal(result.error ?? null, null);
     const raised = this.coordinator.apply({
-      raiseLevel: { level: NEWEST_LEVEL, clusterUid: "0".repeat(32) },
+      raiseLevel: { level, clusterUid: "0".repeat(32) },
     });
     assert.equal(raised.error ?? null, null);
   }
@@ -105,6 +105,7 @@ export class World {
       faults?: MemoryFaults;
       vfs?: Vfs;
       fence?: "copy-on-takeover";
+      deferMs?: number;
       coordinator?: CoordinatorClient;
       rights?: (principal: string, share: string) => ShareRight;
     } = {},
@@ -130,6 +131,7 @@ export class World {
       runtime: this.time.runtime(this.seed++),
       coordinator: options.coordinator ?? this.coordinator.client(),
       lease,
+      deferMs: options.deferMs ?? 0,
       shares: new Map([["demo", vfs]]),
       ...(options.fence ? { fence: options.fence } : {}),
       ...(options.rights ? { rights: ({ name }, share) => options.rights?.(name, share) ?? "write" } : {}),

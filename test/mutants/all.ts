@@ -6,7 +6,7 @@ import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
 import { SMB_BUGS } from "./bugs/smb.js";
-import { STATE_BUGS } from "./bugs/state.js";
+import { LEGACY_STATE_BUGS, STATE_BUGS } from "./bugs/state.js";
 import { STORAGE_BUGS } from "./bugs/storage.js";
 
 /** Those of the simulated disk, which is for others too, have a switch: the patch turns it on. */
@@ -30,6 +30,7 @@ export type BugName =
   | keyof typeof COORDINATOR_BUGS
   | keyof typeof FENCE_BUGS
   | keyof typeof FILENODE_BUGS
+  | keyof typeof LEGACY_STATE_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof REPLICA_BUGS
   | keyof typeof SMB_BUGS
@@ -51,6 +52,7 @@ export const BUGS: readonly KnownBug[] = [
   ...known(RAFT_BUGS, "core", "etcd"),
   ...known(DISK_BUGS, "core"),
   ...known(STATE_BUGS, "cluster", "scenes"),
+  ...known(LEGACY_STATE_BUGS),
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),
   ...known(REPLICA_BUGS, "cluster"),

@@ -16,7 +16,7 @@ function part(): { readonly k: number; readonly n: number } {
 const secondsEach = Number(process.env.SECONDS_EACH ?? 300);
 const names = (process.env.MUTANT ?? "").split(",").filter((name) => name !== "");
 const { k, n } = part();
-const chosen = BUGS.filter(({ name }, position) =>
+const chosen = BUGS.filter(({ foundBy }) => foundBy.length > 0).filter(({ name }, position) =>
   names.length > 0 ? names.includes(name) : position % n === k % n,
 );
 if (chosen.length === 0) throw new RangeError(`no mutant named ${process.env.MUTANT}`);

@@ -6,7 +6,7 @@ import { describePrograms, sameAnswer, shareModeOf, startAgain } from "./model/p
 import { conflicts } from "./model/rules.js";
 
 /**
- * A sequential model of held folders (semantics.md C7): plain lists of who has which file open, on record or known to the holder's
+ * A sequential model of directory delegations, which nodes of earlier versions ask for: plain lists of who has which file open, on record or known to the holder's
  * node alone. Random programs hold a folder, make files in it, open them from elsewhere and give it back, with lost connections, dead
  * nodes and restarts in between.
  */

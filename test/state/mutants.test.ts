@@ -40,21 +40,14 @@ function directory(lease = RH): { world: World; a: Client; b: Client } {
   return scene;
 }
 
-/** The node of a client asks for the folder "d", in a cluster that knows of holds. */
-function hold(world: World, client: Client): v1.ICommand {
-  world.ok({ raiseLevel: { level: 3, clusterUid: "0".repeat(32) } });
-  const effect = { kind: v1.EffectKind.EFFECT_HOLD, share: "ca", path: "d" };
-  return { beginEffect: { fence: world.fence(client), effect } };
-}
-
 /** For each planted bug a program that holds without it and fails with it. A bug without one does not compile. */
 const SCENARIOS: Record<Name, () => void> = {
-  heldByNobody: () => {
+  soleNotRecalled: () => {
     const { world, a, b } = pair();
-    world.file("d/f");
-    world.ok(hold(world, a));
-    const { open } = world.open(b, { path: "d/f" });
-    assert.equal(open?.status, v1.OpenResult.Status.PARKED);
+    world.ok({ raiseLevel: { level: 5, clusterUid: "0".repeat(32) } });
+    const { openHandle } = world.openCommand(a, { kind: v1.HandleKind.PLAIN, shareMode: {} });
+    world.ok({ openHandle: { ...openHandle, sole: true } });
+    assert.equal(world.open(b).open?.status, v1.OpenResult.Status.PARKED);
   },
   epochUnchecked: () => {
     const { world, a } = pair();

@@ -6,6 +6,7 @@ import type { NodeCore } from "../core.js";
 import { type Caller, closeDirectories } from "../resolve.js";
 import { executeOnce } from "./execute-once.js";
 import { idKey } from "../ids.js";
+import { mayDefer } from "../sessions/sole.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 
@@ -176,8 +177,6 @@ export interface OperationRules {
   readonly modifying: boolean;
   /** It goes through the log itself, which records the use of the handle there. */
   readonly recorded: boolean;
-  /** It can do without, so a handle that is not on record may stay so (semantics.md C7). */
-  readonly alone?: boolean;
 }
 
 /**
@@ -197,9 +196,10 @@ export async function onHandle<T>(
   call.counted.push(handle.running);
   let ticket: SequenceTicket | null = null;
   try {
-    if (rules.recorded && !rules.alone) await putOnRecord(core, handle);
     ticket = await enter(core, call, handle, rules.modifying);
-    const result = rules.recorded ? await operation() : await withFirstUse(core, handle, operation);
+    const result = await (rules.recorded
+      ? whileInDoubt(handle, operation)
+      : withFirstUse(core, handle, operation));
     core.admitReply(call.session);
     return result;
   } finally {
@@ -226,20 +226,29 @@ async function enter(
   return admission.ticket;
 }
 
+/** After a failure the command may still be applied, so the count stays. */
+async function whileInDoubt<T>(handle: OpenHandle, operation: () => Promise<T>): Promise<T> {
+  handle.inDoubt += 1;
+  const result = await operation();
+  handle.inDoubt -= 1;
+  return result;
+}
+
 async function withFirstUse<T>(core: NodeCore, handle: OpenHandle, operation: () => Promise<T>): Promise<T> {
   if (!handle.record.replayEligible) return operation();
   const [result] = await Promise.all([operation(), firstUse(core, handle)]);
   return result;
 }
 
-/** What others are to reckon with, or the state has to know, is done through a handle that is on record. */
-export async function putOnRecord(core: NodeCore, { hold, isHeld }: OpenHandle): Promise<void> {
-  if (hold !== null && isHeld) await core.holds.askedBack(hold);
-}
-
 /** The first use of a handle shows that the client saw its create's reply: it cannot be replayed any more. */
 export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   if (!handle.record.replayEligible) return NOTHING_TO_RECORD;
+  // It only ends the replay of a create, and a failover ends that too.
+  if (mayDefer(core, handle, 1)) {
+    handle.record = { ...handle.record, replayEligible: false };
+    core.defer(handle.session, useCommand(handle)).catch(() => {});
+    return NOTHING_TO_RECORD;
+  }
   handle.use ??= recordUse(core, handle).then(
     () => {
       handle.record = { ...handle.record, replayEligible: false };
@@ -255,10 +264,11 @@ export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
 const NOTHING_TO_RECORD = Promise.resolve();
 
 async function recordUse(core: NodeCore, handle: OpenHandle): Promise<void> {
-  await putOnRecord(core, handle);
-  const channelSequence = handle.sequence.current;
-  await core.execute({
-    useHandle: { fence: handle.session.fence(), handleId: handle.record.id ?? null, channelSequence },
-  });
-  handle.recordedSequence = channelSequence;
+  await core.execute(useCommand(handle));
+}
+
+function useCommand({ session, record, sequence }: OpenHandle): v1.ICommand {
+  return {
+    useHandle: { fence: session.fence(), handleId: record.id ?? null, channelSequence: sequence.current },
+  };
 }

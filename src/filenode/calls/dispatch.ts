@@ -72,7 +72,6 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   try {
     // What runs would land when others have the files already.
     await apart(call, () => session.running.drained());
-    await core.holds.giveAllBack(session);
     await core.execute({ closeSession: { fence: session.fence(), request: call.request } }, call.deadlineMs);
   } finally {
     session.ending -= 1;

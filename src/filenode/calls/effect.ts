@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { perform } from "../effects/runs.js";
+import { perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/reply.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
@@ -25,6 +25,8 @@ export interface EffectWish {
   readonly data?: Uint8Array;
   readonly dataDigest?: Uint8Array;
   readonly replace?: boolean;
+  /** The response need not wait for the outcome, if the state agrees (semantics.md C7). */
+  readonly early?: boolean;
   readonly directory?: boolean;
   readonly description?: Uint8Array;
   /** See `EffectRecord.descriptor`. */
@@ -86,6 +88,7 @@ export async function effectOnce(core: NodeCore, call: Call, wish: EffectWish): 
     request: call.request,
     channelSequence: call.channelSequence,
     effect: effectRecord(call, wish),
+    ...(wish.early && (await core.hasLevel(5)) ? { early: true } : {}),
     ...(wish.asked && (await core.hasLevel(2))
       ? { askedPath: wish.asked.path ?? "", askedTargetPath: wish.asked.targetPath ?? "" }
       : {}),
@@ -95,12 +98,14 @@ export async function effectOnce(core: NodeCore, call: Call, wish: EffectWish): 
   if (effect.status === v1.EffectResult.Status.PERFORM && effect.effect) {
     await wish.beforePerform?.();
     const take = (answer: v1.ICommandResult) => noteHandle(wish, answer);
-    const finished = await perform(core, effect.effect, call.session, {
-      data: wish.data,
-      take,
-      vfs: wish.vfs,
-    });
-    return storedReply(finished.effect?.outcome) ?? effectReply(effect.effect);
+    const performance = { data: wish.data, take, vfs: wish.vfs, acknowledge: () => noteRenamed(wish) };
+    const finished = await (wish.early && !result.repeated ? performEarly : perform)(
+      core,
+      effect.effect,
+      call.session,
+      performance,
+    );
+    return storedReply(finished?.effect?.outcome) ?? effectReply(effect.effect);
   }
   return storedReply(effect.outcome) ?? (effect.effect ? effectReply(effect.effect) : { done: {} });
 }
@@ -115,6 +120,10 @@ function noteHandle({ handle }: EffectWish, { effect }: v1.ICommandResult): void
   if (!record || !handle || record.volatileId !== handle.record.volatileId) return;
   // A repeat is answered with what was once so.
   if ((record.changedRevision ?? 0) >= (handle.record.changedRevision ?? 0)) handle.record = record;
+}
+
+function noteRenamed({ handle, targetPath }: EffectWish): void {
+  if (handle && targetPath) handle.record = { ...handle.record, path: targetPath };
 }
 
 function effectRecord(call: Call, wish: EffectWish): v1.IEffectRecord {

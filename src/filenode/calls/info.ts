@@ -6,6 +6,7 @@ import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
+import { mayDefer } from "../sessions/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import {
   type Call,
@@ -46,7 +47,8 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
 }
 
 /** Any handle of the file may bear the mark, at any node. */
-async function isMarked(core: NodeCore, { share, path }: OpenHandle): Promise<boolean> {
+async function isMarked(core: NodeCore, { share, path, session, mayDelete }: OpenHandle): Promise<boolean> {
+  if (mayDelete) await core.deferred.committed(session.id);
   const { handles } = await core.options.coordinator.query({ stale: true, file: { share, path } });
   return (handles ?? []).some((other) => other.path === path && other.deleteOnCloseSet);
 }
@@ -98,16 +100,31 @@ async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, ma
   const isEmpty = async () =>
     !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
-  // It may have to wait until others have given up their leases: until then nothing is marked.
-  await executeToEnd(core, call, {
+  const directoryEmpty = await isEmpty();
+  const command = {
     setDisposition: {
       ...target,
       request: call.request,
       delete: mark,
       observed: observed(stat, revision),
-      directoryEmpty: await isEmpty(),
+      directoryEmpty,
     },
-  });
+  };
+  handle.mayDelete ||= mark;
+  // The state cannot reject it. Its request id keeps a late copy from undoing what follows.
+  if (
+    mark &&
+    directoryEmpty &&
+    !stat?.readOnly &&
+    call.request?.sequence &&
+    !call.replay &&
+    mayDefer(core, handle, 1)
+  ) {
+    core.defer(call.session, command).catch(() => {});
+    return { done: {} };
+  }
+  // It may have to wait until others have given up their leases: until then nothing is marked.
+  await executeToEnd(core, call, command);
   if (!mark || !call.wasApart || (await isEmpty())) return { done: {} };
   // A file was made in it during the wait. The delete would fail at the close, of which no client hears.
   await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);

@@ -16,7 +16,6 @@ import {
   needAccess,
   onHandle,
   position,
-  putOnRecord,
   type Reply,
   executeToEnd,
 } from "./call.js";
@@ -82,7 +81,6 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
  * new lease on the file, not for every write.
  */
 async function breakLeases(core: NodeCore, call: Call, handle: OpenHandle): Promise<void> {
-  await putOnRecord(core, handle);
   const handleId = handle.record.id ?? null;
   const command = { breakLeases: { fence: call.session.fence(), handleId, operation: "write" } };
   await executeToEnd(core, call, command, () => handle.openFile.leasesBroken(handle.record.leaseKey));
@@ -91,7 +89,7 @@ async function breakLeases(core: NodeCore, call: Call, handle: OpenHandle): Prom
 
 export const READING = { modifying: false, recorded: false };
 /** The use of the handle is recorded beside the first write, or with the break of leases that it asks for. */
-const WRITING = { modifying: true, recorded: true, alone: true };
+const WRITING = { modifying: true, recorded: true };
 
 /** The length of one piece of data; throws when it is more than one call may carry. */
 export function checkedLength(length: number): number {

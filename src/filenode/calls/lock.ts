@@ -10,6 +10,8 @@ import { closeOrphans, inWayOfLock } from "./orphans.js";
 export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, { modifying: false, recorded: true }, async () => {
+    // Its close frees ranges that other nodes may enforce.
+    handle.sole = false;
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
     const lock: v1.ILock = {
       fence: call.session.fence(),

@@ -23,6 +23,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
     return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
       effectCall(core, call, async (seenRevision) => ({
         kind: v1.EffectKind.EFFECT_RENAME,
+        early: handle.respondsEarly,
         handle,
         share: handle.share,
         path: handle.path,
@@ -44,6 +45,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
     });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
+      early: true,
       share,
       path,
       fileId: source?.fileId ?? "",
@@ -164,6 +166,7 @@ export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveReques
     if (there !== null) await checkRemovable(vfs, share, path, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
+      early: true,
       share,
       path,
       fileId: there?.fileId ?? "",
@@ -226,7 +229,7 @@ export async function makeDirectoryCall(
       directory: true,
       fileId: stat?.fileId ?? "",
       descriptor: await permissions?.attributeOfNew({ path, directory: true }),
-      ...(staged === null ? {} : { description: staged }),
+      ...(staged === null ? { early: true } : { description: staged }),
     };
   });
 }

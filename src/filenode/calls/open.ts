@@ -6,15 +6,15 @@ import { access } from "../../wire/access.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
-import { perform } from "../effects/runs.js";
-import { descriptor, dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../files/handles.js";
+import { perform, performEarly } from "../effects/runs.js";
+import { dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../files/handles.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
+import { mayDefer } from "../sessions/sole.js";
 import { baseName } from "../../vfs/paths.js";
 import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
 import { overtaken } from "./effect.js";
 import { type Call, findHandle, needLevel, type Reply, executeToEnd } from "./call.js";
-import { openHeld } from "./open-held.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./outcome.js";
@@ -23,7 +23,7 @@ import { closeWhole, holdingTail } from "./tail.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 
 /**
- * Opens a file: one round through the log, two if the file has to be created, cut or replaced. The state decides by the
+ * Opens a file: one round through the log, two if the file has to be truncated or replaced. The state decides by the
  * open table and by what this node saw at the path; it refuses what was overtaken, then the node looks again.
  */
 export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
@@ -31,6 +31,8 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
   if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
   if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
   const recordsAsked = request.ignoreCase && (await core.hasLevel(2));
+  const early = !!request.unrecorded && (await core.hasLevel(5));
+  const sole = early && call.session.handles.size < core.limits.soleHandlesMax;
   const handleId = request.handleId?.length
     ? checkGuid(request.handleId, "handle id")
     : core.options.runtime.random.bytes(limits.guidBytes);
@@ -42,11 +44,6 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     const revision = core.revision;
     const resolved = await resolve(core, call, request, { ...wantedBy(request), holds });
     const { vfs, share, path, stat } = resolved;
-    // An unlogged create makes the name visible at once, before the file could have a descriptor.
-    if (request.unrecorded && tries === 1 && resolved.permissions === null) {
-      const held = await openHeld(core, call, { request, resolved, handleId });
-      if (held !== null) return held;
-    }
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
@@ -54,17 +51,18 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
       if (recordsAsked && resolved.asked !== "" && command.openHandle)
         command.openHandle.askedPath = resolved.asked;
+      if (early && command.openHandle) Object.assign(command.openHandle, { early, sole });
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
       if (resolved.permissions !== null)
         Object.assign(command.openHandle ?? {}, await aclFieldsOf(resolved, request));
       if (stat === null || !CUTS.has(request.disposition ?? 0))
-        return await opened(core, call, await executeToEnd(core, call, command, take), resolved);
+        return await opened(core, call, await executeToEnd(core, call, command, take), resolved, early);
       return await holdingTail(core, call, share, stat.fileId, async (file, hold) => {
         await closeWhole(file, hold);
         const result = await executeToEnd(core, call, command, take);
         // Writes that were let go while it was parked are cut now, and only once.
         await file.writesEnded(0);
-        return opened(core, call, result, resolved);
+        return opened(core, call, result, resolved, early);
       });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
@@ -138,25 +136,45 @@ async function opened(
   core: NodeCore,
   call: Call,
   result: v1.ICommandResult,
-  { vfs, path, permissions, rights }: Resolved,
+  { vfs, permissions, rights }: Resolved,
+  early: boolean,
 ): Promise<Reply> {
+  const { session } = call;
+  const writeThrough = await isWriteThrough(core, result.open?.handle ?? {});
   let open = result.open ?? {};
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
-    const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
-    const how = open.handle?.kind === v1.HandleKind.PLAIN ? "unsynced" : "first";
-    open = (await perform(core, open.effect, call.session, { take, how, vfs })).open ?? open;
-    if (open.handle?.createAction === v1.CreateAction.CREATED)
-      core.holds.noteCreated(call.session, open.handle.share ?? "", path, open.handle.directory ?? false);
+    const { effect, promised } = open;
+    const take = (answer: v1.ICommandResult) => takeHandle(core, session, answer);
+    const acknowledge = ({ fileId }: v1.IFinishEffect) => {
+      open = { ...promised, handle: { ...promised?.handle, fileId: fileId ?? "" } };
+      take({ open, revision: core.revision });
+    };
+    const how = writeThrough ? "first" : "unsynced";
+    const finished = await (promised
+      ? performEarly(core, effect, session, { take, how, vfs, acknowledge })
+      : perform(core, effect, session, { take, how, vfs }));
+    open = finished?.open ?? open;
   }
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
   // A repeat is answered with what was once so; whether the handle is still open shows at its next use.
-  if (!result.repeated) takenHandle(core, call.session, record);
+  if (!result.repeated) {
+    const handle = takenHandle(core, session, record);
+    handle.writeThrough &&= writeThrough;
+    handle.respondsEarly = early;
+  }
   const now = await statGranted(core, record, vfs);
   core.admitReply(call.session);
   const reply = openReply(record, open, now);
   if (permissions !== null) reply.maximalAccess = rights;
   return { open: reply };
+}
+
+/** Without continuous availability a durable handle is synced as a plain one is: by a flush. */
+function isWriteThrough(core: NodeCore, { kind, share }: v1.IHandleRecord): boolean | Promise<boolean> {
+  return kind === v1.HandleKind.DURABLE
+    ? core.isContinuouslyAvailable(share ?? "")
+    : kind !== v1.HandleKind.PLAIN;
 }
 
 /** Takes a handle up again under this connection, with a new volatile id (semantics.md A6). */
@@ -268,23 +286,29 @@ export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRe
   }
 }
 
-/** Closes a handle that is on record nowhere; null: it is, by now. */
-async function closeHeld(core: NodeCore, handle: OpenHandle, briefly: boolean): Promise<Reply | null> {
-  if (!handle.isHeld) return null;
-  const stat = briefly ? null : await (await descriptor(core, handle)).stat();
-  // It may be about to go on record.
-  await handle.hold?.ended;
-  if (!handle.isHeld) return null;
-  // Refused, it comes again, and has to find the handle.
-  core.admitReply(handle.session);
-  if (!handle.unmodified) core.changes.written(handle.record);
+/** True if nothing depends on the close: no other handle, no lock, no delete, and no client after a failover. */
+function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
+  return mayDefer(core, handle) && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
+}
+
+/** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */
+function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHandle): void {
+  const { session, key } = handle;
+  // Rejected, the request comes again and has to find the handle.
+  core.admitReply(session);
   dropHandle(core, handle);
-  return { close: stat === null ? {} : { info: entryInfo(baseName(handle.path), stat) } };
+  session.refused.add(key);
+  const forget = () => session.refused.delete(key);
+  core.defer(session, { closeHandle }).then(forget, forget);
 }
 
 /** A file that is deleted on close stays while others cache a handle of it: they are asked to close that first (semantics.md F4). */
-async function recallHandles(core: NodeCore, call: Call, { record, openFile }: OpenHandle): Promise<void> {
-  if (!record.deleteOnCloseInitial || !openFile.leasesPossible(record.leaseKey)) return;
+async function recallHandles(
+  core: NodeCore,
+  call: Call,
+  { record, openFile, sole }: OpenHandle,
+): Promise<void> {
+  if (!record.deleteOnCloseInitial || sole || !openFile.leasesPossible(record.leaseKey)) return;
   const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
   await executeToEnd(core, call, { breakLeases });
 }
@@ -305,33 +329,37 @@ async function closeOnce(
   let seen: v1.IObservedFile | null = null;
   if (handle !== undefined) {
     await handle.running.drained();
-    const held = await closeHeld(core, handle, request.briefly ?? false);
-    if (held !== null) return held;
     await recallHandles(core, call, handle);
     const revision = core.revision;
-    const stat = await handle.vfs.stat(handle.path).catch(unlessLeaseLost);
+    const needsStat = !request.briefly || !closesEarly(core, handle);
+    const stat = needsStat ? await handle.vfs.stat(handle.path).catch(unlessLeaseLost) : null;
     if (stat !== null) info = entryInfo(baseName(handle.path), stat);
     seen = observed(stat, revision);
     if (!handle.unmodified) core.changes.written(handle.record);
   } else if (call.request === null) {
     throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
   }
+  const closeHandle = {
+    fence: call.session.fence(),
+    handleId: request.handle?.persistent ?? null,
+    closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
+    observed: seen,
+    unmodified: handle?.unmodified ?? false,
+  };
+  if (handle !== undefined && closesEarly(core, handle)) {
+    deferClose(core, handle, closeHandle);
+    return { close: { info } };
+  }
+  const early = handle?.respondsEarly ? { early: true } : {};
   const result = await core.execute(
-    {
-      closeHandle: {
-        fence: call.session.fence(),
-        request: call.request,
-        handleId: request.handle?.persistent ?? null,
-        closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
-        observed: seen,
-        unmodified: handle?.unmodified ?? false,
-      },
-    },
+    { closeHandle: { ...closeHandle, ...early, request: call.request } },
     call.deadlineMs,
   );
   if (handle !== undefined) dropHandle(core, handle);
   const close = result.close ?? {};
-  if (close.perform && close.effect) await perform(core, close.effect, call.session);
+  const isRepeat = result.repeated || close.repeated;
+  if (close.perform && close.effect)
+    await (isRepeat ? perform : performEarly)(core, close.effect, call.session);
   core.admitReply(call.session);
   const stored = close.closeResult;
   if (stored && stored.length > 0) info = v1.FileInfo.decode(stored);

@@ -1,5 +1,5 @@
 /**
- * When an open may bypass the log: a fetch, an unlogged read, a create under a directory delegation. All three have passed
+ * When an open may bypass the log: a fetch or an unlogged read. Both have passed
  * `resolve()`, and ask here whether the state would have anything to decide or record.
  */
 import { specificAccess } from "../../state/rules/access.js";
@@ -40,6 +40,8 @@ export async function mayReadUnlogged(core: NodeCore, read: UnloggedRead, stale:
     handle.state !== v1.HandleState.HANDLE_OPEN ||
     !handle.connected ||
     !!handle.deleteOnCloseSet ||
+    // Its owner may have acknowledged a delete pending.
+    (!!handle.sole && ((handle.grantedAccess ?? 0) & access.delete) !== 0) ||
     sharesConflict(reader, {
       access: specificAccess(handle.grantedAccess ?? 0),
       share: shareBits(handle.shareMode),

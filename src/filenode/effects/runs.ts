@@ -59,6 +59,8 @@ export interface Performance {
   /** As for a command. */
   readonly take?: Take | undefined;
   readonly how?: EffectRun;
+  /** Called in place of waiting for the outcome of an early effect, before that is deferred. */
+  readonly acknowledge?: ((outcome: v1.IFinishEffect) => void) | undefined;
   /** From `resolve()`. The state has rejected the intent if one of its directories was renamed or removed since. */
   readonly vfs?: Vfs | undefined;
 }
@@ -68,7 +70,7 @@ export async function perform(
   core: NodeCore,
   record: v1.IEffectRecord,
   session: OwnedSession | null,
-  { data, take, how, vfs: resolved }: Performance = {},
+  { data, take, how, vfs: resolved, acknowledge }: Performance = {},
 ): Promise<v1.ICommandResult> {
   const id = record.id ?? 0;
   // The announcement arrived late, and the effect was resolved as an abandoned one. Performed now, the share would differ
@@ -79,11 +81,37 @@ export async function perform(
     });
   // An earlier attempt stopped at an unknown point.
   const resolves = core.effects.unfinished.has(id);
-  return once(core, record, session, { take, vfs: resolved }, (vfs, known, inPlace) =>
+  const performance = { take, vfs: resolved, acknowledge: resolves ? undefined : acknowledge };
+  return once(core, record, session, performance, (vfs, known, inPlace) =>
     resolves
       ? resolveEffect(vfs, record, known, inPlace)
       : performEffect(vfs, record, data, how, known, inPlace),
   );
+}
+
+/**
+ * Like `perform`, but resolves with null as soon as an early effect has succeeded on the storage (semantics.md C7).
+ * `acknowledge` then tells the node's tables what `take` would have.
+ */
+export function performEarly(
+  core: NodeCore,
+  record: v1.IEffectRecord,
+  session: OwnedSession,
+  { take, acknowledge, ...performance }: Performance = {},
+): Promise<v1.ICommandResult | null> {
+  let isAcknowledged = false;
+  return new Promise((done, failed) => {
+    perform(core, record, session, {
+      ...performance,
+      // The tables have moved on since the response.
+      take: (answer) => (isAcknowledged ? undefined : take?.(answer)),
+      acknowledge: (outcome) => {
+        isAcknowledged = true;
+        acknowledge?.(outcome);
+        done(null);
+      },
+    }).then(done, failed);
+  });
 }
 
 /**
@@ -117,8 +145,6 @@ export async function resolve(
 export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promise<void> {
   const id = record.id ?? 0;
   if (!core.owns(record) || core.effects.finished.has(id)) return;
-  const hold = core.holds.find(id);
-  if (hold !== undefined) return core.holds.askedBack(hold);
   const session = core.sessions.get(record.sessionId ?? 0) ?? null;
   await resolve(core, record, session).catch(() => core.effects.unfinished.set(id, record));
 }
@@ -141,7 +167,7 @@ function once(
   core: NodeCore,
   record: v1.IEffectRecord,
   session: OwnedSession | null,
-  { take, vfs }: Performance,
+  { take, vfs, acknowledge }: Performance,
   act: Act,
 ): Promise<v1.ICommandResult> {
   const { running } = core.effects;
@@ -150,9 +176,9 @@ function once(
   const takers = present?.takers ?? [];
   if (take !== undefined) takers.push(take);
   if (present !== undefined) return present.end;
-  const end = inParents(core, record, vfs, (open) => run(core, record, session, open, takers, act)).finally(
-    () => running.delete(id),
-  );
+  const end = inParents(core, record, vfs, (open) =>
+    run(core, record, session, open, takers, act, acknowledge),
+  ).finally(() => running.delete(id));
   running.set(id, { end, takers });
   return end;
 }
@@ -188,11 +214,17 @@ async function run(
   vfs: Vfs,
   takers: readonly Take[],
   act: Act,
+  acknowledge: Performance["acknowledge"],
 ): Promise<v1.ICommandResult> {
   crashPoint("intent.recorded");
   const performed = performedBefore(core, record) ?? (await performNow(core, record, session, vfs, act));
   crashPoint("effect.performed");
-  const result = await putOnRecord(core, record, performed, takers);
+  // A new file with a descriptor has a second, temporary link until it is cleaned up.
+  const isComplete = performed.failure === null && !record.descriptor?.length;
+  const mayRespond = acknowledge !== undefined && record.early === true && isComplete;
+  const deferredFor = mayRespond && session !== null && core.deferred.hasRoom(session.id) ? session : null;
+  if (deferredFor !== null) acknowledge?.(performed.finish);
+  const result = await putOnRecord(core, record, performed, takers, deferredFor);
   noteFinished(core.effects, record.id ?? 0);
   crashPoint("outcome.recorded");
   await clean(core, vfs, record);
@@ -262,15 +294,19 @@ async function putOnRecord(
   record: v1.IEffectRecord,
   performed: Performed,
   takers: readonly Take[],
+  deferredFor: OwnedSession | null,
 ): Promise<v1.ICommandResult> {
   const { finish, failure } = performed;
   const id = record.id ?? 0;
   const { incarnation } = core.options.lease;
   const finishEffect = { ...finish, node: core.node, nodeIncarnation: incarnation };
+  const takeAll: Take = (answer) => {
+    for (const take of takers) take(answer);
+  };
   try {
-    const result = await core.execute({ finishEffect }, undefined, (answer) => {
-      for (const take of takers) take(answer);
-    });
+    const result = await (deferredFor === null
+      ? core.execute({ finishEffect }, undefined, takeAll)
+      : core.defer(deferredFor, { finishEffect }, takeAll));
     core.effects.performed.delete(id);
     return result;
   } catch (thrown) {

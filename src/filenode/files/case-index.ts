@@ -1,3 +1,4 @@
+import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
@@ -39,7 +40,10 @@ interface Folder {
 export class CaseIndex {
   private readonly folders = new Map<string, Folder>();
 
-  constructor(private readonly runtime: Runtime) {}
+  constructor(
+    private readonly runtime: Runtime,
+    private readonly coordinator: CoordinatorClient,
+  ) {}
 
   /**
    * An exact match wins over a case variant. If neither exists, the result is the path for a new file: its directories as the
@@ -87,6 +91,7 @@ export class CaseIndex {
   private async entry(vfs: Vfs, share: string, path: string): Promise<Entry> {
     const stat = await vfs.stat(path);
     if (stat !== null || path === "") return { path, stat };
+    await this.noteEarlyEffects();
     const [directory, name] = [parentOf(path), baseName(path)];
     const variants = (await this.namesOf(vfs, share, directory)).get(folded(name)) ?? [];
     for (const variant of [...variants].sort()) {
@@ -97,9 +102,10 @@ export class CaseIndex {
     return { path, stat: null };
   }
 
-  /** True if the directory has this name in any case. */
-  async isTaken(vfs: Vfs, share: string, path: string): Promise<boolean> {
-    return (await this.namesOf(vfs, share, parentOf(path))).has(folded(baseName(path)));
+  /** Their clients may have a response, while the event of the outcome is still to come (semantics.md C7). */
+  private async noteEarlyEffects(): Promise<void> {
+    const { effects } = await this.coordinator.query({ stale: true, effects: {} });
+    for (const effect of effects ?? []) if (effect.early) this.changed(effect);
   }
 
   /** An effect has changed names, here or at another node. Those that went are noticed when they are looked at. */

@@ -35,6 +35,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICo
   const { openFile } = handle;
   if (!open.reconnected && !open.replayed && !answer.repeated) {
     handle.sinceOpen = true;
+    handle.sole = record.sole ?? false;
     if (open.unleased) {
       openFile.leasesBroken(record.leaseKey);
       core.files.unlisted.add(openFile);
@@ -44,18 +45,6 @@ export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICo
   const own = (record.locks ?? []).map((lock) => ({ ...lock, handleId: record.id ?? null }));
   openFile.setLocks([...(open.locks ?? []), ...own], answer.revision ?? 0);
   if (open.tailClosed) openFile.tail.close(open.tailFrom ?? 0);
-}
-
-/** Takes in a handle on a file that this node has just made, and that is on record nowhere. */
-export function takeFile(core: NodeCore, session: OwnedSession, record: v1.IHandleRecord): OpenHandle {
-  const { share, fileId } = record;
-  const file = core.files.take(share ?? "", fileId ?? "");
-  const handle = new OpenHandle(session, record, core.vfs(share ?? ""), file);
-  handle.sinceOpen = true;
-  file.leasesBroken(null);
-  core.files.unlisted.add(file);
-  session.handles.set(handle.key, handle);
-  return handle;
 }
 
 /** The handle that an answer has brought; throws FILE_CLOSED if it has ended since. */
@@ -73,7 +62,6 @@ export function dropHandle(core: NodeCore, handle: OpenHandle): void {
   if (handle.closed) return;
   handle.closed = true;
   if (handle.session.handles.get(handle.key) === handle) handle.session.handles.delete(handle.key);
-  handle.hold?.handles.delete(handle);
   release(core, handle);
 }
 
@@ -81,10 +69,7 @@ export function dropHandle(core: NodeCore, handle: OpenHandle): void {
 export function dropHandles(core: NodeCore, session: OwnedSession): void {
   const handles = [...session.handles.values()];
   session.handles.clear();
-  for (const handle of handles) {
-    handle.closed = true;
-    handle.hold?.handles.delete(handle);
-  }
+  for (const handle of handles) handle.closed = true;
   const releaseFrom = (from: number): void => {
     const to = from + limits.closesPerEntryMax;
     for (const handle of handles.slice(from, to)) release(core, handle);
@@ -123,12 +108,6 @@ export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile>
   return holdDescriptor(core, handle, (onStale) => openExpected(handle, onStale));
 }
 
-/** The same for a file that is open already. */
-export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile): void {
-  core.descriptors.add(handle);
-  void holdDescriptor(core, handle, async () => syncingName(handle, file));
-}
-
 /** The call that meets a stale descriptor is told to come again, and finds the file opened anew. */
 function holdDescriptor(
   core: NodeCore,
@@ -148,7 +127,7 @@ function holdDescriptor(
         if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
         onStale();
         // Its unsynced writes may be lost, which a repeat on a new descriptor would hide.
-        if (kind === "sync" && handle.record.kind === v1.HandleKind.PLAIN) throw error;
+        if (kind === "sync" && !handle.writeThrough) throw error;
         throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error });
       }
     }),
@@ -178,7 +157,9 @@ async function openExpected(handle: OpenHandle, onStale: () => void): Promise<Vf
 
 /** True when the create of this handle has synced the name of the file. */
 function isNamed({ record }: OpenHandle): boolean {
-  return record.kind !== v1.HandleKind.PLAIN && record.createAction === v1.CreateAction.CREATED;
+  // A durable handle is not write-through on every share.
+  const isSynced = record.kind === v1.HandleKind.PERSISTENT || record.kind === v1.HandleKind.RESILIENT;
+  return isSynced && record.createAction === v1.CreateAction.CREATED;
 }
 
 /** A plain handle, this one or another, may have made the file without a sync of its name: the first sync sees to that too. */
@@ -217,7 +198,7 @@ export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
     file: () => descriptor(core, handle),
     admit: () => admitWrite(core, handle),
     writesPerSyncMax: core.limits.writesPerSyncMax,
-    writeThrough: handle.record.kind !== v1.HandleKind.PLAIN,
+    writeThrough: handle.writeThrough,
   });
   return handle.pipe;
 }

@@ -26,7 +26,6 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
     session.channels.clear();
     for (const handle of session.handles.values()) handle.openFile.tail.changed();
     await session.running.drained();
-    await core.holds.giveAllBack(session);
   }
   const fence = session?.fence() ?? {
     sessionId: id,
@@ -49,7 +48,6 @@ export async function endRevoked(core: NodeCore, session: OwnedSession): Promise
     for (const channel of channels) channel.notify({ id: 0, notice: { closing: "its login was revoked" } });
     for (const handle of session.handles.values()) handle.openFile.tail.changed();
     await session.running.drained();
-    await core.holds.giveAllBack(session);
     await core.execute({ closeSession: { fence: session.fence() } });
   } finally {
     session.ending -= 1;
@@ -85,7 +83,7 @@ async function closeForced(core: NodeCore, handle: OpenHandle, command: v1.IClos
 }
 
 /** Executes a command until its outcome is known: others wait for it, and no client repeats it. */
-async function insist(core: NodeCore, command: v1.ICommand): Promise<void> {
+export async function insist(core: NodeCore, command: v1.ICommand): Promise<void> {
   while (!core.stopping) {
     try {
       await core.execute(command);

@@ -7,6 +7,7 @@ import { fenceTakenOver } from "./fence-takeover.js";
 import { dropHandle, dropHandles } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { OwnedSession } from "./sessions.js";
+import { releaseSole } from "./sole.js";
 
 const TAKEOVER_RETRY_MS = 200;
 
@@ -45,18 +46,25 @@ export function connectedSession(core: NodeCore, id: number, connection: number)
 
 /**
  * Events were lost: handles of the session may have been closed, and others have their files by now. Leases may have been
- * granted too, so the next write asks.
+ * granted too, so the next write asks, and sole handles may have been recalled.
  */
 export async function dropClosed(core: NodeCore, session: OwnedSession): Promise<void> {
-  if (session.handles.size === 0) return;
+  if (session.handles.size === 0 && session.channels.size === 0) return;
   const answer = await core.options.coordinator.query({ stale: true, sessionId: session.id });
-  const open = (answer.handles ?? []).filter(({ state }) => state === v1.HandleState.HANDLE_OPEN);
+  const open = (answer.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
+  for (const record of open) if (record.recalled) void releaseSole(core, record);
   const keys = new Set(open.map(({ id }) => idKey(id)));
   for (const handle of session.handles.values()) {
     handle.openFile.leaseGrants += 1;
-    if (!keys.has(handle.key) && !handle.isHeld) dropHandle(core, handle);
+    if (!keys.has(handle.key)) dropHandle(core, handle);
   }
 }
+
+/** The client has a pending handle whose create was acknowledged early. */
+const IN_PLACE: ReadonlySet<v1.HandleState> = new Set([
+  v1.HandleState.HANDLE_OPEN,
+  v1.HandleState.HANDLE_PENDING,
+]);
 
 /** Forgets a session: it is owned elsewhere, or ended. What runs on it fails at its next look at the lease. */
 export function dropSession(core: NodeCore, session: OwnedSession): void {

@@ -54,7 +54,6 @@ async function release(
   const beganMs = clock.monotonicMs();
   const item = await itemOf(core, operationId, record);
   await session?.running.drained();
-  if (session !== undefined) await core.holds.giveAllBack(session);
   for (let attempt = 0; ; attempt++) {
     // Thawed meanwhile, or gone: nothing is to be released any more.
     if (session !== undefined && (session.gone || session.frozenBy !== operationId)) return;

@@ -1,11 +1,10 @@
 import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
-import type { v1 } from "../../wire/index.js";
+import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
 import type { Orphans } from "../calls/orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
-import type { FolderHold } from "../files/delegations.js";
 import { idKey } from "../ids.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { WritePipe } from "../files/write-pipe.js";
@@ -61,8 +60,6 @@ export class OpenHandle {
   /** The descriptor, opened at the first I/O. */
   file: Promise<VfsFile> | null = null;
   readonly sequence: ChannelSequence;
-  /** The latest sequence that is on record. */
-  recordedSequence: number;
   /** Revision of the latest answer to a lock call on it. */
   locksRevision = 0;
   readonly running = new Running();
@@ -76,8 +73,16 @@ export class OpenHandle {
   wroteMs = Number.NEGATIVE_INFINITY;
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
-  /** Under which it was made and opened. */
-  hold: FolderHold | null = null;
+  /** Each write is synced before its response. Otherwise only a flush syncs. */
+  writeThrough: boolean;
+  /** Its rename and its delete need not wait for their outcomes (semantics.md C7). */
+  respondsEarly = false;
+  /** This node may defer its commands (semantics.md C8). It never becomes true again. */
+  sole = false;
+  /** Requests that may still change it in the state: those in flight, and those that failed. */
+  inDoubt = 0;
+  /** A delete pending was set through it at some time. */
+  mayDelete = false;
 
   constructor(
     readonly session: OwnedSession,
@@ -86,13 +91,8 @@ export class OpenHandle {
     readonly openFile: OpenFile,
   ) {
     this.key = idKey(record.id);
-    this.recordedSequence = record.channelSequence ?? 0;
-    this.sequence = new ChannelSequence(this.recordedSequence);
-  }
-
-  /** Nothing of it is on record. */
-  get isHeld(): boolean {
-    return this.hold?.handles.has(this) ?? false;
+    this.writeThrough = record.kind !== v1.HandleKind.PLAIN;
+    this.sequence = new ChannelSequence(record.channelSequence ?? 0);
   }
 
   get path(): string {
@@ -135,7 +135,7 @@ export class OwnedSession {
   gone = false;
   /** The latest connection of its client; zero once the session is ended for another one: then that is not taken up. */
   connection: number;
-  /** Handles that an operator closes before their client has them back: they are not taken up. */
+  /** Handles whose close is on its way to the state: they are not taken up. */
   readonly refused = new Set<string>();
   /** What its client left in earlier sessions, if it has asked for that to be closed. */
   orphans: Orphans | null = null;

@@ -79,7 +79,7 @@ export const shareSchema = z.strictObject({
     .optional()
     .describe(
       "`false`, for office documents: only WebDAV locks are persistent handles, so a client that has vanished blocks no other, " +
-        "and other handles close when their node fails. Default: `true`. The node that starts last decides for the cluster.",
+        "and other handles close when their node fails. SMB writes are synced only on request, and most closes wait for no commit. Default: `true`. The node that starts last decides for the cluster.",
     ),
   handleTimeoutMs: z
     .number()

@@ -83,10 +83,11 @@ export function closeAllDoomed(tx: Tx, handles: readonly HandleRow[]): void {
   for (const handle of doomed.sort(byHandleId).slice(0, limits.closesPerEntryMax)) closeDoomed(tx, handle);
 }
 
-// A client that writes has seen the answer of the create, so a handle that may be replayed was not written through.
+// A client that writes has seen the answer of the create, so a handle that may be replayed was not written through. The first
+// use of a sole handle may not be committed yet.
 function mayHaveWritten(handle: HandleRow): boolean {
   const writes = (handle.grantedAccess & (Access.writeData | Access.appendData)) !== 0;
-  return writes && !handle.directory && !handle.replayEligible;
+  return writes && !handle.directory && (handle.sole || !handle.replayEligible);
 }
 
 /** Frees what the handle holds. */

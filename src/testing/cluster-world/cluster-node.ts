@@ -2,6 +2,7 @@ import { coordinatorDefaults, createCoordinator, localCoordinatorClient } from "
 import { Transfers } from "../../coordinator/transfers.js";
 import { Witness } from "../../coordinator/witness.js";
 import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { DEFER_MS } from "../../filenode/options.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import { Standstill } from "../../filenode/lease/standstill.js";
@@ -280,7 +281,14 @@ export class ClusterNode {
     this.lease = lease;
     if (fences?.comparesStalls) coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
     const served = fences ? standstill.watch(fences.watch(this, shares)) : shares;
-    const fileNode = createFileNode({ node: name, runtime, coordinator: client, lease, shares: served });
+    const fileNode = createFileNode({
+      node: name,
+      runtime,
+      coordinator: client,
+      lease,
+      shares: served,
+      deferMs: DEFER_MS,
+    });
     const smb = smbDoor({
       name,
       runtime,

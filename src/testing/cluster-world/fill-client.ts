@@ -33,7 +33,7 @@ export class FillBoard {
 }
 
 /**
- * Fills a folder with small files, as others do at the same time: they want the same names. Its node may hold the folder. It never asks
+ * Fills a folder with small files, as others do at the same time: they want the same names. It never asks
  * a second time, as clients of SMB: when the connection breaks it goes on with the next file.
  */
 export class FillClient {

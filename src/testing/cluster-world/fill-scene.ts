@@ -6,8 +6,6 @@ import type { SceneClient } from "./scene-client.js";
 import type { Stage } from "./storage-scenes.js";
 
 const FILES = 12;
-/** From this one on its node may hold the folder, if nothing is open there. */
-const ALONE = 3;
 /** The other client waits so long at most until a number of files is there. */
 const FILLING_US = 2_000_000;
 /** Longer than a node lease: others take over meanwhile. */
@@ -21,19 +19,20 @@ export type Fault = "" | "died" | "stopped";
 type Told = "made" | "closed" | "taken";
 
 /**
- * A client fills a folder, which its node may hold, and leaves some files open to nobody else. Another one makes one of them too, at any
- * moment, and opens those. The node may die in between, or stop and go on late.
+ * A client fills a directory, and leaves some files open to nobody else. Another one creates one of them too, at any moment, and opens
+ * those. A third opens files right after their close. The node may die in between, or stop and go on late.
  */
 export async function folderFilled(stage: Stage, planned: Fault): Promise<void> {
   const { world, prng } = stage;
-  const [writer, rival] = [stage.client(), stage.client()];
+  const [writer, rival, reader] = [stage.client(), stage.client(), stage.client()];
   await writer.come();
   await rival.come();
+  await reader.come();
   const folder = `filled ${world.sim.nowUs}`;
   await rival.insist({ makeDirectory: { share: "demo", path: folder } }, 0);
   const owner = writer.owner();
   const told: Told[] = [];
-  const filling = fill(stage, writer, folder, told);
+  const filling = fill(stage, writer, reader, folder, told);
   const untilUs = world.sim.nowUs + FILLING_US;
   for (const first = prng.below(FILES); told.length < first && world.sim.nowUs < untilUs; )
     await world.pause(prng.exponential(2_000));
@@ -55,6 +54,7 @@ export async function folderFilled(stage: Stage, planned: Fault): Promise<void> 
   if (!stage.stopped) stage.played(`folder filled${fault && `, its owner ${fault}`}`);
   await writer.end();
   await rival.end();
+  await reader.end();
 }
 
 /** Resolves when the node runs again, or is about to be started. */
@@ -69,8 +69,14 @@ async function broken({ world }: Stage, owner: ClusterNode, dies: boolean): Prom
   if (owner.life === life) owner.pause(false);
 }
 
-/** Makes the files one after the other; every third one stays open, once the node may have the folder. Nobody asks again when the connection breaks. */
-async function fill(stage: Stage, { protocol }: SceneClient, folder: string, told: Told[]): Promise<void> {
+/** Makes the files one after the other; every third one stays open. Nobody asks again when the connection breaks. */
+async function fill(
+  stage: Stage,
+  { protocol }: SceneClient,
+  reader: SceneClient,
+  folder: string,
+  told: Told[],
+): Promise<void> {
   for (let n = 0; n < FILES && !stage.stopped; n++) {
     const { open, error } = await protocol.ask({
       open: {
@@ -91,9 +97,15 @@ async function fill(stage: Stage, { protocol }: SceneClient, folder: string, tol
     if (handle === null) return;
     told[n] = "made";
     const written = await protocol.ask({ write: { handle, offset: 0, data: new Uint8Array([n]) } });
-    if (n >= ALONE && n % 3 === 2) continue;
+    if (n % 3 === 2) continue;
+    const read = () => reader.insist({ open: reader.create(`${folder}/${n}`, D.OPEN) }, 0);
+    // This recalls the handle.
+    if (stage.prng.chance(0.25)) await read();
     const closed = await protocol.ask({ close: { handle } });
     if (!written.error && !closed.error) told[n] = "closed";
+    if (closed.error || !stage.prng.chance(0.5)) continue;
+    if ((await read()).error?.code === ErrorCode.SHARING_VIOLATION)
+      throw new Violation("acknowledged close", `${folder}/${n} was closed, and still excludes another open`);
   }
 }
 

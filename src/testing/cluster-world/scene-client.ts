@@ -74,6 +74,7 @@ export class SceneClient {
       createGuid,
       kind: v1.HandleKind.PERSISTENT,
       timeoutMs,
+      unrecorded: true,
     };
   }
 

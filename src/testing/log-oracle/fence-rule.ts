@@ -27,6 +27,9 @@ export class FenceRule implements Rule {
     const body = entry.command[entry.name as keyof v1.ICommand] as Fenced | undefined;
     const waiting = takenOver(entry);
     if (!body?.fence || body.forced || body.effect?.key) return waiting;
+    // Nothing is deferred for a handle that is not connected, so any node may release it.
+    if (entry.command.useHandle?.release && !entry.view.handle(body.handleId as Uint8Array)?.connected)
+      return waiting;
     const before = ownerOf(entry, body);
     const { fence } = body;
     const early = BEFORE_RESOLUTION.has(entry.name) || body.effect?.kind === FENCE;

@@ -1,6 +1,7 @@
 import type { Applied, ApplyContext, StateMachine } from "../../state/api.js";
 import { type Command } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { CreateRule } from "./create-rule.js";
 import { DirectoryRule } from "./directory-rule.js";
 import { ExpiryRule } from "./expiry-rule.js";
@@ -49,8 +50,26 @@ export class LogOracle {
   ): Applied {
     if (context.index <= this.index) return apply(command, context);
     this.index = context.index;
+    const { batch } = command;
+    const fits =
+      batch && batch.commands.length <= limits.batchCommandsMax && !batch.commands.some((one) => one.batch);
+    if (!fits || batch.firstGuards) return this.judge(machine, apply, command, context);
+    // One by one, so that each is judged by the state that it meets. The other members apply the entry whole, and must agree.
+    const all = batch.commands.map((one) => this.judge(machine, apply, one, context));
+    return {
+      result: { batch: { results: all.map(({ result }) => result) }, revision: context.index },
+      events: all.flatMap(({ events }) => events).map((event, ordinal) => ({ ...event, ordinal })),
+    };
+  }
+
+  private judge(
+    machine: StateMachine,
+    apply: StateMachine["apply"],
+    command: Command,
+    context: ApplyContext,
+  ): Applied {
     const timeMs = Math.max(machine.cluster().clusterTimeMs, context.clusterTimeMs);
-    // Commands of a batch are judged by the state before all of them; only a client's return changes it for the others.
+    // Commands of a guarded batch are judged by the state before all of them; only a client's return changes it for the others.
     const inner = command.batch?.commands ?? [command];
     const finishes = inner.map((one, i) =>
       this.begin({

@@ -5,6 +5,7 @@
 import { writeSync } from "node:fs";
 import { join } from "node:path";
 import { setCrashHook } from "../../../src/filenode/crash-points.js";
+import { DEFER_MS } from "../../../src/filenode/options.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { TestClient, World } from "../world.js";
 import { FileJournal } from "./journal.js";
@@ -19,9 +20,10 @@ const say = (line: object) => writeSync(1, `${JSON.stringify(line)}\n`);
 const world = new World(new FileJournal(join(folder, "journal")));
 world.init();
 const vfs = await PosixVfs.open(join(folder, "share"));
-const owner = await world.start("n1", { vfs });
+const owner = await world.start("n1", { vfs, deferMs: DEFER_MS });
 const client = await TestClient.make(1).open(owner);
 const held = await scenario.prepare(client);
+await commitDeferred();
 const open = [...owner.node.core.sessions.values()][0]?.handles.values().next().value;
 const handle =
   held.handle === "" ? null : { persistent: open?.record.id ?? null, volatile: open?.record.volatileId ?? 0 };
@@ -35,6 +37,13 @@ say({
 const points: string[] = [];
 if (mode === "trace") setCrashHook((name) => points.push(name));
 const response = await client.ask(scenario.request(handle), { request });
+// The client has its response when the points from "deferred.due" on are passed.
+await commitDeferred();
 setCrashHook(null);
 say({ points, answer: scenario.answer(response), error: response.error?.message });
 process.exit(0);
+
+async function commitDeferred(): Promise<void> {
+  world.time.advance(DEFER_MS);
+  await Promise.allSettled([...owner.node.core.effects.running.values()].map(({ end }) => end));
+}

@@ -32,7 +32,7 @@ const ALL = { read: true, write: true, delete: true };
 const nothing = async (): Promise<Held> => ({ handle: "", path: "" });
 
 async function holding(client: TestClient, path: string, more: Partial<v1.IOpenRequest> = {}): Promise<Held> {
-  const open = await client.openFile(path, { disposition: v1.Disposition.OPEN, ...more });
+  const open = await client.openFile(path, { disposition: v1.Disposition.OPEN, unrecorded: true, ...more });
   return { handle: Buffer.from(open.handle?.persistent ?? []).toString("hex"), path };
 }
 
@@ -47,6 +47,7 @@ function open(path: string, disposition: v1.Disposition, deleteOnClose: boolean)
       createGuid: guidOf(`crash ${path}`),
       kind: v1.HandleKind.PERSISTENT,
       deleteOnClose,
+      unrecorded: true,
     },
   };
 }

@@ -116,17 +116,14 @@ export const FILENODE_BUGS = {
     breaks: "new content is written over the old one though nobody has the file open",
     patches: [["filenode/effects/put.js", "if (effect.replace &&", "if (false &&"]],
   },
-  heldFilesForgotten: {
+  deferredOvertaken: {
     rule: "C7",
-    breaks: "a folder is given back without the files that are open in it",
-    patches: [["filenode/files/delegations.js", "[...hold.handles].map(heldFile)", "[]"]],
+    breaks: "a command of a session goes to the log without the deferred ones that came before it",
+    patches: [["filenode/deferred.js", "if (riders.length === 0)", "if (true)"]],
   },
-  madeAfterGivenBack: {
-    rule: "C7",
-    breaks: "new files are made without a record in a folder that is being given back",
-    patches: [
-      ["filenode/files/delegations.js", "if (hold !== null && hold.ended === null)", "if (hold !== null)"],
-      ["filenode/calls/open-held.js", "hold.ended !== null || hold.isFull", "hold.isFull"],
-    ],
+  soleAfterRecall: {
+    rule: "C8",
+    breaks: "a node goes on acknowledging closes early after it has released the handle",
+    patches: [["filenode/sessions/sole.js", "handle.sole = false;", ";"]],
   },
 } as const satisfies Bugs;

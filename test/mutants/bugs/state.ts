@@ -322,9 +322,18 @@ export const STATE_BUGS = {
       ],
     ],
   },
+  soleNotRecalled: {
+    rule: "C8",
+    breaks: "others are judged by a handle whose close its owner may have acknowledged",
+    patches: [["state/steps/sole.js", "if (first === undefined)", "if (true)"]],
+  },
+} as const satisfies Bugs;
+
+/** In commands that only nodes of earlier versions send. No simulated node does, so only the model tests find them. */
+export const LEGACY_STATE_BUGS = {
   heldByNobody: {
-    rule: "C7",
-    breaks: "what stands in a folder that a node holds is opened by others at once",
+    rule: "old logs",
+    breaks: "a file in a delegated directory is opened by others at once",
     patches: [["state/rules/effect-conflict.js", "EFFECT_HOLD]: NAME", "EFFECT_HOLD]: NOTHING"]],
   },
 } as const satisfies Bugs;

@@ -12,7 +12,7 @@ const FILES = 40;
 const PUT = { access: 0x12019f, sharing: 3, disposition: 5 };
 const MADE = 2;
 
-/** A client of SMB puts many small files into one folder (semantics.md C7). */
+/** A client of SMB puts many small files into one folder. */
 describe("SMB: a folder is filled", () => {
   let world: SmbWorld;
   let first: SmbServer;
@@ -70,8 +70,6 @@ describe("SMB: a folder is filled", () => {
     assert.equal(closed.length, FILES / 2);
     const open = await anna.create("d\\open", { ...PUT, sharing: 0 });
     assert.equal(open.status, 0);
-    const kept = [...world.coordinator.state.handles()].filter(({ path }) => path === "d/open");
-    assert.deepEqual(kept, [], "its node alone knows of the file");
     world.lose("n1");
     const again = await client(second, "anna", 3);
     for (const name of closed) assert.equal(contentOf(name), name);

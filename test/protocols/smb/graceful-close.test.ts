@@ -123,7 +123,9 @@ describe("SMB: the virtual IP of a node that stops or is drained", () => {
     const isReady = () => onceAnswered(view, { ok: false, text: "stopping" }).ok;
     assert.equal(isReady(), false);
     world.commitMs = 700;
-    const making = anna.create("slow", MAKE_DIRECTORY);
+    // Two commits: the intent, and the outcome of an overwrite.
+    await world.nodes.get("n1")?.vfs.create("slow");
+    const making = anna.create("slow", { disposition: 5 });
     const draining = protocol.drain();
     await world.until(anna.create("", OPEN_DIRECTORY));
     assert.equal(isReady(), true);

@@ -17,6 +17,8 @@ import { client, SmbWorld } from "./world.js";
 
 const KEY = Buffer.alloc(16, 0x1e);
 const leased = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(KEY, 7)]) };
+/** So that the close waits for a commit. */
+const DELETE_ON_CLOSE = { access: MAY_DELETE, options: 0x1000 };
 
 /** The messages since the last call, each as the commands that it responds to; "?" marks an interim response. */
 function messagesTo(smb: SmbClient): string[] {
@@ -35,7 +37,7 @@ describe("SMB: interim responses", () => {
     world.commitMs = 50;
     const responses = await world.until(
       anna.ask(
-        { command: SMB2_CREATE, body: createBody("new", leased) },
+        { command: SMB2_CREATE, body: createBody("new", { ...leased, ...DELETE_ON_CLOSE }) },
         related({
           command: SMB2_QUERY_INFO,
           body: fixed(41, { u8_2: 1, u8_3: 5, u32_4: 24, b_24: NO_FILE }),

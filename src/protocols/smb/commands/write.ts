@@ -1,15 +1,15 @@
-import { fromBigInt } from "../../../wire/index.js";
+import { fromBigInt, v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { doneWith } from "../../../wire/piece.js";
 import type { Body, Request } from "../request.js";
 import { SmbError } from "../wire/errors.js";
 import { part } from "../wire/layout.js";
-import { MAXLONGLONG, WriteRequest, WriteResponse } from "../wire/messages.js";
+import { MAXLONGLONG, SMB2_WRITEFLAG_WRITE_THROUGH, WriteRequest, WriteResponse } from "../wire/messages.js";
 import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
 
 /** SMB2_WRITE (MS-SMB2 3.3.5.13). */
 export async function write(request: Request): Promise<Body> {
-  const { DataOffset, Length, Offset, FileId } = WriteRequest.read(request.body);
+  const { DataOffset, Length, Offset, FileId, Flags } = WriteRequest.read(request.body);
   request.verifyCreditCharge(Length);
   const data = part(request.message, DataOffset, Length);
   const open = request.open(FileId);
@@ -22,6 +22,9 @@ export async function write(request: Request): Promise<Body> {
       await request.changeData(open, () =>
         request.call({ write: { handle: open.handle, offset: fromBigInt(Offset), data } }, { waits: true }),
       );
+    // A persistent handle is write-through anyway.
+    if (Flags & SMB2_WRITEFLAG_WRITE_THROUGH && open.kind !== v1.HandleKind.PERSISTENT)
+      await request.call({ flush: { handle: open.handle } });
     // The buffer is that of the whole message, which the other requests of a compound may still need.
     if (request.header.NextCommand === 0 && request.message.byteOffset === 0) doneWith(data);
   }

@@ -119,7 +119,9 @@ export const WriteRequest = body(49, {
   Length: u32(4),
   Offset: u64(8),
   FileId: bytes(16, 16),
+  Flags: u32(44),
 });
+export const SMB2_WRITEFLAG_WRITE_THROUGH = 0x1;
 
 /** 2.2.22 */
 export const WriteResponse = body(17, { Count: u32(4) });
