@@ -3,8 +3,6 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
-  readdirSync,
-  readlinkSync,
   realpathSync,
   rmSync,
   writeFileSync,
@@ -21,6 +19,7 @@ import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { until } from "../until.js";
+import { openBelow } from "./open-below.js";
 import { TestClient, World } from "./world.js";
 
 const share = "demo";
@@ -35,17 +34,6 @@ describe("the directory that resolve() opens", () => {
   let meddling: { readonly path: string; readonly run: () => Promise<unknown> } | null;
 
   const call = (by: TestClient, request: v1.IFileRequest) => by.must(request, { request: by.requestId() });
-
-  /** Descriptors of this process below the share's root. */
-  const openBelow = () =>
-    readdirSync("/proc/self/fd").flatMap((fd) => {
-      try {
-        const target = readlinkSync(`/proc/self/fd/${fd}`);
-        return target.startsWith(`${root}/`) && !target.endsWith("/.holdfast") ? [target] : [];
-      } catch {
-        return [];
-      }
-    });
 
   beforeEach(async () => {
     root = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-resolve-")));
@@ -113,9 +101,9 @@ describe("the directory that resolve() opens", () => {
       stat: { share, path: "A/B/FILE/x/y", ignoreCase: true },
     });
     await client.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: { share, path: "a/b/file" } });
-    assert.deepEqual(openBelow(), []);
+    assert.deepEqual(openBelow(root), []);
     await call(client, { rename: { share, path: "a/b/file", targetPath: "a/file" } });
-    await until("the rename has let go", 30_000, () => (world.time.advance(10), openBelow().length === 0));
+    await until("the rename has let go", 30_000, () => (world.time.advance(10), openBelow(root).length === 0));
   });
 
   it("stays behind every layer of the share", async () => {
@@ -139,6 +127,6 @@ describe("the directory that resolve() opens", () => {
     for (const directory of [outer, inner, inner]) directory.close();
     assert.deepEqual([await inner.vfs.stat("a"), (await inner.vfs.stat("b"))?.directory], [null, true]);
     replaceable.stand(posix);
-    await until("only the root is open", 30_000, () => openBelow().length === 0);
+    await until("only the root is open", 30_000, () => openBelow(root).length === 0);
   });
 });

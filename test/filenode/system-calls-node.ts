@@ -8,6 +8,8 @@ import { MountWatch } from "../../src/vfs/shares/mount-watch.js";
 import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { access } from "../../src/wire/access.js";
 import { v1 } from "../../src/wire/index.js";
+import { until } from "../until.js";
+import { openBelow } from "./open-below.js";
 import { quiet, TestClient, World } from "./world.js";
 
 const root = process.argv[2] ?? "";
@@ -36,8 +38,7 @@ async function traced(name: string, operation: () => Promise<unknown>): Promise<
   world.time.advance(100);
   await quiet();
   await Promise.all([...node.node.core.effects.running.values()].map(({ end }) => end));
-  // The pool takes calls in order, so every close has begun when this returns.
-  await replaceable.space();
+  await until("all is closed", 60_000, () => openBelow(root).length === 0);
   existsSync(join(root, "..", "end"));
 }
 

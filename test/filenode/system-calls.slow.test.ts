@@ -31,16 +31,18 @@ function parse(text: string, share: string): Map<string, Trace> {
   let trace: Trace | undefined;
   for (const line of text.split("\n")) {
     const [, thread = "", part = ""] = /^(\d+) +(.*)$/.exec(line) ?? [];
-    if (part.endsWith("<unfinished ...>")) {
-      unfinished.set(thread, part);
-      continue;
-    }
-    const call = part.startsWith("<... ") ? `${unfinished.get(thread)}${part}` : part;
+    // A call counts where it begins. A walk counts where it ends, which tells its descriptor.
+    const isResumed = part.startsWith("<... ");
+    const call = isResumed ? `${unfinished.get(thread)}${part}` : part;
+    const isWalk = call.includes("O_PATH") && call.includes("O_DIRECTORY");
+    const isUnfinished = part.endsWith("<unfinished ...>");
+    if (isUnfinished) unfinished.set(thread, part);
+    if (isWalk ? isUnfinished : isResumed) continue;
     const [, begun] = /\/begin ([^"]*)"/.exec(call) ?? [];
     if (begun !== undefined) traces.set(begun, (trace = { calls: [], walks: [] }));
     else if (call.includes('/end"')) trace = undefined;
-    if (!(call.includes(share) || call.includes('"/proc/self/fd/')) || call.startsWith("statfs(")) continue;
-    if (call.includes("O_PATH") && call.includes("O_DIRECTORY")) {
+    if (!(call.includes(share) || call.includes('"/proc/self/fd/')) || call.startsWith("readlink")) continue;
+    if (isWalk) {
       places.add(/= (\d+)</.exec(call)?.[1] ?? "");
       trace?.walks.push(call);
     } else if (!places.delete(/^close\((\d+)/.exec(call)?.[1] ?? "none")) trace?.calls.push(call);
