@@ -6,7 +6,7 @@ import type { v1 } from "../wire/index.js";
 export type { NodeLease } from "../runtime/api.js";
 
 /**
- * The door of the file node. A protocol (`src/protocols`) opens a channel for a
+ * The interface of the file node. A protocol (`src/protocols`) opens a channel for a
  * client connection, hands it requests in the neutral form of files.proto and gets answers; nothing of a protocol
  * leaks below. Answers may come in any order; `notify` carries what is unasked for.
  */
@@ -36,9 +36,9 @@ export interface FileNode {
   onChange(listener: (change: ShareChange | null) => void): () => void;
 }
 
-/** Something in a folder is not what it was. */
+/** Something in a directory is not what it was. */
 export interface ShareChange {
-  /** `goes`: of a folder that is to be deleted as soon as it is not open any more. */
+  /** `goes`: of a directory that is to be deleted as soon as it is not open any more. */
   readonly action: "added" | "removed" | "modified" | "renamed" | "goes";
   readonly share: string;
   readonly path: string;

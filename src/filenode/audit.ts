@@ -13,7 +13,7 @@ const REFUSALS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED])
 /** Handles whose first write is in the log. */
 const written = new WeakSet<OpenHandle>();
 
-/** Notes opens, changes and refusals. `target` is from before the call, which may have renamed or closed it. */
+/** Notes opens, changes and rejections. `target` is from before the call, which may have renamed or closed it. */
 export function auditCall(
   audit: Audit,
   client: Client,
@@ -47,7 +47,7 @@ function resultOf(error: v1.IErrorDetail | null | undefined): AuditEntry["result
   return error.code === ErrorCode.OUTCOME_UNKNOWN ? "unknown" : "failed";
 }
 
-/** Null: noted only when it is refused. */
+/** Null: noted only when it is rejected. */
 function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string | null {
   const { open, setInfo } = request;
   if (open) return openAction(open, response.open);

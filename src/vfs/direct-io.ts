@@ -35,7 +35,7 @@ async function systemCalls(): Promise<DirectIo> {
     // then gives up its own cache, which is coherent, and GlusterFS demands aligned I/O.
     bypass(fd) {
       const flags = Number(fcntl(fd, F_GETFL, 0));
-      // Where the file system refuses it, the coherence probe finds the stale reads.
+      // Where the file system rejects it, the coherence probe finds the stale reads.
       if (flags >= 0) fcntl(fd, F_SETFL, flags | constants.O_DIRECT);
     },
     async drop(fd) {

@@ -36,7 +36,7 @@ export interface DosInfo {
   readonly created: bigint | null;
   /**
    * The `versionOf` the file when its archive attribute was cleared. So every write sets that again at no cost, a local
-   * program's too. Programs below cluster level 4 cannot read marks that have it.
+   * program's too. Programs below cluster level 4 cannot read a value that has it.
    */
   readonly archived: bigint | null;
 }
@@ -52,7 +52,7 @@ const NO_TIME = -(2n ** 63n);
 const TIME_MAX = 2n ** 63n - 1n;
 const TICKS_PER_MS = 10_000n;
 
-/** Marks in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
+/** DOS attributes in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
 export interface InodeMetadata {
   /** Of what stands there itself, no link followed. For listings, which one file must not spoil: none where they cannot be read. */
   read(path: string): DosInfo;
@@ -163,7 +163,7 @@ function encoded({ marks: value, created, archived }: DosInfo): Buffer {
   return bytes.subarray(0, archived !== null ? BYTES_MAX : created !== null ? BYTES_WITH_TIME : BYTES);
 }
 
-/** The marks that go with these attributes, but for clearing the archive attribute: that takes `versionAt`. */
+/** The stored fields that go with these attributes, but for clearing the archive attribute: that takes `versionAt`. */
 export function changeOf(attributes: VfsAttributes): Partial<DosInfo> {
   const { marks, archived, createdMs, createdTicks, modifiedMs } = attributes;
   // A time that is put back after a write must not bring the old version back.
@@ -186,7 +186,7 @@ function versionOf({ fileId, size, modifiedMs, modifiedTicks }: VfsStat): bigint
   return createHash("sha256").update(facts.join()).digest().readBigInt64LE();
 }
 
-/** What the storage says of a file, and its marks. */
+/** What the storage says of a file, and its DOS attributes. */
 export function withDosInfo(stat: VfsStat, { marks: value, created, archived }: DosInfo): VfsStat {
   let told = value === 0 ? stat : { ...stat, marks: value };
   // Samba keeps the read-only attribute of a file here too, and not in its mode.
@@ -198,7 +198,7 @@ export function withDosInfo(stat: VfsStat, { marks: value, created, archived }: 
   return { ...told, createdMs: Number(ms), createdTicks: Number(created - ms * TICKS_PER_MS) };
 }
 
-/** A time of creation as marks have it. One that does not fit becomes the nearest that does, as with the storage's own times. */
+/** A time of creation as it is stored. One that does not fit becomes the nearest that does, as with the storage's own times. */
 function createdAt(ms: number, ticks = 0): bigint {
   const time = BigInt(ms) * TICKS_PER_MS + BigInt(ticks);
   return time > TIME_MAX ? TIME_MAX : time < -TIME_MAX ? -TIME_MAX : time;

@@ -5,7 +5,7 @@ import { EFFECTS_FOLDER } from "./paths.js";
 /** Names that are removed at a time. */
 const AT_ONCE = 16;
 
-/** The marked temporary name of an effect: it tells which effect the file belongs to. `part` tells several of one effect apart. */
+/** The temporary name of an effect: it tells which effect the file belongs to. `part` tells several of one effect apart. */
 export function effectName(effectId: number, part = ""): string {
   return `${EFFECTS_FOLDER}/e${effectId}${part}`;
 }
@@ -15,19 +15,19 @@ export function stagedName(sessionId: number, staged: Uint8Array): string {
   return `${EFFECTS_FOLDER}/put-${sessionId}-${Buffer.from(staged).toString("hex")}`;
 }
 
-/** The session that has staged what lies under a name in the effects folder, or null. */
+/** The session that has staged what lies under a name in the work directory, or null. */
 export function sessionOfStaged(name: string): number | null {
   const match = /^put-(\d+)-/.exec(name);
   return match === null ? null : Number(match[1]);
 }
 
-/** The effect that a name in the effects folder belongs to, or null. */
+/** The effect that a name in the work directory belongs to, or null. */
 export function effectOfName(name: string): number | null {
   const match = /^e(\d+)/.exec(name);
   return match === null ? null : Number(match[1]);
 }
 
-/** Makes the folder for temporary names, once; a second node may be doing the same. */
+/** Makes the directory for temporary names, once; a second node may be doing the same. */
 export async function ensureEffectsFolder(vfs: Vfs): Promise<void> {
   const stat = await vfs.stat(EFFECTS_FOLDER);
   if (stat !== null) return;
@@ -46,7 +46,7 @@ export async function unless(code: ErrorCode, operation: Promise<unknown>): Prom
   }
 }
 
-/** Takes a name away if it is there; a folder of temporary names that was never made holds none. */
+/** Takes a name away if it is there; a directory of temporary names that was never made holds none. */
 export async function removeIfThere(vfs: Vfs, path: string): Promise<void> {
   try {
     await vfs.unlink(path);
@@ -66,13 +66,13 @@ export async function statIfThere(vfs: Vfs, path: string): Promise<VfsStat | nul
   }
 }
 
-/** What is said of a name that is not there, or whose folder is not. */
+/** What is said of a name that is not there, or whose directory is not. */
 export const ABSENT: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OBJECT_NAME_NOT_FOUND,
   ErrorCode.OBJECT_PATH_NOT_FOUND,
 ]);
 
-/** Removes a folder that no client sees, with all that is in it, if it is there. Several nodes may do it at once. */
+/** Removes a directory that no client sees, with all that is in it, if it is there. Several nodes may do it at once. */
 export async function removeFolder(vfs: Vfs, path: string): Promise<void> {
   if ((await vfs.stat(path)) === null) return;
   const held: string[] = [];
@@ -101,7 +101,7 @@ export async function removeTemporary(vfs: Vfs, path: string): Promise<void> {
 }
 
 /**
- * The answer to a client that has a file open in whose place a program outside Holdfast has put another one, a rotation of
+ * The response to a client that has a file open in whose place a program outside Holdfast has put another one, a rotation of
  * logs for instance. The file will not come back, so the client must not wait for it.
  */
 export const OPEN_FILE_REPLACED = ErrorCode.OBJECT_NAME_NOT_FOUND;
@@ -126,7 +126,7 @@ export async function expectIdentity(
   return stat;
 }
 
-/** The refusal of a name that is taken. */
+/** The rejection of a name that is taken. */
 export function collision(path: string): HoldfastError {
   return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
 }

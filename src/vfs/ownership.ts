@@ -35,7 +35,7 @@ export async function checkDirectory(name: string, stats: BigIntStats, write: bo
 }
 
 /**
- * A client that made a file read-only may write to it through the handle that made it; others were refused by the state. The
+ * A client that made a file read-only may write to it through the handle that made it; others were rejected by the state. The
  * kernel looks at the mode at each open, so for that moment the owner may write.
  */
 export async function openWritable(name: string, flags: number, before: BigIntStats): Promise<number> {
@@ -49,7 +49,7 @@ export async function openWritable(name: string, flags: number, before: BigIntSt
     try {
       return await whileWritable(inode, mode, () => openFd(inode, flags & ~constants.O_NOFOLLOW));
     } catch {
-      // Not the node's own file: then the first answer is the one to tell.
+      // Not the node's own file: then the first error is the one to report.
       throw error;
     } finally {
       await closeFd(pinned);
@@ -84,7 +84,7 @@ export async function setAttribute(
   }
 }
 
-/** A folder goes on handing down its group, unless the service is forbidden to name that bit (RestrictSUIDSGID). */
+/** A directory goes on handing down its group, unless the service is forbidden to name that bit (RestrictSUIDSGID). */
 export async function setReadOnly(name: string, stats: BigIntStats, readOnly: boolean): Promise<void> {
   const before = Number(stats.mode & (stats.isDirectory() ? 0o3777n : 0o777n));
   const mode = readOnly ? before & ~WRITE_BITS : before | OWNER_WRITES;

@@ -5,10 +5,10 @@ import { shorten, utf8Bytes } from "../wire/text.js";
 
 export { baseName, parentOf } from "../wire/paths.js";
 
-/** Names that begin so belong to Holdfast itself: never shown to a client and refused in its paths. */
+/** Names that begin so belong to Holdfast itself: never shown to a client and rejected in its paths. */
 export const RESERVED_PREFIX = ".holdfast";
 
-/** The folder below a share's root in which effects under way keep their marked temporary names (semantics.md C4). */
+/** The directory below a share's root in which effects in flight keep their temporary names (semantics.md C4). */
 export const EFFECTS_FOLDER = ".holdfast";
 
 const LOOKS_RESERVED = /^\.h.{7}$/iu;
@@ -41,7 +41,7 @@ export function clientPath(path: string): readonly string[] {
   return components;
 }
 
-/** Like `clientPath`, and the root itself is refused: for operations that need a name to work on. */
+/** Like `clientPath`, and the root itself is rejected: for operations that need a name to work on. */
 export function clientName(path: string): readonly string[] {
   const components = clientPath(path);
   if (components.length === 0) throw invalid(path, "names the share itself");

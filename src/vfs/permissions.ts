@@ -1,4 +1,4 @@
-/** Asks the storage beforehand what it will refuse the node's user, so that no success is promised that cannot be kept. */
+/** Asks the storage beforehand what it will deny the node's user, so that no success is promised that cannot be kept. */
 import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
@@ -89,7 +89,7 @@ const CHANGES_NAMES: ReadonlySet<v1.EffectKind> = new Set([
 ]);
 
 /** That it is a directory is said only of one that the node may use so. What has gone meanwhile is found missing by the next step. */
-const NO_REFUSAL: ReadonlySet<ErrorCode> = new Set([
+const NO_REJECTION: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FILE_IS_A_DIRECTORY,
   ErrorCode.OBJECT_NAME_NOT_FOUND,
   ErrorCode.OBJECT_PATH_NOT_FOUND,
@@ -99,7 +99,7 @@ async function checkOpens(vfs: Vfs, path: string, write: boolean): Promise<void>
   try {
     await (await vfs.open(path, { write })).close();
   } catch (error) {
-    if (!(error instanceof HoldfastError) || !NO_REFUSAL.has(error.code)) throw error;
+    if (!(error instanceof HoldfastError) || !NO_REJECTION.has(error.code)) throw error;
   }
 }
 

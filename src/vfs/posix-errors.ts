@@ -92,7 +92,7 @@ export function fileError(thrown: unknown, what: string): HoldfastError {
   return new HoldfastError(code, `${what}: ${reason}`, { cause: thrown });
 }
 
-/** A path as people read it in a refusal. */
+/** A path as people read it in a rejection. */
 export function placeOf(path: string): string {
   return path || "the share's own folder";
 }

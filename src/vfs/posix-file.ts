@@ -14,7 +14,7 @@ export class PosixFile implements VfsFile {
   /** A second descriptor of the file, which uses the page cache. */
   private cachedFd: Promise<number> | null = null;
   private closed = false;
-  /** A sync of the data alone might leave them behind. */
+  /** An fsync of the data alone might leave them behind. */
   private attributesSet = false;
 
   constructor(

@@ -62,7 +62,7 @@ export class PosixVfs implements Vfs {
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
     private readonly extended: InodeMetadata | null,
-    /** The name that is refused in every directory. */
+    /** The name that is rejected in every directory. */
     private readonly snapshots: string | null,
     private readonly options: PosixOptions,
     private readonly stats = new StatThread(),
@@ -115,7 +115,7 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     const flags = (options.write ? constants.O_RDWR : constants.O_RDONLY) | OPEN_FLAGS;
     return this.lookup(path, what, async (name) => {
-      // Looked at before it is opened: opening a device or a pipe already does something.
+      // Checked before it is opened: opening a device or a pipe already does something.
       const before = await lstat(name, { bigint: true });
       checkKind(before, this.walk.device, what);
       if (before.isDirectory()) {
@@ -456,7 +456,7 @@ async function readMount(mountId: string): Promise<Mount | null> {
 
 /** Entries that are read in one go; the event loop is held while it takes them in. */
 const ENTRIES_AT_ONCE = 128;
-/** So many files are looked at without another thread. */
+/** So many files are statted without another thread. */
 const FEW = 16;
 
 /** Things that `unlisted` tells of. */

@@ -161,7 +161,7 @@ export class PosixWalk {
       try {
         return await use(`/proc/self/fd/${fd}`);
       } catch (error) {
-        // The folder was removed, or its storage mounted anew. The descriptor stays open: others may be about to use it.
+        // The directory was removed, or its storage mounted again. The descriptor stays open: others may be about to use it.
         const stats = await statFd(fd).catch(() => null);
         if (tries > 1 || (stats !== null && stats.nlink > 0n)) throw error;
         forget();
@@ -229,7 +229,7 @@ export class PosixWalk {
   }
 }
 
-/** Symbolic links are refused, wherever they lead: an alias would also pass by the open table, which goes by path. */
+/** Symbolic links are rejected, wherever they lead: an alias would also pass by the open table, which goes by path. */
 export function linkRefused(what: string, component: string): HoldfastError {
   return new HoldfastError(
     ErrorCode.ACCESS_DENIED,

@@ -3,7 +3,7 @@ import type { Dirent } from "node:fs";
 import { RESERVED_PREFIX } from "./paths.js";
 import { PART_NAMES } from "./sorted-parts.js";
 
-/** The names in a folder that clients can ask for, in parts. */
+/** The names in a directory that clients can ask for, in parts. */
 export async function* servedNames(
   entries: AsyncIterable<Dirent<Buffer>>,
   withLinks = false,

@@ -4,7 +4,7 @@ interface Sync {
   next: Promise<void> | null;
 }
 
-/** Syncs of directories: callers that ask while one runs, or waits for its turn, share the next. */
+/** Directory fsyncs: callers that ask while one runs, or waits for its turn, share the next. */
 export class SharedSyncs {
   private readonly syncs = new Map<string, Sync>();
 

@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { VfsStat } from "./api.js";
 import { KernelGate } from "./kernel-gate.js";
 
-/** Names of one open folder to look at; `directory` as this process names it. */
+/** Names of one open directory to stat; `directory` as this process names it. */
 export interface StatQuestion {
   readonly directory: string;
   readonly names: readonly string[];
@@ -20,7 +20,7 @@ export interface StatAnswer {
 /** A listing that hangs keeps its thread, and the next one gets another: up to so many for one share. */
 const THREADS_MAX = 4;
 
-/** Looks at many files in threads of its own, which start when they are needed and keep no process alive. */
+/** Stats many files in threads of its own, which start when they are needed and keep no process alive. */
 export class StatThread {
   private readonly gate = new KernelGate(THREADS_MAX);
   private readonly idle = new Set<Worker>();

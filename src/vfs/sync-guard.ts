@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /**
- * After a sync failed with an I/O error the kernel may have dropped the dirty pages and call the next sync a success
+ * After an fsync failed with an I/O error the kernel may have dropped the dirty pages and call the next fsync a success
  * (lessons L10, L21). So the first such failure ends all writing to the share from this process.
  */
 export class SyncGuard {
@@ -9,7 +9,7 @@ export class SyncGuard {
 
   constructor(private readonly onFailure: (error: HoldfastError) => void) {}
 
-  /** Throws once a sync has failed. */
+  /** Throws once an fsync has failed. */
   check(): void {
     if (this.failure !== null) throw this.failure;
   }

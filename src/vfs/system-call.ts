@@ -5,7 +5,7 @@ interface SystemFunction {
   async(...args: unknown[]): void;
 }
 
-/** `koffi` refuses more than 256 calls of a process at once. This is still more than the pool has threads. */
+/** `koffi` rejects more than 256 calls of a process at once. This is still more than the pool has threads. */
 const AT_ONCE_MAX = 128;
 
 const gate = new KernelGate(AT_ONCE_MAX);

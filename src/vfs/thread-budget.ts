@@ -16,7 +16,7 @@ interface Lane {
 interface Group {
   running: number;
   readonly lanes: Map<string, Lane>;
-  /** Lanes that have room for a waiting call, in the order of their turn. */
+  /** Lanes that have a free slot for a waiting call, in the order of their turn. */
   readonly ready: Set<Lane>;
 }
 

@@ -9,8 +9,8 @@ const OPEN_RETRY_MS = 250;
 const NONE = new Uint8Array(0);
 
 /**
- * Executes a command that may not find room. A leader whose disk is full refuses it before the log, without a look at what
- * is on record. Of a call that was sent before, that says nothing: told DISK_FULL, its client would believe that it
+ * Executes a command that may not find free space. A leader whose disk is full rejects it before the log, without checking what
+ * is committed. Of a call that was sent before, that says nothing: told DISK_FULL, its client would believe that it
  * holds no lock, and hold one for ever; and its next lock, under the same number of its bucket, would be taken for the
  * repeat of this one and be answered with a lock that is not held. So the record is asked (semantics.md B6).
  */
@@ -35,8 +35,8 @@ export async function executeOnce(
 }
 
 /**
- * Uses the request id up for something that has no effect and needs no room: true when it has never been used, and now
- * never will be, whatever copies of the call are still on their way. False: the call is on record.
+ * Uses the request id up for something that has no effect and needs no free space: true when it has never been used, and now
+ * never will be, whatever copies of the call are still on their way. False: the call is committed.
  */
 async function useUp(core: NodeCore, call: Call): Promise<boolean> {
   const cancelPending = { fence: call.session.fence(), request: call.request, pendingId: 0 };
@@ -47,10 +47,10 @@ async function useUp(core: NodeCore, call: Call): Promise<boolean> {
 }
 
 /**
- * The answer on record, where it says what the state would answer to the repeat. Not so for a call that is under way,
+ * The stored response, where it says what the state would answer to the repeat. Not so for a call that is in flight,
  * for one that was set back to run again, and for an open: its repeat resumes the handle where the connection is another
  * one (semantics.md B2, B6), and a handle taken in without that would not protect its file. These stay open until
- * there is room.
+ * there is free space.
  */
 async function stored(core: NodeCore, call: Call, full: HoldfastError): Promise<v1.ICommandResult> {
   const { request, session, deadlineMs } = call;

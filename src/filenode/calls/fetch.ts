@@ -14,7 +14,7 @@ import { mayReadUnlogged } from "./unlogged.js";
 const OPEN_AT_ONCE = 16;
 
 /**
- * A small file as a whole, or many of one folder. Nothing of it goes through the log, so a file is given only if an open that
+ * A small file as a whole, or many of one directory. Nothing of it goes through the log, so a file is given only if an open that
  * shares nothing would be granted.
  */
 export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRequest): Promise<Reply> {

@@ -8,7 +8,7 @@ import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js
 import { missing } from "./info.js";
 
 /**
- * One page of a folder, by name. Files may go between the look at their names and the look at themselves: the answer says
+ * One page of a directory, by name. Files may go between readdir and stat: the response says
  * how far the names were taken, so that a page without entries is no end.
  */
 export async function listCall(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
@@ -16,7 +16,7 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
     const handle = handleOf(call.session, request.handle);
     needAccess(handle, access.readData, "list");
     return onHandle(core, call, handle, { modifying: false, recorded: false }, () =>
-      listFolder(core, call, handle, request),
+      listDirectory(core, call, handle, request),
     );
   }
   core.admit(call.session);
@@ -24,10 +24,10 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
   const resolved = await resolve(core, call, request, wanted);
   // A directory that appears now has not been authorized.
   if (resolved.permissions !== null && resolved.stat === null) missing(resolved.path);
-  return listFolder(core, call, resolved, request);
+  return listDirectory(core, call, resolved, request);
 }
 
-async function listFolder(
+async function listDirectory(
   core: NodeCore,
   call: Call,
   { vfs, share, path }: Pick<Resolved, "vfs" | "share" | "path">,

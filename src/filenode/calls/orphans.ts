@@ -13,13 +13,13 @@ import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { apart, type Call } from "./call.js";
 
 /** How often a call that waits looks whether the handles in its way have been reclaimed. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 /** Tells the handles that may keep a call from going on. */
 type InWay = (handle: v1.IHandleRecord) => boolean;
 
 /**
- * A silent client may be stalled or cut off, and about to reclaim. So its handles yield to other clients only after so many
+ * A silent client may be stalled or partitioned, and about to reclaim. So its handles yield to other clients only after so many
  * requests without a reclaim, spread over `reclaimPauseMsMax` at least. One would not do: it may be the first after a stall.
  */
 const SIGNS_OF_LIFE = 2;
@@ -28,7 +28,7 @@ const AT_ONCE = 32;
 
 /**
  * The handles that a client left when it lost its connection, and has not asked for since it is back (semantics.md A9). Some it
- * never will: it lost the answer to their create, or closed them while it had no connection. The others it reclaims one after
+ * never will: it lost the response to their create, or closed them while it had no connection. The others it reclaims one after
  * the other, and Linux does so while its programs go on. So a handle counts as forgotten only once the client has stopped reclaiming.
  */
 export class Orphans {
@@ -123,7 +123,7 @@ export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Pr
   const { orphans } = session;
   if (orphans === null || orphans.those(inWay).length === 0) return false;
   while (orphans.isReclaiming && orphans.those(inWay).length > 0) {
-    await apart(call, () => sleep(core.options.runtime.scheduler, LOOK_MS));
+    await apart(call, () => sleep(core.options.runtime.scheduler, POLL_MS));
     core.admit(session);
     if (call.cancelled || !session.channels.has(call.channel))
       throw new HoldfastError(ErrorCode.CANCELLED, "cancelled while the client reclaims its handles");

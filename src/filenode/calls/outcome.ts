@@ -8,7 +8,7 @@ import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
 
-/** Says what became of a mutating call whose answer was lost: never seen, under way, or its answer. */
+/** Says what became of a mutating call whose response was lost: never seen, in flight, or its response. */
 export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
   core.admit(call.session);
   const asked = request.request;
@@ -26,13 +26,13 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   const slot = answer.slots?.[0];
   if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
   if (slot.underWay) return { resolve: { known: true, underWay: true } };
-  // Set back by a refusal for the moment: it was not done, and may be sent again.
+  // Set back by a rejection for the moment: it was not done, and may be sent again.
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
   return { resolve: { known: true, response: responseOf(result) } };
 }
 
-/** What the session's client did to a name, if nobody has changed that since (semantics.md B7). */
+/** What the session's client did to a name, if no other client has changed that since (semantics.md B7). */
 export async function lastChangeOf(
   core: NodeCore,
   session: OwnedSession,

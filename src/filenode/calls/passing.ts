@@ -14,7 +14,7 @@ import { stageCall } from "./put.js";
 import { mayReadUnlogged, needsState } from "./unlogged.js";
 
 /** Open at a time by one connection; further ones are ordinary handles. */
-const PASSING_MAX = 256;
+const UNLOGGED_MAX = 256;
 /** What any reader may ask for. */
 const QUIET_ACCESS =
   access.readData |
@@ -25,14 +25,14 @@ const QUIET_ACCESS =
   access.genericRead;
 
 /**
- * Opens a file to be read in passing: most reads concern no other client, so nothing of them is on record. Where
+ * Opens a file for an unlogged read: most reads concern no other client, so nothing of them is committed. Where
  * another client has to be asked, or may be held off, it is an ordinary open.
  */
 export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
   const { passing } = call.channel;
   const ordinary = { ...request, inPassing: false };
-  if (!isQuiet(request) || passing.size >= PASSING_MAX) return openCall(core, call, ordinary);
+  if (!isQuiet(request) || passing.size >= UNLOGGED_MAX) return openCall(core, call, ordinary);
   const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true } as const;
   const resolved = await resolve(core, call, request, wanted);
   const { vfs, share, path, stat, rights } = resolved;
@@ -86,7 +86,7 @@ function isQuiet(request: v1.IOpenRequest): boolean {
   return ((request.desiredAccess ?? 0) & ~QUIET_ACCESS) === 0;
 }
 
-/** Serves a call on a handle that is not on record; null: the call is about another one. */
+/** Serves a call on a handle that is not committed; null: the call is about another one. */
 export function callInPassing(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | null {
   const { passing } = call.channel;
   if (passing.size === 0) return null;
@@ -104,7 +104,7 @@ async function use(core: NodeCore, call: Call, read: PassingRead, request: v1.IF
   core.admit(call.session);
   read.running.begin();
   try {
-    // A copy needs its source on record: a file that replaces it meanwhile is not mistaken for it.
+    // A copy needs a committed handle of its source: a file that replaces it meanwhile is not mistaken for it.
     if (request.stage) {
       read.recorded ??= record(core, call, read);
       return await stageCall(core, call, { ...request.stage, copy: await read.recorded });
@@ -155,7 +155,7 @@ async function close(core: NodeCore, call: Call, read: PassingRead): Promise<Rep
   return { close: {} };
 }
 
-/** The connection is gone. Handles on record end with it by themselves. */
+/** The connection is gone. Committed handles end with it by themselves. */
 export function endPassing(passing: Map<string, PassingRead>): void {
   for (const read of passing.values())
     void read.running.drained().then(async () => read.file.close().catch(() => undefined));

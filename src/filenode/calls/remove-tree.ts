@@ -10,7 +10,7 @@ import type { Call, Reply } from "./call.js";
 import { byPath, checkRemovable, DELETES, existing } from "./names.js";
 
 /**
- * Removes a folder with all that is in it, or nothing of it. One effect takes it out of everybody's sight; its files go from the
+ * Removes a directory with all that is in it, or nothing of it. One effect takes it out of the namespace; its files go from the
  * storage afterwards, without the log.
  */
 export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {

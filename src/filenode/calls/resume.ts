@@ -33,7 +33,7 @@ export interface Resumption {
 }
 
 /**
- * Takes an existing session up on a new connection. What an older connection has under way here ends first: nothing of
+ * Takes an existing session up on a new connection. What an older connection has in flight here ends first: nothing of
  * it may reach the log after the client has begun to replay (semantics.md B6).
  *
  * Handles that the client wants with it go through the log in the same entry: while a session moves, every round of the
@@ -49,7 +49,7 @@ export async function resumeSession(
   const cameMs = core.options.runtime.clock.monotonicMs();
   const id = context.sessionId ?? 0;
   const known = core.sessions.get(id) ?? (await arrival(core, id, lostOwner || silentUs > 0));
-  // A caller that only knows the number of a session is refused by the state, and its client notices nothing of it.
+  // A caller that only knows the number of a session is rejected by the state, and its client notices nothing of it.
   if (known !== undefined && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
     known.channels.clear();
     await inTime(core, known.running.drained(), "older calls of the session still run");
@@ -117,7 +117,7 @@ async function executeAll(
   commands: v1.ICommand[],
   take: (answers: readonly v1.ICommandResult[]) => void,
 ): Promise<readonly v1.ICommandResult[]> {
-  // Only the session's client gets at its handles: if it is refused, so are they.
+  // Only the session's client gets at its handles: if it is rejected, so are they.
   const command = commands.length === 1 ? (commands[0] ?? {}) : { batch: { commands, firstGuards: true } };
   const all = (answer: v1.ICommandResult) => answer.batch?.results ?? [answer];
   const results = all(await core.execute(command, undefined, (answer) => take(all(answer))));

@@ -13,7 +13,7 @@ import { targetOf } from "./target.js";
 export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest): v1.IFileRequest {
   if (core.options.rights === undefined) return request;
   const target = targetOf(call.session, call.channel, request);
-  // Without a body, a share or an open handle, it is refused by what serves it.
+  // Without a body, a share or an open handle, it is rejected by what serves it.
   if (target?.share === undefined) return request;
   const who = FILE_REQUESTS[target.kind];
   if (who === "client") return request;

@@ -7,7 +7,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, refuseWhileEnding, executeToEnd } from "./call.js";
 
 /**
- * Runs a call that appends to, cuts or overwrites a file, while no plain write of this node goes beyond where it does so.
+ * Runs a call that appends to, truncates or overwrites a file, while no plain write of this node goes beyond where it does so.
  * What the call came to may be unknown here in the end; then the next write asks the state.
  */
 export async function holdingTail<T>(
@@ -32,14 +32,14 @@ export async function holdingTail<T>(
   }
 }
 
-/** Closes the file from 0 on again and waits for the writes that are under way: what is seen then stays as it is. */
+/** Closes the file from 0 on again and waits for the writes that are in flight: what is seen then stays as it is. */
 export async function closeWhole(file: OpenFile, hold: TailHold): Promise<void> {
   file.tail.narrow(hold, 0);
   await file.writesEnded(0);
 }
 
 /**
- * Resolves when a write may go beyond `end` - 1: at once, unless an append or a cut of the file has no outcome yet. True:
+ * Resolves when a write may go beyond `end` - 1: at once, unless an append or a truncate of the file has no outcome yet. True:
  * the state has let it go, and has broken the leases of others.
  */
 export async function untilTailOpen(
@@ -74,7 +74,7 @@ export async function untilTailOpen(
 
 /**
  * Throws when a call that has waited must not go on. While it was parked it did not count as running: what waits for
- * the end of all that runs, to connect the client anew, to give the session away, or to close it or the handle, did not
+ * the end of all that runs, to connect the client again, to give the session away, or to close it or the handle, did not
  * wait for it. Each of them takes the channels away, freezes the session, or marks it or the handle before it looks, so
  * what passes here is waited for again.
  */

@@ -8,9 +8,9 @@ import { type Effect, type EffectOutcome, fateOf, orNobodyKnows, TakenBack } fro
 import { sameEntry } from "./same-entry.js";
 
 /**
- * Storage refused a step of an effect. That does not say that nothing was done: a server that lost its own answer refuses
- * the repeat, and of two steps the first may stand. So the share is looked at by file ids, as after a crash: what is done
- * is brought to its end by `again`, what is not is taken back. Only then the refusal is true.
+ * Storage rejected a step of an effect. That does not say that nothing was done: a server that lost its own response rejects
+ * the repeat, and of two steps the first may stand. So the share is inspected by file ids, as after a crash: what is done
+ * is brought to its end by `again`, what is not is taken back. Only then the rejection is true.
  */
 export async function afterRefusal(
   vfs: Vfs,
@@ -39,7 +39,7 @@ async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
     case v1.EffectKind.EFFECT_SUPERSEDE:
       return (
         (await stands(vfs, effect.path, (await idAt(vfs, effectName(effect.id))) ?? "")) ||
-        isCut(vfs, effect, 0)
+        isTruncated(vfs, effect, 0)
       );
     case v1.EffectKind.EFFECT_MKDIR:
       return stands(vfs, effect.path, await readNote(vfs, effectName(effect.id, ".id")));
@@ -50,9 +50,9 @@ async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
     case v1.EffectKind.EFFECT_LINK:
       return effect.targetFileId !== effect.fileId && stands(vfs, effect.targetPath, effect.fileId);
     case v1.EffectKind.EFFECT_OVERWRITE:
-      return isCut(vfs, effect, 0);
+      return isTruncated(vfs, effect, 0);
     case v1.EffectKind.EFFECT_TRUNCATE:
-      return isCut(vfs, effect, effect.length);
+      return isTruncated(vfs, effect, effect.length);
     default:
       return false;
   }
@@ -76,8 +76,8 @@ async function isRenamed(vfs: Vfs, effect: Effect): Promise<boolean> {
   return false;
 }
 
-/** A file that was to grow may have found room for a part: it gets its old end back. */
-async function isCut(vfs: Vfs, effect: Effect, length: number): Promise<boolean> {
+/** A file that was to grow may have found free space for a part: it gets its old end back. */
+async function isTruncated(vfs: Vfs, effect: Effect, length: number): Promise<boolean> {
   const stat = await vfs.stat(effect.path);
   if (stat === null || stat.fileId !== effect.fileId || stat.size === effect.sizeBefore) return false;
   if (stat.size === length) return true;

@@ -31,7 +31,7 @@ export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Pr
   });
 }
 
-/** Storage may take a part and then find no room for the rest: the file gets its old end back before that is told. */
+/** Storage may take a part and then find no free space for the rest: the file gets its old end back before that is told. */
 async function writeOrTakeBack(file: VfsFile, path: string, end: number, data: Uint8Array): Promise<void> {
   try {
     await file.write(end, data);
@@ -49,7 +49,7 @@ async function writeOrTakeBack(file: VfsFile, path: string, end: number, data: U
 
 /**
  * The new owner has the offset, the length and the digest, but not the data. Either the data stands there, then it is
- * done; or what came of it is cut off again and the client, which has the data, runs it anew.
+ * done; or what came of it is truncated again and the client, which has the data, runs it again.
  */
 export async function resolveAppend(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const file = await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
@@ -76,7 +76,7 @@ export async function resolveAppend(vfs: Vfs, effect: Effect): Promise<EffectOut
 
 /**
  * A share that hangs may hold the former owner's write in its kernel while reads go through: what is not there then may
- * still come, after the append was taken back and while the client has it run anew. A change of our own waits behind the
+ * still come, after the append was taken back and while the client has it run again. A change of our own waits behind the
  * same obstacle. It must do no harm if it, too, comes late: it only makes and removes the effect's own name.
  */
 async function untilChangesPass(vfs: Vfs, effect: Effect): Promise<void> {
@@ -85,7 +85,7 @@ async function untilChangesPass(vfs: Vfs, effect: Effect): Promise<void> {
     await ensureEffectsFolder(vfs);
     await closing(await vfs.create(own), (file) => file.sync());
   } catch (error) {
-    // An answer, whichever, says that changes are answered again.
+    // A response, whichever, says that changes are answered again.
     if (!(error instanceof HoldfastError) || !ANSWERED.has(error.code)) throw error;
   }
   await removeIfThere(vfs, own);

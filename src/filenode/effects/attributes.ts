@@ -7,15 +7,15 @@ import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.
 import { changedDescriptor } from "./descriptors.js";
 
 /** Hidden, system. */
-const MARKS = Attribute.HIDDEN | Attribute.SYSTEM;
+const HIDDEN_OR_SYSTEM = Attribute.HIDDEN | Attribute.SYSTEM;
 
 /** Windows' attributes as the storage keeps them. */
 export function attributesOf(attributes: number): VfsAttributes {
-  return { readOnly: (attributes & Attribute.READ_ONLY) !== 0, marks: attributes & MARKS };
+  return { readOnly: (attributes & Attribute.READ_ONLY) !== 0, marks: attributes & HIDDEN_OR_SYSTEM };
 }
 
 /**
- * Windows makes a folder read-only to say that it has an icon of its own, and goes on filling it. So that is a mark: in the mode it would
+ * Windows makes a directory read-only to say that it has an icon of its own, and goes on filling it. So that is a DOS attribute: in the mode it would
  * keep out the node itself, unless that is root.
  */
 export function folderAttributesOf(attributes: number): VfsAttributes {
@@ -60,7 +60,7 @@ export function msOf({ ms, beforeEpochMs }: v1.IFileTime): number {
   return (ms ?? 0) - (beforeEpochMs ?? 0);
 }
 
-// What was set and could not be synced goes back to what it was; if that fails too, the outcome is unknown.
+// What was set and could not be fsynced goes back to what it was; if that fails too, the outcome is unknown.
 async function restore(vfs: Vfs, path: string, wanted: VfsAttributes, stat: VfsStat): Promise<void> {
   const before = { marks: 0, archived: false, ...stat };
   // The time of its last use may be lost.

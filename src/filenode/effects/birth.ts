@@ -10,7 +10,7 @@ export function birthplace(path: string, own: string): string {
 }
 
 /**
- * Makes something new under the name `own`, with the group, access list and mode that the folder gives in which it is to
+ * Makes something new under the name `own`, with the group, access list and mode that the directory gives in which it is to
  * stand: so it is made there and moved away. A second run finds it at either place.
  */
 export async function makeAsIn(
@@ -18,18 +18,18 @@ export async function makeAsIn(
   path: string,
   own: string,
   kind: "file" | "folder",
-  folderMode?: number,
+  directoryMode?: number,
 ): Promise<void> {
   if ((await vfs.stat(own)) !== null) return;
   const made = birthplace(path, own);
   const make =
-    kind === "folder" ? vfs.makeDirectory(made, folderMode) : vfs.create(made).then((file) => file.close());
+    kind === "folder" ? vfs.makeDirectory(made, directoryMode) : vfs.create(made).then((file) => file.close());
   await unless(ErrorCode.OBJECT_NAME_COLLISION, make);
   try {
     await vfs.rename(made, own);
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error;
-    // Done, and only the answer was lost.
+    // Done, and only the response was lost.
     if ((await vfs.stat(own)) !== null) return;
     await (kind === "folder" ? vfs.removeDirectory(made) : vfs.unlink(made));
     throw error;

@@ -12,7 +12,7 @@ import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 import { protectNew } from "./descriptors.js";
 
 /**
- * Creates a file so that a crash anywhere leaves a question with an answer: first under the effect's own name, durable,
+ * Creates a file so that a crash anywhere can be resolved: first under the effect's own name, durable,
  * then linked into place. A link never replaces, and as long as the effect's own name stands, comparing the two
  * tells whether the file at the target is this effect's. The own name goes only after the outcome is recorded.
  *

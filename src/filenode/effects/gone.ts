@@ -6,7 +6,7 @@ import { allWorkspaces } from "./workspace.js";
 
 const GONE = "gone-";
 
-/** Where a removed folder lies until its files are removed too: the same for each repeat of the call that removes it. */
+/** Where a removed directory lies until its files are removed too: the same for each repeat of the call that removes it. */
 export function goneName(sessionId: number, request: v1.IRequestId | Uint8Array): string {
   const call =
     request instanceof Uint8Array
@@ -15,7 +15,7 @@ export function goneName(sessionId: number, request: v1.IRequestId | Uint8Array)
   return `${EFFECTS_FOLDER}/${GONE}${sessionId}-${call}`;
 }
 
-/** Removes what removed folders have left. `pendingNow`: the new names of renames that may still be taken back. */
+/** Removes what removed directories have left. `pendingNow`: the new names of renames that may still be taken back. */
 export async function clearGone(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>): Promise<void> {
   for (const workspace of await allWorkspaces(vfs)) await clearIn(workspace.vfs, pendingNow);
 }
@@ -25,7 +25,7 @@ async function clearIn(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>)
   for await (const names of vfs.names(EFFECTS_FOLDER))
     for (const name of names) if (name.startsWith(GONE)) found.push(`${EFFECTS_FOLDER}/${name}`);
   if (found.length === 0) return;
-  // Asked after the look: a name is made only once its effect is on record.
+  // Asked after the listing: a name is made only once its effect is committed.
   const pending = await pendingNow();
   for (const path of found) if (!pending.has(path)) await removeFolder(vfs, path);
 }

@@ -72,7 +72,7 @@ async function removeTemporaryNames(vfs: Vfs, { id, path }: Effect): Promise<voi
   }
 }
 
-/** Null for an effect that renames nothing into or out of the effects folder, or that can do without. */
+/** Null for an effect that renames nothing into or out of the work directory, or that can do without. */
 function workOf(effect: Effect, how: EffectRun): Work | null {
   const { kind, path, targetPath } = effect;
   const names = ALL.map((part) => effectName(effect.id, part));
@@ -101,7 +101,7 @@ function workOf(effect: Effect, how: EffectRun): Work | null {
 }
 
 /**
- * Ends an effect that was left pending, by looking at the storage: completes it, or takes it back and throws
+ * Ends an effect that was left pending, by inspecting the storage: completes it, or takes it back and throws
  * why. Running it twice, or beside a late original, does no more than running it once (semantics.md C4).
  */
 export function resolveEffect(

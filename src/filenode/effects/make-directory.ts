@@ -19,8 +19,8 @@ import type { Effect, EffectOutcome } from "./outcome.js";
 import { protectNew, protectStaged } from "./descriptors.js";
 
 /**
- * Makes a folder under the effect's own name, writes down its identity beside it, and renames it into place. A folder
- * has one name only, so it is the note that tells later whether the folder at the target is this effect's. A folder that was staged
+ * Makes a directory under the effect's own name, writes down its identity beside it, and renames it into place. A directory
+ * has one name only, so it is the note that tells later whether the directory at the target is this effect's. A directory that was staged
  * with its files is taken in place of a new one.
  */
 export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
@@ -29,7 +29,7 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   await ensureEffectsFolder(vfs);
   const noted = await readNote(vfs, note);
   const standing = await vfs.stat(effect.path);
-  // The name may stand there unsynced: its maker died before that, and what is on record must outlive the power.
+  // The name may stand there unsynced: its maker died before that, and what is committed must outlive the power.
   if (noted !== "" && standing?.fileId === noted) return named(vfs, effect, noted);
   if (noted !== "" && (await vfs.stat(own)) === null) return done(noted);
   if (standing !== null) {
@@ -59,7 +59,7 @@ async function take(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   });
 }
 
-/** The folder has its name; it is to keep it. */
+/** The directory has its name; it is to keep it. */
 async function named(vfs: Vfs, effect: Effect, fileId: string): Promise<EffectOutcome> {
   await vfs.syncDirectory(parentOf(effect.path));
   await vfs.syncDirectory(EFFECTS_FOLDER);

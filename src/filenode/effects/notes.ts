@@ -8,7 +8,7 @@ import { unless } from "../../vfs/names.js";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The line in a small file of the effects folder. Empty if the file is absent, or torn: then it lacks its newline. */
+/** The line in a small file of the work directory. Empty if the file is absent, or torn: then it lacks its newline. */
 export async function readNote(vfs: Vfs, path: string): Promise<string> {
   if ((await vfs.stat(path)) === null) return "";
   return closing(await vfs.open(path, { write: false }), async (file) => {

@@ -56,7 +56,7 @@ export function outcomeOpen(path: string, why: unknown): HoldfastError {
   );
 }
 
-/** For steps from which there is no way back: where storage refuses one, the outcome is open. */
+/** For steps from which there is no way back: where storage rejects one, the outcome is open. */
 export async function orNobodyKnows<T>(effect: Effect, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
@@ -68,7 +68,7 @@ export async function orNobodyKnows<T>(effect: Effect, run: () => Promise<T>): P
 
 /**
  * How an effect is run: for the first time, or after it was found pending, at an unknown point. "unsynced": for the first time, and
- * for a handle that does not outlive its node; what was made is synced by a write that asks for it, or by a flush.
+ * for a handle that does not outlive its node; what was made is fsynced by a write that asks for it, or by a flush.
  */
 export type EffectRun = "first" | "unsynced" | "resolve";
 

@@ -55,12 +55,12 @@ async function idAt(vfs: Vfs, path: string): Promise<string> {
   return (await vfs.stat(path))?.fileId ?? "";
 }
 
-/** What the state was told of the name is so no more: the call looks again. */
+/** What the state was told of the name is so no more: the call resolves the path again. */
 function changed({ path }: Effect): HoldfastError {
   return new HoldfastError(ErrorCode.NOT_READY, `${path} changed meanwhile`, { retryAfterMs: 1 });
 }
 
-/** Makes the file where it takes over what its folder gives, and moves it under the effect's name once it is whole. */
+/** Makes the file where it takes over what its directory gives, and moves it under the effect's name once it is whole. */
 async function make(vfs: Vfs, effect: Effect, own: string, content: Uint8Array | undefined): Promise<string> {
   const made = birthplace(effect.path, own);
   if (content === undefined) {

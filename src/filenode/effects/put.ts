@@ -68,7 +68,7 @@ export function stagedOf(effect: Effect): string {
   return stagedName(effect.sessionId, v1.PutRequest.decode(effect.description).staged);
 }
 
-/** Refused: the content is staged again, unless it stands in its place after all. */
+/** Rejected: the content is staged again, unless it stands in its place after all. */
 async function giveBack(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
   const mine = await vfs.stat(own);
@@ -109,12 +109,12 @@ export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
 
 const EXECUTE = 0o111;
 
-type Wishes = Pick<v1.PutRequest, "mode" | "modifiedMs" | "beforeEpochMs" | "modifiedTicks">;
+type Requested = Pick<v1.PutRequest, "mode" | "modifiedMs" | "beforeEpochMs" | "modifiedTicks">;
 
-/** Of the new file: what is wished, as far as its folder allows it. */
-export function attributesOf(wish: Wishes, made: VfsStat): FileAttributes {
+/** Of the new file: what is requested, as far as its directory allows it. */
+export function attributesOf(wish: Requested, made: VfsStat): FileAttributes {
   const modifiedMs = wish.modifiedMs - wish.beforeEpochMs;
-  // Its folder gave it no right to execute, as to any file: it may have that where it may be read.
+  // Its directory gave it no right to execute, as to any file: it may have that where it may be read.
   const allowed = made.mode | ((made.mode >> 2) & EXECUTE);
   // Both parts absent: now. The epoch itself is sent as two equal parts.
   const isNow = wish.modifiedMs === 0 && wish.beforeEpochMs === 0;
@@ -149,7 +149,7 @@ async function swap(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   await vfs.rename(second, effect.path);
 }
 
-/** The same file gets the content. It grows first: where there is no room for that, the old content is still whole. */
+/** The same file gets the content. It grows first: where there is no free space for that, the old content is still whole. */
 async function copyInto(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   const target = await openExpected(vfs, effect.path, "");
   const source = await vfs.open(own, { write: false });

@@ -54,7 +54,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
       throw collision(effect.targetPath);
   } catch (error) {
     if (!(error instanceof HoldfastError) || !NO_LINK.has(error.code)) throw error;
-    // The state keeps clients of Holdfast from putting a file there in between. Other programs are promised no more than this look.
+    // The state keeps clients of Holdfast from putting a file there in between. Other programs are promised no more than this check.
     if ((await vfs.stat(effect.targetPath)) !== null) throw collision(effect.targetPath);
     await vfs.rename(effect.path, effect.targetPath);
     crashPoint("rename.renamed");
@@ -67,7 +67,7 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
 }
 
 /**
- * CephFS links between quota realms and refuses only the rename: link and unlink would carry a file past the quota. So a hidden
+ * CephFS links between quota realms and rejects only the rename: link and unlink would carry a file past the quota. So a hidden
  * name of the file makes the way first. Throws NOT_SAME_DEVICE.
  */
 async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
@@ -90,7 +90,7 @@ async function removeSpareNames(vfs: Vfs, effect: Effect): Promise<void> {
 }
 
 /**
- * With these a second name is refused where a rename is not: by the kernel for files of other users
+ * With these a second name is rejected where a rename is not: by the kernel for files of other users
  * (fs.protected_hardlinks), by storage without links, and for a file that has as many as it may.
  */
 const NO_LINK: ReadonlySet<ErrorCode> = new Set([

@@ -32,8 +32,8 @@ export async function openExpected(
 }
 
 /**
- * Cuts a file to nothing when it is opened with overwrite; it stays the same file. When it is resolved, a file that is
- * shorter than the intent says was cut already: cutting again could lose what another handle wrote since.
+ * Truncates a file to nothing when it is opened with overwrite; it stays the same file. When it is resolved, a file that is
+ * shorter than the intent says was truncated already: truncating again could lose what another handle wrote since.
  */
 export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): Promise<EffectOutcome> {
   const done = { fileId: effect.fileId, directory: false, createAction: v1.CreateAction.OVERWRITTEN };
@@ -45,12 +45,12 @@ export async function overwriteFile(vfs: Vfs, effect: Effect, run: EffectRun): P
   }
   return closing(await openExpected(vfs, effect.path, effect.fileId), async (file) => {
     const before = await file.stat();
-    const uncut = effect.sizeBefore > 0 && before.size >= effect.sizeBefore;
-    if (run === "first" || uncut) await file.truncate(0);
+    const untruncated = effect.sizeBefore > 0 && before.size >= effect.sizeBefore;
+    if (run === "first" || untruncated) await file.truncate(0);
     crashPoint("overwrite.truncated");
     await file.sync();
     crashPoint("overwrite.synced");
-    // MS-FSA 2.1.5.1.2: an overwritten file gets the attributes of the create. That of another user may refuse them.
+    // MS-FSA 2.1.5.1.2: an overwritten file gets the attributes of the create. That of another user may reject them.
     if (setsAttributes)
       await unless(ErrorCode.ACCESS_DENIED, vfs.setAttributes(effect.path, attributesOf(effect.attributes)));
     return { ...done, size: (await file.stat()).size };

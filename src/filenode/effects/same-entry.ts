@@ -2,7 +2,7 @@ import type { Vfs } from "../../vfs/api.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 
 /**
- * True when two names find one and the same entry of a folder, as on storage that does not tell upper from lower case. Two
+ * True when two names find one and the same entry of a directory, as on storage that is case-insensitive. Two
  * links to one file are two entries. Both names must find the same file.
  */
 export async function sameEntry(vfs: Vfs, one: string, other: string): Promise<boolean> {
@@ -10,7 +10,7 @@ export async function sameEntry(vfs: Vfs, one: string, other: string): Promise<b
   if (parentOf(one) !== parentOf(other) || folded(one) !== folded(other)) return false;
   const stat = await vfs.stat(one);
   if (stat === null || stat.directory || stat.linkCount === 1) return true;
-  // Links elsewhere raise the count too: only the folder can tell.
+  // Links elsewhere raise the count too: only the directory can tell.
   return !((await isListed(vfs, one)) && (await isListed(vfs, other)));
 }
 

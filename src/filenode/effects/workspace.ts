@@ -1,6 +1,6 @@
 /**
  * Where temporary names lie. That is `.holdfast` at the share's root, unless the storage does not rename between there and the target:
- * CephFS refuses that between quota realms and subvolumes, XFS and ext4 between project quotas. Such a realm gets a `.holdfast` of its
+ * CephFS rejects that between quota realms and subvolumes, XFS and ext4 between project quotas. Such a realm gets a `.holdfast` of its
  * own. All temporary names of one operation lie in one workspace.
  */
 import { createHash } from "node:crypto";
@@ -47,7 +47,7 @@ export async function inWorkspace<T>(
   try {
     return await inFittingWorkspace(share, work, known, use);
   } catch (error) {
-    // The refused step may have been the removal of a name outside the workspace, where no sweep looks.
+    // The rejected step may have been the removal of a name outside the workspace, where no sweep looks.
     if (fateOf(error) === "recorded")
       await removeStrays(share, work, error instanceof TakenBack).catch((why: unknown) => {
         if (fateOf(why) !== "recorded") throw why;

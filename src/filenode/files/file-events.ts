@@ -44,7 +44,7 @@ export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<v
   const { node } = core;
   const nodeIncarnation = core.options.lease.incarnation;
   const lockPrepared = { node, nodeIncarnation, pendingId: asked.pendingId ?? 0, fileSize };
-  // A refusal says that it is not waited for any more.
+  // A rejection says that it is not waited for any more.
   await core.options.coordinator.execute({ lockPrepared });
 }
 
@@ -95,7 +95,7 @@ async function sizeLeft(core: NodeCore, file: OpenFile, from: number): Promise<n
 
 /**
  * A client may cache the file from now on: the next write asks for its lease to be broken. A write that did not know of the
- * lease has that done now: one that is under way, and where another node granted the lease also one that ended before this
+ * lease has that done now: one that is in flight, and where another node granted the lease also one that ended before this
  * node heard of it.
  */
 export function leaseGranted(core: NodeCore, { handle, sessionId }: v1.IEvent): void {

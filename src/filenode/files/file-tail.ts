@@ -1,6 +1,6 @@
 import { Signal } from "../../runtime/signal.js";
 
-/** An append, a cut or an overwrite that this node has under way. Writes that go beyond `from` wait for its end. */
+/** An append, a truncate or an overwrite that this node has in flight. Writes that go beyond `from` wait for its end. */
 export interface TailHold {
   from: number;
   /**
@@ -18,7 +18,7 @@ interface ClosedTail {
 }
 
 /**
- * Whether plain writes may go beyond a place near the end of a file. Resolving an append, a cut or an overwrite may cut the
+ * Whether plain writes may go beyond a place near the end of a file. Resolving an append, a truncate or an overwrite may truncate the
  * file there, and a write behind that place would be lost although it was answered (semantics.md C4). So while one of them
  * has no outcome, plain writes that end beyond the place wait: for this node's own it is known when they end, for all
  * others the state is asked.

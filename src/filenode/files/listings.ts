@@ -4,7 +4,7 @@ import { SortedParts } from "../../vfs/sorted-parts.js";
 
 /** Names kept for all listings together: a hundred bytes each, about. The one that was left alone longest goes first. */
 const NAMES_MAX = 2_000_000;
-/** A client that has not asked for so long has probably gone; if it comes, the folder is read once more. */
+/** A client that has not asked for so long has probably gone; if it comes, the directory is read once more. */
 const IDLE_MS = 30_000;
 
 interface Listing {
@@ -15,8 +15,8 @@ interface Listing {
 }
 
 /**
- * Folders that are being listed, as they were when their listing began: read once, however many pages a client asks for.
- * Nothing depends on them: at another node, or after a long pause, the folder is read again and listed from the same name on.
+ * Directories that are being listed, as they were when their listing began: read once, however many pages a client asks for.
+ * Nothing depends on them: at another node, or after a long pause, the directory is read again and listed from the same name on.
  */
 export class Listings {
   private readonly byId = new Map<number, Listing>();
@@ -25,7 +25,7 @@ export class Listings {
 
   constructor(private readonly runtime: Runtime) {}
 
-  /** The names of a folder under the number of an earlier answer, or read now under a new one. */
+  /** The names of a directory under the number of an earlier response, or read now under a new one. */
   async open(id: number, vfs: Vfs, share: string, path: string): Promise<Listing> {
     const place = `${share}:${path}`;
     const nowMs = this.runtime.clock.monotonicMs();

@@ -6,7 +6,7 @@ import { idKey } from "../ids.js";
 import { type RangeLock, rangeLock } from "./range-locks.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
-/** An I/O under way. */
+/** An I/O in flight. */
 interface RunningIo {
   readonly handle: string;
   readonly offset: number;
@@ -17,7 +17,7 @@ interface RunningIo {
 /** A handle, as far as its locks go. */
 type LockOwner = Pick<OpenHandle, "key" | "locksRevision">;
 
-/** What this node knows of a file that it has or had open: the locks of all handles anywhere, and its own I/O under way. */
+/** What this node knows of a file that it has or had open: the locks of all handles anywhere, and its own I/O in flight. */
 export class OpenFile {
   locks: RangeLock[] = [];
   /** Revision of the latest whole lock table. */
@@ -52,7 +52,7 @@ export class OpenFile {
     this.locks = [...this.locks, ...ranges.map((lock) => rangeLock(idKey(lock.handleId), lock))];
   }
 
-  /** One handle's part of the table, from the answer to its own call. A repeat is answered with what was once so. */
+  /** One handle's part of the table, from the response to its own call. A repeat is answered with what was once so. */
   setLocksOf(handle: LockOwner, locks: readonly v1.ILockRecord[], revision: number): void {
     if (revision < Math.max(this.locksRevision, handle.locksRevision)) return;
     handle.locksRevision = revision;
@@ -82,7 +82,7 @@ export class OpenFile {
     if (ownAlone) this.leasesBroken(key);
   }
 
-  /** True while a write of this handle is under way. */
+  /** True while a write of this handle is in flight. */
   isWriting({ key }: OpenHandle): boolean {
     for (const io of this.running) if (io.write && io.handle === key) return true;
     return false;
@@ -99,12 +99,12 @@ export class OpenFile {
     this.ended.fire();
   }
 
-  /** Resolves once no I/O is under way that the present locks would refuse: only then does a new lock hold. */
+  /** Resolves once no I/O is in flight that the present locks would reject: only then does a new lock hold. */
   async settled(): Promise<void> {
     while (this.anyConflict()) await this.ended.next();
   }
 
-  /** Resolves once no write is under way that ends beyond this offset. */
+  /** Resolves once no write is in flight that ends beyond this offset. */
   async writesEnded(from: number): Promise<void> {
     while (this.anyWriteBeyond(from)) await this.ended.next();
   }
@@ -129,7 +129,7 @@ export class OpenFiles {
   private readonly files = new Map<string, OpenFile>();
   /** Files of before whose tail may be closed, which only this node knows. */
   private readonly doubtful = new Set<string>();
-  /** Those that were opened while there was no lease of their folder: a write does not ask for one to be broken. */
+  /** Those that were opened while there was no lease of their directory: a write does not ask for one to be broken. */
   readonly unlisted = new Set<OpenFile>();
 
   take(share: string, fileId: string): OpenFile {

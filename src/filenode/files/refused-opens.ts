@@ -2,7 +2,7 @@ import type { Clock } from "../../runtime/api.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 
-/** A client that was refused a file since others have it, and has asked again perhaps. */
+/** A client whose open was rejected since others have it, and has asked again perhaps. */
 export interface RefusedOpen {
   readonly sessionId: number;
   readonly share: string;
@@ -24,7 +24,7 @@ const IN_THE_WAY: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * The latest refusals of this node, in memory alone. Programs that are refused a file ask again and again, which people call
+ * The latest rejections of this node, in memory alone. Programs whose open is rejected ask again and again, which people call
  * waiting; the log knows only of calls that wait.
  */
 export class RefusedOpens {

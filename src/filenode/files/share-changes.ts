@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { ShareChange } from "../api.js";
 import { EFFECTS_FOLDER } from "../../vfs/paths.js";
 
-/** What the effects that change a folder do to the name in it. */
+/** What the effects that change a directory do to the name in it. */
 const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
   [v1.EffectKind.EFFECT_CREATE, "added"],
   [v1.EffectKind.EFFECT_MKDIR, "added"],
@@ -35,7 +35,7 @@ export class ShareChanges {
     const isPut = kind === v1.EffectKind.EFFECT_PUT;
     const action = isPut ? (fileId ? "modified" : "added") : ACTIONS.get(kind ?? 0);
     if (action === undefined) return;
-    // A folder that is removed with all that is in it takes a hidden name.
+    // A directory that is removed with all that is in it takes a hidden name.
     const hidden = action === "renamed" && targetPath?.startsWith(`${EFFECTS_FOLDER}/`);
     const linked = kind === v1.EffectKind.EFFECT_LINK;
     this.tell({

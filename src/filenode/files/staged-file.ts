@@ -7,7 +7,7 @@ interface Written {
 }
 
 /**
- * Content that is not visible yet: its pieces are written as they come, in any order, also while a sync runs. The next sync covers all
+ * Content that is not visible yet: its pieces are written as they come, in any order, also while an fsync runs. The next fsync covers all
  * that were written before it begins.
  */
 export class StagedFile {

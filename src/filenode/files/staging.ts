@@ -40,7 +40,7 @@ export class Staging {
       const opened = this.inWorkspace(session, vfs, piece, (there) => openStaged(there, piece.path, name));
       staged = opened.then((file) => new StagedFile(file, writeGate));
       this.open.set(key, staged);
-      // Tried anew with the next piece.
+      // Tried again with the next piece.
       staged.catch(() => this.open.delete(key));
     }
     session.staged = true;
@@ -60,7 +60,7 @@ export class Staging {
     await ensureEffectsFolder(vfs);
     // Of an earlier try.
     await removeTemporary(vfs, made);
-    // The group and the access list are those of its new folder.
+    // The group and the access list are those of its new directory.
     await vfs.copy(from, made);
     await vfs.setAttributes(made, { readOnly: false });
     try {
@@ -71,7 +71,7 @@ export class Staging {
     }
   }
 
-  /** Whole files of a folder that is to be made; on stable storage when it resolves. */
+  /** Whole files of a directory that is to be made; on stable storage when it resolves. */
   async fill(
     session: OwnedSession,
     vfs: Vfs,
@@ -81,7 +81,7 @@ export class Staging {
     const key = `${share}:${name}`;
     let folder = this.folders.get(key);
     if (folder === undefined) {
-      const make = (there: Vfs) => makeStagedFolder(there, path, name, wish.mode || 0o777).then(() => there);
+      const make = (there: Vfs) => makeStagedDirectory(there, path, name, wish.mode || 0o777).then(() => there);
       folder = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
       this.folders.set(key, folder);
       folder.made.catch(() => this.folders.delete(key));
@@ -221,7 +221,7 @@ interface Place {
   readonly vfs: Vfs;
 }
 
-/** Whole files for a new folder `path`. */
+/** Whole files for a new directory `path`. */
 export interface StagedFiles {
   readonly share: string;
   readonly path: string;
@@ -236,7 +236,7 @@ interface StagedFolder {
   readonly filling: Set<Promise<unknown>>;
 }
 
-async function makeStagedFolder(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
+async function makeStagedDirectory(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
   await ensureEffectsFolder(vfs);
   // The node has to fill it and move it.
   await makeAsIn(vfs, path, name, "folder", (mode & 0o777) | 0o700);

@@ -1,6 +1,6 @@
 import { sequenceAge } from "../../wire/channel-sequence.js";
 
-/** Handed out at admission and given back at the answer; null for a request that is not counted. */
+/** Handed out at admission and given back at the response; null for a request that is not counted. */
 export type SequenceTicket = { readonly generation: number } | null;
 
 /** What became of a request's channel sequence. */
@@ -17,7 +17,7 @@ const UNCOUNTED: Admission = { admitted: true, ticket: null, advanced: false };
 /**
  * The channel sequence table of one handle (semantics.md B4, the strict form). A client raises its sequence when it
  * loses a channel. A modifying request of an older sequence is never admitted, a replayed one only when no older one is
- * still executing: so a delayed original can neither run after its replay nor mix with it. Reads are never refused.
+ * still executing: so a delayed original can neither run after its replay nor mix with it. Reads are never rejected.
  *
  * The counters belong to this owner and start at zero with it; the sequence itself is in the replicated state.
  */
@@ -50,7 +50,7 @@ export class ChannelSequence {
     return { admitted: true, ticket: { generation: this.generation }, advanced: true };
   }
 
-  /** At the answer. A generation is told apart by number, since sequences come round again under a long call. */
+  /** At the response. A generation is told apart by number, since sequences come round again under a long call. */
   release(ticket: SequenceTicket): void {
     if (ticket === null) return;
     if (ticket.generation === this.generation) this.outstanding -= 1;

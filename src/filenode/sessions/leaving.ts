@@ -57,7 +57,7 @@ export async function endCalls(core: NodeCore): Promise<boolean> {
   const { scheduler } = core.options.runtime;
   core.leaving = true;
   const sessions = [...core.sessions.values()];
-  // Writes that wait for the end of an append or a cut are not what is waited for: they go back to their clients.
+  // Writes that wait for the end of an append or a truncate are not what is waited for: they go back to their clients.
   for (const { handles } of sessions) for (const { openFile } of handles.values()) openFile.tail.changed();
   await within(scheduler, CALLS_MS, Promise.all(sessions.map((session) => session.running.drained())));
   return (await within(scheduler, KERNEL_MS, core.giveUp())) !== "late";

@@ -13,7 +13,7 @@ export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
   const known = core.sessions.get(record.id ?? 0);
   const isNew = known === undefined || known.epoch < (record.epoch ?? 0);
   if (record.replacedBy && record.replacedBy === record.id) {
-    // It has ended, and is on record only until its handles have closed.
+    // It has ended, and is committed only until its handles have closed.
     if (known !== undefined) dropSession(core, known);
   } else if (core.owns(record)) {
     if (isNew) loadSession(core, record);
@@ -30,7 +30,7 @@ const MOVES_WITHIN_MS = 200;
 
 /**
  * A client has come for a session that the log still gives to another node. Mostly it has lost that node, and the log is about to say
- * where the session goes: the client waits for that here, since each refusal would cost it a round. Resolves with the session when it
+ * where the session goes: the client waits for that here, since each rejection would cost it a round. Resolves with the session when it
  * comes to this node, with undefined when the log has to decide; throws NOT_OWNER when it has gone elsewhere.
  */
 export async function arrival(

@@ -6,9 +6,9 @@ import { limits } from "../../wire/limits.js";
 
 /** How long figures wait for more of their like: after a death thousands of clients come back at once. */
 const GATHER_MS = 50;
-/** After its first answer a client has this long to say how long it waited. */
+/** After its first response a client has this long to say how long it waited. */
 const REPORT_WITHIN_MS = 150;
-/** A client that asks for nothing for this long once it is back: the latest response to it counts as its first answer. */
+/** A client that asks for nothing for this long once it is back: the latest response to it counts as its first response. */
 const IDLE_AFTER_MS = 500;
 
 const TAKEOVERS_KEPT = 16;
@@ -21,7 +21,7 @@ export interface PausesEnv {
   incarnation(): number;
 }
 
-/** A session that came here and whose client has not had an answer yet. Times on the monotonic clock. */
+/** A session that came here and whose client has not had a response yet. Times on the monotonic clock. */
 interface Arrival {
   readonly epoch: number;
   readonly movedMs: number;
@@ -29,7 +29,7 @@ interface Arrival {
   backMs: number;
   /** The latest response to it of any kind: to its return, to a reconnect, or an error. */
   respondedMs: number;
-  /** From the client's last answer to the move; zero: not known, one: there was none, the answer came after the move. */
+  /** From the client's last answer to the move; zero: not known, one: there was none, the response came after the move. */
   leadUs: number;
   /** From here reclaim counts: the move, or the client's last answer from the former owner if that came later. */
   waitingSinceMs: number;
@@ -44,14 +44,14 @@ export function microseconds(ms: number): number {
 
 /**
  * Measures what moves of sessions cost their clients, as this node can see it, and notes it in the flight recorder:
- * as the former owner how long its release took, as the new one how long it was until the client had its first answer.
+ * as the former owner how long its release took, as the new one how long it was until the client had its first response.
  * Durations only, each by one clock. Figures that are lost with a node are missing in the record; nothing waits for them.
  */
 export class Pauses {
   private readonly arrivals = new Map<number, Arrival>();
   /** When the latest takeovers were applied here, by the number of their record. */
   private readonly takeovers = new Map<number, number>();
-  /** Requests in flight, of sessions that are being resumed or whose first answer is awaited. */
+  /** Requests in flight, of sessions that are being resumed or whose first response is awaited. */
   private readonly inFlight = new Map<number, number>();
   private gathered: v1.ISessionPause[] = [];
   private sending = false;
@@ -80,7 +80,7 @@ export class Pauses {
   /** Its client came at `cameMs`, and said how long it had then waited by its own clock; zero: it was not waiting. */
   clientBack(record: v1.ISessionRecord, cameMs: number, silentUs: number): void {
     const sessionId = record.id ?? 0;
-    // The answer may have been quicker than the event of the move.
+    // The response may have been quicker than the event of the move.
     if (record.movedBy && !this.arrivals.has(sessionId))
       this.arrived(sessionId, record.epoch ?? 0, this.takeovers.get(record.movedBy));
     const arrival = this.arrivals.get(sessionId);

@@ -32,7 +32,7 @@ export class PendingCalls {
     return waiting.length > 0;
   }
 
-  /** The session has left this node, and the ends of its calls go elsewhere: they ask again, and are refused. */
+  /** The session has left this node, and the ends of its calls go elsewhere: they ask again, and are rejected. */
   sessionLeft(sessionId: number): void {
     for (const [pendingId, waiting] of this.waiting)
       if (waiting.some((one) => one.sessionId === sessionId)) this.askAgain(pendingId, waiting);

@@ -20,7 +20,7 @@ export interface RegisteredShare {
 export interface ShareRegister {
   /** Null while the cluster keeps no identities of shares: some member's program does not know them. */
   cluster(): RegisteredShare | null;
-  /** Puts the share with this id in the place of another; answers why that was refused, or nothing. */
+  /** Puts the share with this id in the place of another; answers why that was rejected, or nothing. */
   register(id: string, replaces: string): Promise<string>;
 }
 
@@ -40,7 +40,7 @@ export const ADOPT_ALWAYS = "always";
  * share of another cluster are not. The first one on record is that which most nodes see.
  */
 export class Belonging {
-  /** Under which id the directory that is in use was accepted; empty while nothing is on record. */
+  /** Under which id the directory that is in use was accepted; empty while nothing is committed. */
   accepted = "";
 
   constructor(
@@ -50,7 +50,7 @@ export class Belonging {
       /** The identity that the operator gives up for what stands at the path; undefined: none. */
       readonly adopt: string | undefined;
       newId(): string;
-      /** Nodes of the former cluster that still run, cut off, see the new mark and serve no more by then. */
+      /** Nodes of the former cluster that still run, partitioned, see the new mark and serve no more by then. */
       readonly othersLetGo?: () => Promise<void>;
     },
   ) {}
@@ -95,7 +95,7 @@ export class Belonging {
     const { uid, name, share } = cluster;
     const make = (id: string, replaces: string) =>
       writeIdentity(vfs, this.env.node, { cluster: uid, clusterName: name, id, replaces });
-    // The folder of a share that is in use was cleared.
+    // The directory of a share that is in use was cleared.
     if (share !== "" && share === this.accepted) return this.settle(await make(share, ""), share);
     if (share === "" && !taken && !question.agreed) return "";
     // Most nodes write to this very directory, so the mark stands there: it is not seen yet.

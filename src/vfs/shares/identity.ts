@@ -3,7 +3,7 @@ import type { Vfs } from "../api.js";
 import { ensureEffectsFolder, removeIfThere, unless } from "../names.js";
 import { EFFECTS_FOLDER } from "../paths.js";
 
-/** What stands in a share's own folder for a cluster that it belongs to. */
+/** What stands in a share's own directory for a cluster that it belongs to. */
 export interface ShareIdentity {
   /** Random, of the cluster. */
   readonly cluster: string;

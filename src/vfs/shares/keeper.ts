@@ -46,11 +46,11 @@ export interface ShareKeeperEnv {
   contentRefusal?(): Promise<string>;
 }
 
-/** While the nodes get to know each other's mounts; while something is amiss, or not on record yet; and when all is well. */
+/** While the nodes get to know each other's mounts; while something is amiss, or not committed yet; and when all is well. */
 const CURIOUS_MS = 250;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 const REST_MS = 3_000;
-const FIRST_LOOK_MS = 2_000;
+const FIRST_PROBE_MS = 2_000;
 /** A first check that takes longer is reported as a problem. */
 const SLOW_CHECK_MS = 10_000;
 const UNCHECKED = `its check has not finished in ${SLOW_CHECK_MS / 1_000} s: is there a quorum, or is the mount hung?`;
@@ -58,8 +58,8 @@ const UNCHECKED = `its check has not finished in ${SLOW_CHECK_MS / 1_000} s: is 
 const AGREE_ALONE_MS = 10_000;
 
 /**
- * Sees to one share of this node: that what stands at its path is fit to be served, and that the nodes see each other's
- * changes. Storage that is mounted late, or anew, is taken up by itself.
+ * Sees to one share of this node: that what stands at its path is supported, and that the nodes see each other's
+ * changes. Storage that is mounted late, or again, is taken up by itself.
  */
 export class ShareKeeper {
   readonly share: string;
@@ -95,10 +95,10 @@ export class ShareKeeper {
     this.sight = new Sight(env.node, () => Buffer.from(env.runtime.random.bytes(6)).toString("hex"));
   }
 
-  /** Resolves after the first look, or when that takes long: a hung share must not keep a coordinator from its start. */
+  /** Resolves after the first probe, or when that takes long: a hung share must not keep a coordinator from its start. */
   async start(): Promise<void> {
     const first = this.look().then(() => this.next());
-    await within(this.env.runtime.scheduler, FIRST_LOOK_MS, first);
+    await within(this.env.runtime.scheduler, FIRST_PROBE_MS, first);
   }
 
   stop(): void {
@@ -107,7 +107,7 @@ export class ShareKeeper {
     this.sight.close();
   }
 
-  /** The share as clients' calls reach it: bounded, and with a failed mount told from a refusal. */
+  /** The share as clients' calls reach it: bounded, and with a failed mount told from a rejection. */
   forClients(lease: NodeLease): Vfs {
     const { node, share, budget } = this.env;
     const { vfs } = new MountWatch(node, share, this.vfs);
@@ -189,7 +189,7 @@ export class ShareKeeper {
     return `${this.device} probes`;
   }
 
-  /** Nodes that serve another directory under the share's name, as long as nothing is on record that tells which is right. */
+  /** Nodes that serve another directory under the share's name, as long as nothing is committed that tells which is right. */
   private apart(): string[] {
     const { belonging, node } = this.env;
     if (!belonging.known || belonging.accepted !== "" || this.refusal !== "" || !this.waited) return [];
@@ -200,7 +200,7 @@ export class ShareKeeper {
   private next(): void {
     if (this.stopped) return;
     const isWell = this.place !== "" && this.told === "" && this.env.belonging.accepted !== "";
-    const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : LOOK_MS;
+    const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS;
     this.timer = this.env.runtime.scheduler.after(
       pauseMs,
       () => void this.look().then(() => this.next()),
@@ -211,17 +211,17 @@ export class ShareKeeper {
   /** Its calls follow each other, so it takes one thread. */
   private look(): Promise<void> {
     const claim = { group: this.probeGroup, lane: `look ${this.share}`, laneMax: 1 };
-    return this.env.budget.run(claim, () => this.lookNow());
+    return this.env.budget.run(claim, () => this.probeNow());
   }
 
-  private async lookNow(): Promise<void> {
+  private async probeNow(): Promise<void> {
     try {
       this.refusal = await this.examine();
       if (this.refusal === "")
         await this.sight.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
       else this.place = "";
     } catch (thrown) {
-      // Whether storage in use answers is the canary's affair. The next look opens it anew: what is held may be stale.
+      // Whether storage in use answers is the canary's affair. The next probe opens it again: what is held may be stale.
       const { code, message } = HoldfastError.from(thrown);
       if (this.refusal !== "") this.refusal = message;
       if (code !== ErrorCode.DISK_FULL) this.place = "";
@@ -249,7 +249,7 @@ export class ShareKeeper {
       // Before anything is written: it may be another cluster's.
       const stranger = await this.env.belonging.check(found, { held, agreed });
       if (stranger !== "") return stranger;
-      // A node that serves and has not been met may be told birth times, and have an open with one under way.
+      // A node that serves and has not been met may be told birth times, and have an open with one in flight.
       const metAll = this.othersServing().every((name) => this.sight.present().includes(name));
       const others = agreed && (metAll || this.waited) ? this.sight.othersSeeBirths() : undefined;
       const unlike = await agreeOnFileIds(found, this.env.fileIds, others);

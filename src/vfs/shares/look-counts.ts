@@ -6,7 +6,7 @@ import { EFFECTS_FOLDER } from "../paths.js";
 const DIGITS = 12;
 
 /**
- * Each node's count of looks, kept on the storage in the two ways on which the product relies: as the length of a file that is
+ * Each node's probe count, kept on the storage in the two ways on which the product relies: as the length of a file that is
  * looked up by name, and as bytes that are overwritten while writer and readers keep the file open. No other node opens the
  * first, and none opens the second again: an open refreshes what a cache knows.
  */

@@ -4,16 +4,16 @@ import type { Vfs } from "../api.js";
 import { EFFECTS_FOLDER } from "../paths.js";
 import { LookCounts, openOwn } from "./look-counts.js";
 
-/** What a node says in its own file of the share's folder. */
+/** What a node says in its own file of the share's directory. */
 export interface Statement {
-  /** Of the process: looks are counted anew in each. */
+  /** Of the process: probes are counted again in each. */
   readonly life: string;
   readonly look: number;
-  /** The folder's inode number as this node sees it. */
+  /** The directory's inode number as this node sees it. */
   readonly folder: string;
   /** This node is told when files were made. */
   readonly births: boolean;
-  /** Each other node's count of looks, as the file system tells it. */
+  /** Each other node's probe count, as the file system tells it. */
   readonly saw: Readonly<Record<string, readonly [life: string, look: number]>>;
   /** Nodes that were found to see this one's changes late. */
   readonly late: readonly string[];
@@ -28,11 +28,11 @@ export interface Statement {
 /** What this node knows of another one. */
 interface Peer {
   statement: Statement;
-  /** Looks of ours since it moved last. */
+  /** Probes of ours since it moved last. */
   silent: number;
   /** It has moved since we watch it: its process lives, and writes to this very directory. */
   moved: boolean;
-  /** Our look that it has to have seen in its statement after the next. */
+  /** Our probe that it has to have seen in its statement after the next. */
   question: { readonly mine: number; readonly theirs: number } | null;
   /** Answers, and how many of the latest came late. */
   answers: number;
@@ -43,7 +43,7 @@ interface Peer {
 
 /** The same for each statement: a reader must not depend on a length that may come from a cache. */
 const TEXT_BYTES = 2048;
-const LOOKS_MAX = 100_000;
+const PROBES_MAX = 100_000;
 const SILENT_MAX = 20;
 /** A mount that caches is late again and again; so many answers in time end the verdict. */
 const LATE_MIN = 2;
@@ -54,7 +54,7 @@ const PEERS_MAX = 8;
 
 /**
  * The coherence probe: whether this node sees at once what the others change in a share. They find out, and tell it. Each node
- * counts its looks on the storage (`LookCounts`), and says in a statement which counts it saw of the others. After a change of
+ * counts its probes on the storage (`LookCounts`), and says in a statement which counts it saw of the others. After a change of
  * its own, a node lets two statements of a peer pass: the next one was made later, and has to tell of that change. However slow
  * a machine is, an older count there can only come from a cache.
  */
@@ -74,7 +74,7 @@ export class Sight {
     this.life = newLife();
   }
 
-  /** Starts anew, as another process would: what the others have found out was of another mount. */
+  /** Starts again, as another process would: what the others have found out was of another mount. */
   begin(): void {
     this.life = this.newLife();
     this.look = 0;
@@ -108,7 +108,7 @@ export class Sight {
       if (!isNew) saw[name] = [statement.life, count];
     }
     this.judge();
-    if (this.look === LOOKS_MAX) this.begin();
+    if (this.look === PROBES_MAX) this.begin();
     const own = await vfs.stat(EFFECTS_FOLDER);
     this.folder = own?.fileId.split("-")[0] ?? "";
     const those = (are: (peer: Peer) => boolean) =>
@@ -154,7 +154,7 @@ export class Sight {
     return this.peers.get(name)?.statement.incoherent ?? false;
   }
 
-  /** Nodes for which the very same folder has another inode number: they know no file by the identity that it has here. */
+  /** Nodes for which the very same directory has another inode number: they know no file by the identity that it has here. */
   otherNumbers(): string[] {
     return this.present().filter((name) => this.peers.get(name)?.statement.folder !== this.folder);
   }
@@ -203,7 +203,7 @@ export class Sight {
     } else if (statement.look >= question.theirs + 2) {
       known.question = null;
       const [life, seen] = statement.saw[this.node] ?? ["", 0];
-      // It has not met this process yet: that is no answer.
+      // It has not met this process yet: that is no response.
       if (life !== this.life) return;
       known.answers += 1;
       known.inTime = seen < question.mine ? 0 : known.inTime + 1;

@@ -4,14 +4,14 @@ import type { Vfs, VfsFile } from "../api.js";
 import { ensureEffectsFolder, removeIfThere, unless } from "../names.js";
 import { EFFECTS_FOLDER } from "../paths.js";
 
-/** What a storage was found to be. `full`: it has no room, so nothing can be told yet. */
+/** What a storage was found to be. `full`: it has no free space, so nothing can be told yet. */
 export type Fitness = { readonly fit: true } | { readonly fit: false; readonly why: string } | "full";
 
 const CONTENT = new TextEncoder().encode("Holdfast tries what this storage can do.\n");
 
 /**
- * Tries in the share's own folder all that effects and takeovers stand on: a name that is given once, files that keep their
- * identities and differ in them, bytes overwritten under an open descriptor, a rename that replaces, a sync. Leaves nothing behind. Throws where the storage fails altogether.
+ * Tries in the share's own directory all that effects and takeovers stand on: a name that is given once, files that keep their
+ * identities and differ in them, bytes overwritten under an open descriptor, a rename that replaces, an fsync. Leaves nothing behind. Throws where the storage fails altogether.
  */
 export async function tryStorage(vfs: Vfs, node: string): Promise<Fitness> {
   const names = ["a", "b", "c"].map((part) => `${EFFECTS_FOLDER}/trial-${node}-${part}`);

@@ -6,7 +6,7 @@ import { readStatement } from "./sight.js";
 
 /** Often, so that caches with short timeouts are full when the count changes. */
 const POLL_MS = 50;
-/** A node that runs counts every three seconds, plus what its look takes. */
+/** A node that runs counts every three seconds, plus what its probe takes. */
 const POLLS_MAX = 160;
 
 /**
