@@ -31,17 +31,16 @@ import { extendedAttributes } from "./extended-attributes.js";
 import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } from "./metadata.js";
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { linuxCalls } from "./linux-calls.js";
-import { page } from "./page.js";
+import { page } from "./sorted-parts.js";
 import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
-import { PosixFile } from "./posix-file.js";
+import { PosixFile, SyncGuard } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRefused, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
 import { refuseSnapshots, snapshotName } from "./snapshots.js";
 import { StatThread } from "./stat-thread.js";
-import { SyncGuard } from "./sync-guard.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
 

@@ -9,7 +9,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { isInSnapshot, SNAPSHOTS, snapshotToken } from "../wire/paths.js";
 import type { Vfs, VfsFile, VfsStat } from "./api.js";
 import { extendedAttributes } from "./extended-attributes.js";
-import { page } from "./page.js";
+import { page } from "./sorted-parts.js";
 import { fileError } from "./posix-errors.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
 

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import type { VfsStat } from "../../src/vfs/api.js";
-import { page } from "../../src/vfs/page.js";
-import { SortedParts } from "../../src/vfs/sorted-parts.js";
+import { page, SortedParts } from "../../src/vfs/sorted-parts.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import type { v1 } from "../../src/wire/index.js";

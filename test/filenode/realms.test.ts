@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { clearGone } from "../../src/filenode/effects/gone.js";
+import { clearGone } from "../../src/filenode/effects/sweep.js";
 import { cleanLeavings } from "../../src/filenode/effects/index.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";

@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { goneName } from "../effects/gone.js";
+import { goneName } from "../effects/sweep.js";
 import { ensureEffectsFolder } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";

@@ -1,6 +1,6 @@
 import type { Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
-import { page } from "../../vfs/page.js";
+import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { type MemoryInode, type MemoryShare, namesOf } from "./memory-share.js";
 
