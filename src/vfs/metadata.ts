@@ -182,8 +182,8 @@ export async function versionAt(name: string): Promise<bigint> {
 
 /** Differs once a file has been written or replaced. */
 function versionOf({ fileId, size, modifiedMs, modifiedTicks }: VfsStat): bigint {
-  const facts = [withoutBirth(fileId), size, modifiedMs, modifiedTicks];
-  return createHash("sha256").update(facts.join()).digest().readBigInt64LE();
+  const fields = [withoutBirth(fileId), size, modifiedMs, modifiedTicks];
+  return createHash("sha256").update(fields.join()).digest().readBigInt64LE();
 }
 
 /** What the storage says of a file, and its DOS attributes. */

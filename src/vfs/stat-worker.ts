@@ -9,9 +9,9 @@ import { inodeMetadata, withDosInfo } from "./metadata.js";
 import { toVfsStat } from "./posix-stat.js";
 import type { StatAnswer, StatQuestion } from "./stat-thread.js";
 
-parentPort?.on("message", (question: StatQuestion) => void look(question));
+parentPort?.on("message", (question: StatQuestion) => void statAll(question));
 
-async function look({ directory, names, device, readsSamba }: StatQuestion): Promise<void> {
+async function statAll({ directory, names, device, readsSamba }: StatQuestion): Promise<void> {
   const marks = await inodeMetadata(readsSamba);
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);

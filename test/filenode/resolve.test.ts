@@ -1,12 +1,5 @@
 import assert from "node:assert/strict";
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Vfs } from "../../src/vfs/api.js";
@@ -103,7 +96,11 @@ describe("the directory that resolve() opens", () => {
     await client.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: { share, path: "a/b/file" } });
     assert.deepEqual(openBelow(root), []);
     await call(client, { rename: { share, path: "a/b/file", targetPath: "a/file" } });
-    await until("the rename has let go", 30_000, () => (world.time.advance(10), openBelow(root).length === 0));
+    await until(
+      "the rename has let go",
+      30_000,
+      () => (world.time.advance(10), openBelow(root).length === 0),
+    );
   });
 
   it("stays behind every layer of the share", async () => {

@@ -21,16 +21,16 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   core.admit(call.session);
   const share = request.share ?? "";
   resolveShare(core, core.identityOf(call.session), share, "read");
-  const fetch = async (path: string, room: number): Promise<v1.IFetchReply> => {
+  const fetch = async (path: string, bytesMax: number): Promise<v1.IFetchReply> => {
     const named = { share, path, ignoreCase: request.ignoreCase };
     const file = await resolve(core, call, named, { use: "read", access: access.readData });
-    return fetchOne(core, file, room).finally(() => file.close());
+    return fetchOne(core, file, bytesMax).finally(() => file.close());
   };
   const path = request.path ?? "";
   const fetched = request.names?.length
     ? {
-        files: await fetchMany(request.names, (name, room) =>
-          fetch(path === "" ? name : `${path}/${name}`, room),
+        files: await fetchMany(request.names, (name, bytesMax) =>
+          fetch(path === "" ? name : `${path}/${name}`, bytesMax),
         ),
       }
     : await fetch(path, limits.chunkBytesMax);
@@ -41,20 +41,20 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
 /** A client that does not get a file here, for whatever reason, asks for it alone and hears why. */
 async function fetchMany(
   names: readonly string[],
-  fetch: (name: string, room: number) => Promise<v1.IFetchReply>,
+  fetch: (name: string, bytesMax: number) => Promise<v1.IFetchReply>,
 ): Promise<v1.IFetchReply[]> {
   if (names.length > limits.pageMax)
     throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `${names.length} files in one call`, {
       next: `ask for at most ${limits.pageMax} at a time`,
     });
   const gate = new KernelGate(OPEN_AT_ONCE);
-  let room: number = limits.pieceBytesMax;
+  let bytesMax: number = limits.pieceBytesMax;
   const one = async (name: string): Promise<v1.IFetchReply> => {
     try {
-      const reply = await fetch(name, room);
+      const reply = await fetch(name, bytesMax);
       const length = reply.content?.length ?? 0;
-      if (length > room) return {};
-      room -= length;
+      if (length > bytesMax) return {};
+      bytesMax -= length;
       return reply;
     } catch {
       return {};
@@ -70,7 +70,7 @@ async function fetchMany(
   );
 }
 
-async function fetchOne(core: NodeCore, resolved: Resolved, room: number): Promise<v1.IFetchReply> {
+async function fetchOne(core: NodeCore, resolved: Resolved, bytesMax: number): Promise<v1.IFetchReply> {
   const { vfs, share, path } = resolved;
   const file = await vfs.open(path, { write: false });
   try {
@@ -78,7 +78,7 @@ async function fetchOne(core: NodeCore, resolved: Resolved, room: number): Promi
     if (!wasAuthorized(resolved, before)) return {};
     const info = fileInfo(path, before);
     const read = { share, path, fileId: before.fileId, shareMode: {} };
-    if (before.size > room || !(await mayReadUnlogged(core, read, false))) return { info };
+    if (before.size > bytesMax || !(await mayReadUnlogged(core, read, false))) return { info };
     const content = await file.read(0, before.size);
     const isOneVersion = content.length === before.size && isSame(before, await file.stat());
     return isOneVersion ? { info, whole: true, content } : { info };

@@ -23,7 +23,9 @@ export async function makeAsIn(
   if ((await vfs.stat(own)) !== null) return;
   const made = birthplace(path, own);
   const make =
-    kind === "folder" ? vfs.makeDirectory(made, directoryMode) : vfs.create(made).then((file) => file.close());
+    kind === "folder"
+      ? vfs.makeDirectory(made, directoryMode)
+      : vfs.create(made).then((file) => file.close());
   await unless(ErrorCode.OBJECT_NAME_COLLISION, make);
   try {
     await vfs.rename(made, own);

@@ -81,7 +81,8 @@ export class Staging {
     const key = `${share}:${name}`;
     let folder = this.folders.get(key);
     if (folder === undefined) {
-      const make = (there: Vfs) => makeStagedDirectory(there, path, name, wish.mode || 0o777).then(() => there);
+      const make = (there: Vfs) =>
+        makeStagedDirectory(there, path, name, wish.mode || 0o777).then(() => there);
       folder = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
       this.folders.set(key, folder);
       folder.made.catch(() => this.folders.delete(key));

@@ -12,7 +12,7 @@ import type { Belonging } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { MountWatch } from "./mount-watch.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
-import { Sight } from "./sight.js";
+import { CoherenceProbe } from "./coherence-probe.js";
 import { tryStorage } from "./trial.js";
 import { OthersWatch } from "./watch-others.js";
 
@@ -69,7 +69,7 @@ export class ShareKeeper {
   readonly forProbes: Vfs;
   /** Called when another mount takes the place of one that was in use. */
   onRemount: () => void = () => {};
-  private readonly sight: Sight;
+  private readonly coherence: CoherenceProbe;
   /** Null where the mount cannot cache. */
   private others: OthersWatch | null = null;
   private standing = false;
@@ -92,19 +92,21 @@ export class ShareKeeper {
     this.device = env.path;
     const { share, budget } = env;
     this.forProbes = boundedVfs(this.vfs, { share, budget, group: () => this.probeGroup, lease: null });
-    this.sight = new Sight(env.node, () => Buffer.from(env.runtime.random.bytes(6)).toString("hex"));
+    this.coherence = new CoherenceProbe(env.node, () =>
+      Buffer.from(env.runtime.random.bytes(6)).toString("hex"),
+    );
   }
 
   /** Resolves after the first probe, or when that takes long: a hung share must not keep a coordinator from its start. */
   async start(): Promise<void> {
-    const first = this.look().then(() => this.next());
+    const first = this.probe().then(() => this.next());
     await within(this.env.runtime.scheduler, FIRST_PROBE_MS, first);
   }
 
   stop(): void {
     this.stopped = true;
     this.timer?.cancel();
-    this.sight.close();
+    this.coherence.close();
   }
 
   /** The share as clients' calls reach it: bounded, and with a failed mount told from a rejection. */
@@ -147,12 +149,12 @@ export class ShareKeeper {
 
   /** Why this mount must not be used together with the others, and what to do; empty when nothing is known against it. */
   private incoherence(): string {
-    const { sight, mount } = this;
-    const late = [...new Set([...sight.lateFor(), ...(this.others?.late ?? [])])].sort();
+    const { coherence, mount } = this;
+    const late = [...new Set([...coherence.lateFor(), ...(this.others?.late ?? [])])].sort();
     if (late.length > 0)
       return `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`;
-    const peers = sight.present().length;
-    const others = sight.otherNumbers();
+    const peers = coherence.present().length;
+    const others = coherence.otherNumbers();
     if (others.length > 0 && others.length * 2 > peers)
       return (
         `${others.join(", ")} and ${this.env.node} see different inode numbers for one file, so locks do not meet and handles ` +
@@ -172,7 +174,7 @@ export class ShareKeeper {
     if (incoherence === "") return "";
     const hasBegun = this.env.serving().includes(node);
     const others = this.othersServing().filter(
-      (name) => !hasBegun || name < node || !this.sight.isIncoherent(name),
+      (name) => !hasBegun || name < node || !this.coherence.isIncoherent(name),
     );
     if (others.length === 0) return "";
     return `left to ${others.join(", ")}, since ${incoherence} (acceptIncoherent: true serves it all the same)`;
@@ -193,23 +195,23 @@ export class ShareKeeper {
   private apart(): string[] {
     const { belonging, node } = this.env;
     if (!belonging.known || belonging.accepted !== "" || this.refusal !== "" || !this.waited) return [];
-    const here = [node, ...this.sight.present()];
+    const here = [node, ...this.coherence.present()];
     return this.env.serving().filter((name) => !here.includes(name));
   }
 
   private next(): void {
     if (this.stopped) return;
     const isWell = this.place !== "" && this.told === "" && this.env.belonging.accepted !== "";
-    const pauseMs = this.sight.curious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS;
+    const pauseMs = this.coherence.curious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS;
     this.timer = this.env.runtime.scheduler.after(
       pauseMs,
-      () => void this.look().then(() => this.next()),
-      isWell && !this.sight.curious ? "routine" : undefined,
+      () => void this.probe().then(() => this.next()),
+      isWell && !this.coherence.curious ? "routine" : undefined,
     );
   }
 
   /** Its calls follow each other, so it takes one thread. */
-  private look(): Promise<void> {
+  private probe(): Promise<void> {
     const claim = { group: this.probeGroup, lane: `look ${this.share}`, laneMax: 1 };
     return this.env.budget.run(claim, () => this.probeNow());
   }
@@ -218,7 +220,7 @@ export class ShareKeeper {
     try {
       this.refusal = await this.examine();
       if (this.refusal === "")
-        await this.sight.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
+        await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
       else this.place = "";
     } catch (thrown) {
       // Whether storage in use answers is the canary's affair. The next probe opens it again: what is held may be stale.
@@ -227,7 +229,7 @@ export class ShareKeeper {
       if (code !== ErrorCode.DISK_FULL) this.place = "";
       this.env.runtime.log.debug({ share: this.env.share, error: message }, "a look at a share failed");
     }
-    if (this.place !== "" && !this.stopped) void this.others?.watch(this.sight.lives());
+    if (this.place !== "" && !this.stopped) void this.others?.watch(this.coherence.lives());
     this.tell();
   }
 
@@ -250,8 +252,8 @@ export class ShareKeeper {
       const stranger = await this.env.belonging.check(found, { held, agreed });
       if (stranger !== "") return stranger;
       // A node that serves and has not been met may be told birth times, and have an open with one in flight.
-      const metAll = this.othersServing().every((name) => this.sight.present().includes(name));
-      const others = agreed && (metAll || this.waited) ? this.sight.othersSeeBirths() : undefined;
+      const metAll = this.othersServing().every((name) => this.coherence.present().includes(name));
+      const others = agreed && (metAll || this.waited) ? this.coherence.othersSeeBirths() : undefined;
       const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
       if (unlike !== "") return unlike;
       if (held && this.tried) return "";
@@ -273,9 +275,9 @@ export class ShareKeeper {
             ? new OthersWatch(this.forProbes, this.env.runtime.scheduler)
             : null;
       if (isRemount) {
-        this.sight.remounted();
+        this.coherence.remounted();
         this.onRemount();
-      } else this.sight.begin();
+      } else this.coherence.begin();
       this.standing = true;
       kept = true;
       return "";
@@ -286,7 +288,7 @@ export class ShareKeeper {
 
   /** True when more than half of the nodes have this very directory before them. */
   private agreed(): boolean {
-    const here = [this.env.node, ...this.sight.present()];
+    const here = [this.env.node, ...this.coherence.present()];
     const most = (names: readonly string[]) =>
       here.filter((name) => names.includes(name)).length * 2 > names.length;
     if (most(this.env.nodes())) return true;

@@ -1,8 +1,8 @@
 import type { Scheduler } from "../../runtime/api.js";
 import { sleep } from "../../runtime/wait.js";
 import type { Vfs } from "../api.js";
-import { LookCounts } from "./look-counts.js";
-import { readStatement } from "./sight.js";
+import { ProbeCounts } from "./probe-counts.js";
+import { readStatement } from "./coherence-probe.js";
 
 /** Often, so that caches with short timeouts are full when the count changes. */
 const POLL_MS = 50;
@@ -18,7 +18,7 @@ export async function watchOthers(
   names: readonly string[],
   scheduler: Scheduler,
 ): Promise<{ readonly timely: string[]; readonly late: string[] }> {
-  const counts = new LookCounts();
+  const counts = new ProbeCounts();
   const isTimely = async (name: string): Promise<boolean | null> => {
     const first = await readStatement(vfs, name);
     if (!first?.overwrites) return null;
@@ -47,7 +47,7 @@ const WATCHES = 8;
 /** A node that starts again just then looks late once. */
 const LATE_MIN = 2;
 
-/** Finds caches whose timeout is shorter than a round of `Sight`. What it has found holds for as long as the mount. */
+/** Finds caches whose timeout is shorter than a round of `CoherenceProbe`. What it has found holds for as long as the mount. */
 export class OthersWatch {
   /** By the process that was watched. */
   private readonly results = new Map<string, { life: string; watches: number; late: number }>();

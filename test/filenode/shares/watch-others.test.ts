@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Sight } from "../../../src/vfs/shares/sight.js";
+import { CoherenceProbe } from "../../../src/vfs/shares/coherence-probe.js";
 import { OthersWatch } from "../../../src/vfs/shares/watch-others.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -20,7 +20,7 @@ async function found(cacheMs: number): Promise<string[]> {
   const plain = new MemoryVfs(share, "n1");
   await plain.makeDirectory(".holdfast");
   let lives = 0;
-  const sight = new Sight("n1", () => `${++lives}`);
+  const sight = new CoherenceProbe("n1", () => `${++lives}`);
   const watch = new OthersWatch(new Caching(share, "n2"), time.runtime(1).scheduler);
   for (let ms = 0; ms < 20_000; ms += 50) {
     if (ms % 7_500 === 0) sight.begin();

@@ -2,7 +2,7 @@ import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
 import { EFFECTS_FOLDER } from "../paths.js";
-import { LookCounts, openOwn } from "./look-counts.js";
+import { ProbeCounts, openOwn } from "./probe-counts.js";
 
 /** What a node says in its own file of the share's directory. */
 export interface Statement {
@@ -54,16 +54,16 @@ const PEERS_MAX = 8;
 
 /**
  * The coherence probe: whether this node sees at once what the others change in a share. They find out, and tell it. Each node
- * counts its probes on the storage (`LookCounts`), and says in a statement which counts it saw of the others. After a change of
+ * counts its probes on the storage (`ProbeCounts`), and says in a statement which counts it saw of the others. After a change of
  * its own, a node lets two statements of a peer pass: the next one was made later, and has to tell of that change. However slow
  * a machine is, an older count there can only come from a cache.
  */
-export class Sight {
+export class CoherenceProbe {
   private readonly peers = new Map<string, Peer>();
   private look = 0;
   private life: string;
   private folder = "";
-  private readonly counts = new LookCounts();
+  private readonly counts = new ProbeCounts();
   /** Kept while those nodes are away: the mount is no better when they come back. */
   private seenLate: string[] = [];
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs, VfsStat } from "../../../src/vfs/api.js";
-import { Sight } from "../../../src/vfs/shares/sight.js";
+import { CoherenceProbe } from "../../../src/vfs/shares/coherence-probe.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -31,7 +31,7 @@ async function watched(seed: number, looks: number, cached: readonly string[], q
   const pause = async (most: number) => {
     for (let turns = random.below(most); turns > 0; turns--) await Promise.resolve();
   };
-  const sights = NODES.map((node) => new Sight(node, () => `${node}-${random.below(1e9)}`));
+  const sights = NODES.map((node) => new CoherenceProbe(node, () => `${node}-${random.below(1e9)}`));
   await new MemoryVfs(share, "n1").makeDirectory(".holdfast");
   await Promise.all(
     sights.map(async (sight, i) => {
@@ -75,7 +75,7 @@ describe("whether nodes see each other's changes", () => {
     }
     const [plain, keeping] = [new MemoryVfs(share, "n1"), new KeepingPages(share, "n2")];
     await plain.makeDirectory(".holdfast");
-    const [one, two] = [new Sight("n1", () => "one"), new Sight("n2", () => "two")];
+    const [one, two] = [new CoherenceProbe("n1", () => "one"), new CoherenceProbe("n2", () => "two")];
     for (let i = 0; i < 20; i++) {
       await one.exchange(plain, NODES);
       await two.exchange(keeping, NODES);
@@ -90,7 +90,10 @@ describe("whether nodes see each other's changes", () => {
     const plain = (node: string) => new MemoryVfs(share, node);
     await plain("n1").makeDirectory(".holdfast");
     let lives = 0;
-    const [one, two] = [new Sight("n1", () => `${++lives}`), new Sight("n2", () => `${++lives}`)];
+    const [one, two] = [
+      new CoherenceProbe("n1", () => `${++lives}`),
+      new CoherenceProbe("n2", () => `${++lives}`),
+    ];
     const look = async (vfs: Vfs, times: number) => {
       for (let i = 0; i < times; i++) {
         await one.exchange(plain("n1"), NODES);
@@ -108,12 +111,12 @@ describe("whether nodes see each other's changes", () => {
     const share = new MemoryShare();
     const vfs = new MemoryVfs(share, "n1");
     await vfs.makeDirectory(".holdfast");
-    const gone = new Sight("n2", () => "old");
+    const gone = new CoherenceProbe("n2", () => "old");
     for (let i = 0; i < 3; i++) await gone.exchange(vfs, NODES);
-    const sight = new Sight("n1", () => "new");
+    const sight = new CoherenceProbe("n1", () => "new");
     for (let i = 0; i < 5; i++) await sight.exchange(vfs, NODES);
     assert.deepEqual(sight.present(), []);
-    const back = new Sight("n2", () => "back");
+    const back = new CoherenceProbe("n2", () => "back");
     for (let i = 0; i < 3; i++) {
       await back.exchange(vfs, NODES);
       await sight.exchange(vfs, NODES);
@@ -124,7 +127,7 @@ describe("whether nodes see each other's changes", () => {
   it("reads past what is no statement", async () => {
     const vfs = new MemoryVfs(new MemoryShare(), "n1");
     await vfs.makeDirectory(".holdfast");
-    const sight = new Sight("n1", () => "new");
+    const sight = new CoherenceProbe("n1", () => "new");
     const random = Prng.fromSeed(7);
     const file = await vfs.create(".holdfast/look-n2");
     for (const text of [

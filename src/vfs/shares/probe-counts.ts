@@ -10,7 +10,7 @@ const DIGITS = 12;
  * looked up by name, and as bytes that are overwritten while writer and readers keep the file open. No other node opens the
  * first, and none opens the second again: an open refreshes what a cache knows.
  */
-export class LookCounts {
+export class ProbeCounts {
   private readonly open = new Map<string, VfsFile>();
 
   async write(vfs: Vfs, node: string, count: number): Promise<void> {
