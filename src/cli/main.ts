@@ -46,3 +46,5 @@ await buildProgram()
     process.exitCode = failed(thrown, words);
   });
 for (const socket of connecting) socket.destroy();
+// grpc-js may dial such a host again and again, also for a channel that was closed.
+subscribe("net.client.socket", (message) => process.nextTick(() => (message as { socket: Socket }).socket.destroy()));

@@ -26,7 +26,11 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const directory = new ClusterDirectory(options.dir ?? ofContext);
   const before = directory.read();
   const wanted = hostOf(word, 0);
-  const context = { ...directory.connect(given), out() {} };
+  const all = directory.connect(given);
+  const running = (await collectStatus(all)).filter(({ error }) => error === null);
+  // Each step would wait for a dead host.
+  const endpoints = running.length > 0 ? running.map(({ address }) => address) : all.endpoints;
+  const context = { ...all, endpoints, out() {} };
   const { members } = await askAny(context, "ListMembers", {});
   const grpc = endpoint(wanted.address, before.ports.grpc);
   const added = members.find(
@@ -47,7 +51,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
       `${twin.name} is a member already, at ${twin.grpcAddress}`,
       `to replace it, add --replace ${twin.name}`,
     );
-  if (old && (await collectStatus(context)).some((row) => row.node === old.name && row.error === null))
+  if (old && running.some(({ node }) => node === old.name))
     throw unfit(
       `${old.name} is running`,
       "stop it first, which moves its clients: systemctl disable --now holdfast",

@@ -44,7 +44,7 @@ const RESUME = "fix that, and run holdfast upgrade again: it skips the hosts tha
 /** `holdfast upgrade`. */
 export async function upgrade(context: CliContext, options: UpgradeOptions): Promise<number> {
   const target = options.to ?? build;
-  const rows = await collectStatus(context);
+  const rows = await statusOf(context);
   const isOutage = rows.filter(({ role }) => role !== "learner").length < 3;
   if (isOutage && rows.every(({ error }) => error === null) && rows.some((row) => row.build !== target))
     await consent(
@@ -52,13 +52,20 @@ export async function upgrade(context: CliContext, options: UpgradeOptions): Pro
       options.yes ?? false,
     );
   const upgrader: Upgrader = {
-    status: () => collectStatus(context),
+    status: () => statusOf(context),
     begin: (row) => (options.run === undefined ? instruct(context, row) : runFor(row, options.run)),
     say: (text) => context.out(text),
     pause: () => sleep(LOOK_MS),
   };
   await rollingUpgrade(upgrader, target, Math.max(STEADY, options.waitMs / LOOK_MS));
   return EXIT.ok;
+}
+
+/** Without endpoints that belong to no member, such as that of a host which was replaced. */
+async function statusOf(context: CliContext): Promise<StatusRow[]> {
+  const rows = await collectStatus(context);
+  const named = rows.filter(({ node }) => node !== "");
+  return named.length > 0 ? named : rows;
 }
 
 /** Brings every node to the build `target`, one at a time. Throws at the first sign of trouble, before another host is touched. */
