@@ -85,6 +85,8 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ListUsers: "operator",
     ChangeUser: "operator",
     ImportUsers: "operator",
+    ListShares: "operator",
+    ChangeShare: "operator",
   },
   "grpc.health.v1.Health": { Check: "client", Watch: "client", List: "client" },
   "grpc.reflection.v1.ServerReflection": { ServerReflectionInfo: "client" },

@@ -85,7 +85,10 @@ export class View {
 
   answer(answer: v1.IStateAnswer): v1.IStateAnswer {
     const { sessions, handles, leases, effects, pending, nodes, cluster } = answer;
-    const shares = cluster?.shares?.filter(({ name }) => this.subject.sees(name ?? "")) ?? [];
+    // A definition names paths and users. Operators get it from ListShares.
+    const shares = (cluster?.shares ?? [])
+      .filter(({ name }) => this.subject.sees(name ?? ""))
+      .map((share) => (share.definition ? { ...share, definition: "" } : share));
     return {
       ...answer,
       sessions: sessions?.map(this.session) ?? [],

@@ -239,6 +239,7 @@ const LOOK: Partial<Record<keyof AdminCalls, string>> = {
   ChangeMembers: "holdfast members",
   ChangeUser: "holdfast events",
   ImportUsers: "holdfast users list",
+  ChangeShare: "holdfast shares list",
 };
 
 function unknownOutcome(method: keyof AdminCalls, address: string): HoldfastError {

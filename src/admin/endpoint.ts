@@ -32,6 +32,8 @@ export interface AdminCalls {
   ListUsers: [v1.IListRecordsRequest, Decoded<v1.IListUsersReply>];
   ChangeUser: [v1.IChangeUserRequest, Decoded<v1.IChangeUserReply>];
   ImportUsers: [v1.IImportUsersRequest, Decoded<v1.IImportUsersReply>];
+  ListShares: [v1.IListRecordsRequest, Decoded<v1.IListSharesReply>];
+  ChangeShare: [v1.IChangeShareRequest, Decoded<v1.IChangeShareReply>];
 }
 
 /** Those that are answered by a stream. */

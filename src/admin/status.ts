@@ -53,6 +53,8 @@ function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
     hasUsers: state.hasUsers === true || !!state.usersDigest,
     /** The same of who may use the shares; empty: everybody. */
     rightsDigest: state.rightsDigest ?? "",
+    /** The same of the shares and all their settings. */
+    sharesDigest: state.sharesDigest ?? "",
     /** Until its certificate ends; null without TLS. */
     certificateDaysLeft: state.certificateDaysLeft || null,
     /** The health of each share's storage on that host. */

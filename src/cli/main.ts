@@ -47,4 +47,6 @@ await buildProgram()
   });
 for (const socket of connecting) socket.destroy();
 // grpc-js may dial such a host again and again, also for a channel that was closed.
-subscribe("net.client.socket", (message) => process.nextTick(() => (message as { socket: Socket }).socket.destroy()));
+subscribe("net.client.socket", (message) =>
+  process.nextTick(() => (message as { socket: Socket }).socket.destroy()),
+);

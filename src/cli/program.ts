@@ -15,6 +15,7 @@ import { addLock } from "./program/lock.js";
 import { addMembers } from "./program/members.js";
 import { addProcesses } from "./program/processes.js";
 import { addDomain } from "./program/domain.js";
+import { addShares } from "./program/shares.js";
 import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
 
@@ -52,6 +53,7 @@ export function buildProgram(): Command {
   addCheck(program);
   addDebug(program);
   addFiles(program);
+  addShares(program);
   addUsers(program);
   addDomain(program);
   addLock(program);

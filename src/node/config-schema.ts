@@ -105,6 +105,10 @@ export const configSchema = z.strictObject({
     .array(shareSchema)
     .default([])
     .describe("The directories that file nodes serve. The same on all nodes."),
+  shareRoots: z
+    .array(z.string().min(1))
+    .default([])
+    .describe("Directories below which `holdfast shares add` may add shares. Without any, it adds none."),
   users: z
     .string()
     .min(1)

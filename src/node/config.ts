@@ -223,6 +223,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   };
   config.data = absolute(config.data, "data");
   for (const share of config.shares) share.path = absolute(share.path, `path of share ${share.name}`);
+  config.shareRoots = config.shareRoots.map((root) => absolute(root, "shareRoots"));
   const { users, dav, tls, audit } = config;
   if (audit !== undefined) audit.file = absolute(audit.file, "audit.file");
   if (users !== undefined) config.users = absolute(users, "users");
@@ -306,7 +307,8 @@ function checkMembers(config: ParsedConfig): void {
   }
 }
 
-function checkShares(config: ParsedConfig): void {
+/** Checks the rules between shares, and adds the canonical spelling of each principal. */
+export function checkShares(config: Pick<ParsedConfig, "shares">): void {
   const names = new Map<string, string>();
   for (const share of config.shares) {
     const { name } = share;

@@ -5,7 +5,6 @@ import type { Rights } from "./rights.js";
 
 /** Who is who at this node. Without `tls.operators` every certificate is an operator's. */
 export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, rights: Rights): Policy {
-  const shares = new Set(config.shares.map(({ name }) => name));
   return {
     isMember(name) {
       for (const member of replica.state.members()) if (member.name === name) return true;
@@ -14,6 +13,7 @@ export function policyOf(config: NodeConfig, replica: Pick<Replica, "state">, ri
     isConfigured: (name) => config.cluster.members.some((member) => member.name === name),
     isOperator: (name) => rights.operators?.includes(name) ?? true,
     hasAcls: (share) => config.shares.some(({ name, acls }) => name === share && acls),
-    mayUse: (principal, share) => shares.has(share) && rights.rightOf(principal, share) !== "none",
+    mayUse: (principal, share) =>
+      config.shares.some(({ name }) => name === share) && rights.rightOf(principal, share) !== "none",
   };
 }

@@ -13,6 +13,7 @@ import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
 import type { Rights } from "./rights.js";
 import { clientAddresses } from "./share-states.js";
+import { sharesDigest } from "./share-catalog.js";
 import type { Roles } from "./start-roles.js";
 import { build, version } from "../runtime/version.js";
 
@@ -88,6 +89,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     usersDigest: view.users.digest,
     hasUsers: view.users.inFile.size > 0 || replica.state.users()[Symbol.iterator]().next().done !== true,
     rightsDigest: view.rights.digest,
+    sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     shares: view.shareStates(),
     ...clientAddresses(config),

@@ -24,6 +24,7 @@ import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-u
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { Rights } from "./rights.js";
+import { shareHandlers } from "./shares-admin.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
 import { userHandlers } from "./users-admin.js";
@@ -103,7 +104,15 @@ export async function startNode(
   });
   const undo = new Undo();
   try {
-    return await assemble(config, new Rights(config, log, sources), log, undo, fatal, tell);
+    const rights = new Rights(config, log, sources);
+    // Shares change while the node runs, so its parts read `shares` at each use.
+    const live = {
+      ...config,
+      get shares() {
+        return rights.catalog.shares;
+      },
+    };
+    return await assemble(live, rights, log, undo, fatal, tell);
   } catch (error) {
     log.error({ error: String(error) }, "the start failed");
     await undo.all(log);
@@ -192,6 +201,7 @@ async function assemble(
   replica.onResync(() => events.clear());
   const unguarded = unguardedAddress(config);
   if (unguarded === undefined) followUsers(users, replica);
+  rights.followShares(replica);
   const leaders = new LeaderLog(replica);
 
   grpc.add({ name: "Peer", definition: services.Peer, handlers: part.peerHandlers });
@@ -242,6 +252,7 @@ async function assemble(
   };
   const handlers = {
     ...adminHandlers(admin),
+    ...shareHandlers({ ...admin, config, rights }),
     ...userHandlers({ ...admin, users, unguarded }),
   };
   grpc.add({ name: "Admin", definition: services.Admin, handlers });

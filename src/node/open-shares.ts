@@ -15,6 +15,8 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import type { ServedShares } from "./served-shares.js";
+import type { Share } from "./share-catalog.js";
 import { defineShares, settingsOf } from "./share-settings.js";
 
 const RETRY_MS = 200;
@@ -31,14 +33,15 @@ interface ShareParts {
   opened?(share: string, path: string): Promise<void>;
 }
 
-/** The keepers of the shares of the configuration; each looks at its share once it is started. */
-export function shareKeepers(parts: ShareParts): ShareKeeper[] {
+/** Makes the keepers of a node's shares; each checks its share once it is started. */
+export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
   const { config, runtime, replica } = parts;
   const othersLetGo = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
-  return config.shares.map((share) => {
-    const { name, path, adopt } = share;
+  return (share) => {
+    const { name, path } = share;
+    const current = () => config.shares.find((each) => each.name === name) ?? share;
     const register = shareRegister(replica, settingsOf(share));
     return new ShareKeeper({
       node: config.name,
@@ -61,13 +64,23 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
         [...replica.state.nodes()]
           .filter((node) => node.status === v1.NodeStatus.NODE_UP && node.shares.includes(name))
           .map((node) => node.name),
-      belonging: new Belonging({ node: config.name, register, adopt, newId, othersLetGo }),
+      belonging: new Belonging({
+        node: config.name,
+        register,
+        get adopt() {
+          return current().adopt;
+        },
+        newId,
+        othersLetGo,
+      }),
       fileIds: register,
       budget,
-      acceptIncoherent: share.acceptIncoherent ?? false,
-      contentRefusal: () => sambaAclRefusal(path, share),
+      get acceptIncoherent() {
+        return current().acceptIncoherent ?? false;
+      },
+      contentRefusal: () => sambaAclRefusal(path, current()),
     });
-  });
+  };
 }
 
 /**
@@ -76,7 +89,7 @@ export function shareKeepers(parts: ShareParts): ShareKeeper[] {
  */
 export async function startShares(
   parts: ShareParts,
-  keepers: readonly ShareKeeper[],
+  shares: Pick<ServedShares, "begin">,
   stopped: () => boolean,
 ): Promise<boolean> {
   const { config, runtime, replica } = parts;
@@ -93,6 +106,8 @@ export async function startShares(
       { next: "npm install --include=optional" },
       "file times are set with millisecond precision, so Windows may copy files again: the package koffi does not work here",
     );
+  if (stopped()) return false;
+  const keepers = shares.begin();
   await Promise.all(keepers.map((keeper) => keeper.start()));
   for (const { unserved } of keepers)
     if (unserved !== "")

@@ -17,7 +17,6 @@ export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
 function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolParts): readonly Protocol[] {
   if (config.smb === undefined) return [];
   const { listen, encrypt, minDialect, multichannel } = config.smb;
-  const names = new Set(config.shares.map((share) => share.name));
   const parts = {
     name: config.name,
     runtime,
@@ -25,7 +24,8 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
     users,
     guard: users.guard,
     domain,
-    shares: () => replica.state.cluster().shares.filter(({ name }) => names.has(name ?? "")),
+    shares: () =>
+      replica.state.cluster().shares.filter(({ name }) => fileNode.shareNames.includes(name ?? "")),
     isDrained: () => replica.state.node(config.name)?.draining === true,
     encrypt,
     minDialect: DIALECTS[minDialect],

@@ -5,10 +5,14 @@ import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
 import type { ShareRight } from "../filenode/api.js";
 import { LOOK_EVERY_MS, Settling } from "../auth/users/settled.js";
+import type { Replica } from "../replica/api.js";
 import type { Log, Scheduler } from "../runtime/api.js";
 import { Subscribers } from "../runtime/subscribers.js";
 import { every } from "../runtime/wait.js";
+import { EventKind } from "../state/index.js";
+import type { v1 } from "../wire/index.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { type Catalog, catalogOf, type Share } from "./share-catalog.js";
 import { rightsDigest, rightsOf } from "./share-settings.js";
 
 /** The part of a configuration that says who may do what. */
@@ -20,10 +24,13 @@ interface Rules {
 
 /**
  * Who may do what, as the configuration file says now: `users` and `writers` of the shares, `tls.operators`, `console.operators`.
- * Ask at each use, and keep no copy.
+ * Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
  */
 export class Rights {
   private rules: Rules;
+  private records: readonly v1.IShareRecord[] = [];
+  private inForce: Catalog;
+  private readonly shareRoots: readonly string[];
   private judge: ReturnType<typeof rightsOf>;
   private readonly subscribers = new Subscribers();
   private readonly settling = new Settling();
@@ -52,12 +59,14 @@ export class Rights {
       principals: () => [
         ...(tls === undefined ? ["anonymous"] : []),
         ...(this.rules.operators ?? []),
-        ...this.rules.shares.flatMap(({ users = [], writers = [] }) => [...users, ...writers]),
+        ...this.inForce.shares.flatMap(({ users = [], writers = [] }) => [...users, ...writers]),
       ],
     });
     this.onChange(() => this.accounts.refresh());
     this.hasTls = tls !== undefined;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
+    this.shareRoots = config.shareRoots;
+    this.inForce = catalogOf(shares, [], []);
     this.judge = rightsOf(shares);
     const file = sources?.file;
     const isFile = file !== undefined && statSync(file, { throwIfNoEntry: false })?.isFile();
@@ -70,6 +79,31 @@ export class Rights {
     this.users = users;
     users.onChange(() => this.subscribers.tell());
     this.accounts.refresh();
+  }
+
+  /** From now on the shares that are defined in the cluster count. */
+  followShares(replica: Pick<Replica, "state" | "onEvents" | "onResync">): void {
+    const definitions = (records: readonly v1.IShareRecord[]) =>
+      JSON.stringify(records.flatMap(({ name, definition }) => (definition ? [name, definition] : [])));
+    const changed = () => {
+      const { shares } = replica.state.cluster();
+      if (definitions(shares) === definitions(this.records)) return;
+      this.records = shares;
+      this.apply();
+    };
+    replica.onEvents((events) => {
+      if (events.some(({ kind }) => kind === EventKind.share)) changed();
+    });
+    replica.onResync(changed);
+    changed();
+  }
+
+  get catalog(): Catalog {
+    return this.inForce;
+  }
+
+  get sharesInFile(): readonly Share[] {
+    return this.rules.shares;
   }
 
   /** The identity of a principal that has not brought one from a domain. */
@@ -97,12 +131,12 @@ export class Rights {
 
   /** The same at nodes whose shares have the same rights. */
   get digest(): string {
-    return rightsDigest(this.rules.shares);
+    return rightsDigest(this.inForce.shares);
   }
 
   /** Why the file as it is now is not in force; empty when nothing is wrong. */
   get problem(): string {
-    return this.trouble;
+    return this.trouble || (this.inForce.problems[0] ?? "");
   }
 
   /** Calls the listener after each change; the returned function ends that. */
@@ -143,14 +177,23 @@ export class Rights {
   private take({ shares, tls, console }: NodeConfig): void {
     const before = this.rules;
     const rules: Rules = {
-      shares: before.shares.map((share) => shares.find(({ name }) => name === share.name) ?? share),
+      shares: before.shares.map((share) => {
+        const { users, writers } = shares.find(({ name }) => name === share.name) ?? share;
+        return { ...share, users, writers };
+      }),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
       consoleOperators: console?.operators ?? before.consoleOperators,
     };
     if (textOf(rules) === textOf(before)) return;
     this.rules = rules;
-    this.judge = rightsOf(rules.shares);
     this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
+    this.apply();
+  }
+
+  private apply(): void {
+    this.inForce = catalogOf(this.rules.shares, this.records, this.shareRoots);
+    const { shares, closed } = this.inForce;
+    this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.subscribers.tell();
   }
 }

@@ -75,6 +75,8 @@ export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" 
 
 function isInForce(replica: Pick<Replica, "state">, wanted: v1.IShareRecord): boolean {
   const present = replica.state.cluster().shares.find(({ name }) => name === wanted.name);
+  // The settings that an operator has stored in the cluster win over every file.
+  if (present?.definition) return true;
   return (
     present !== undefined &&
     present.continuouslyAvailable === wanted.continuouslyAvailable &&
@@ -86,7 +88,7 @@ function isInForce(replica: Pick<Replica, "state">, wanted: v1.IShareRecord): bo
 
 /** Who may do what with the shares of a configuration; undefined: everybody may do everything. */
 export function rightsOf(
-  shares: readonly Share[],
+  shares: readonly Pick<Share, "name" | "users" | "writers">[],
 ): ((identity: Identity, share: string) => ShareRight) | undefined {
   if (shares.every(({ users, writers }) => users === undefined && writers === undefined)) return undefined;
   const rules = new Map(

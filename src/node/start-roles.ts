@@ -19,6 +19,7 @@ import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
+import type { Vfs } from "../vfs/api.js";
 import type { ChannelSecurity } from "../wire/channels.js";
 import { limits } from "../wire/limits.js";
 import { services } from "../wire/services.js";
@@ -29,10 +30,11 @@ import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./fence/node-fence.js";
 import type { Companionship } from "./companion/of-node.js";
 import type { GrpcServer } from "../rpc/server/server.js";
-import { shareKeepers, startShares } from "./open-shares.js";
+import { keeperMaker, startShares } from "./open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
+import { ServedShares } from "./served-shares.js";
 import { aclModeOf, settingDoubts } from "./share-settings.js";
 import type { v1 } from "../wire/index.js";
 import { shareStates } from "./share-states.js";
@@ -170,24 +172,25 @@ async function startFileNode(
   let stopped = false;
   /** Sessions that were given away, with a client that went there. */
   let given: readonly number[] = [];
-  const keepers = shareKeepers({ ...parts, opened: async (share, path) => fence?.opened(share, path) });
-  const unserved = () =>
-    [parts.replica.wrongState, ...keepers.map((keeper) => keeper.unserved)].find((why) => why !== "") ?? "";
+  /** The file's settings count for the cluster as they were at the start. */
+  const atStart = { ...parts, config: { ...config, shares: [...parts.rights.sharesInFile] } };
   const network = new GrpcHeartbeats(runtime, parts.security, {
     name: config.name,
     heartbeat: (request) => coordinator.heartbeat(request),
   });
-  const lease = new LeaseKeeper({
+  const lease: LeaseKeeper = new LeaseKeeper({
     runtime,
     coordinator: client,
     network,
-    shares: new Map(keepers.map((keeper) => [keeper.share, keeper.forProbes])),
+    shares: new Map(),
     node: {
       name: config.name,
       grpcAddress: config.advertise.grpc,
       httpAddress: config.advertise.http,
       labels,
-      shares: keepers.map((keeper) => keeper.share),
+      get shares() {
+        return served.names;
+      },
     },
     async nextIncarnation(above) {
       await fence?.beforeNextIncarnation();
@@ -199,19 +202,32 @@ async function startFileNode(
       heartbeatMs: config.options.leaseHeartbeatMs,
       marginMs: config.options.leaseMarginMs,
     },
-    unserved,
+    unserved: () => parts.replica.wrongState || served.unserved,
     inUse: () => fileNode.core.sessions.size > 0,
     onRegistered() {
       // It serves from here on, so its companion has to know whom to tell of its end.
       parts.companionship.begin();
+      served.follow();
       return fileNode.start();
     },
   });
   if (fence !== null) fence.lease = lease;
   coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
-  for (const keeper of keepers) keeper.onRemount = () => lease.remounted();
-  const served = new Map(keepers.map((keeper) => [keeper.share, keeper.forClients(lease)]));
-  const shares = fence?.watch(served) ?? served;
+  const shares = new Map<string, Vfs>();
+  const served: ServedShares = new ServedShares({
+    node: config.name,
+    runtime,
+    replica: parts.replica,
+    lease,
+    labels,
+    forClients: shares,
+    wanted: () => config.shares,
+    keeperOf: keeperMaker({ ...parts, opened: async (share, path) => fence?.opened(share, path) }),
+    vfsOf: (keeper) => fence?.watch(keeper.forClients(lease)) ?? keeper.forClients(lease),
+    // The watchdog has to sync that share too, should this process crash.
+    added: () => lease.incarnation > 0 && parts.companionship.begin(),
+  });
+  parts.rights.onChange(() => served.follow());
   if (config.fence.copyOnTakeover)
     log.warn(
       {
@@ -254,7 +270,7 @@ async function startFileNode(
     transfers,
     begin() {
       void (async () => {
-        if (!(await startShares(parts, keepers, () => stopped))) return;
+        if (!(await startShares(atStart, served, () => stopped))) return;
         await lease.start();
         if (stopped) return;
         log.info({ incarnation: lease.incarnation }, "registered");
@@ -273,11 +289,11 @@ async function startFileNode(
     withheld: () => lease.withheld,
     shareDoubts: () => [
       ...parts.fenceProblems(),
-      ...keepers.flatMap((keeper) => keeper.doubts),
+      ...served.doubts,
       ...lease.doubts,
-      ...settingDoubts(parts),
+      ...settingDoubts(atStart),
     ],
-    shareStates: () => shareStates(keepers, lease.doubts),
+    shareStates: () => shareStates(served.all, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     refusedOpens: () => fileNode.core.refusedOpens.list(),
     async stop() {
@@ -314,7 +330,7 @@ async function startFileNode(
         );
       revocation.stop();
       fileNode.close();
-      for (const keeper of keepers) keeper.stop();
+      served.stop();
       for (const protocol of protocols) protocol.close();
       transfers.stop();
       coordinator.stop();

@@ -102,5 +102,7 @@ export const services = {
     ListUsers: [v1.ListRecordsRequest, v1.ListUsersReply],
     ChangeUser: [v1.ChangeUserRequest, v1.ChangeUserReply],
     ImportUsers: [v1.ImportUsersRequest, v1.ImportUsersReply],
+    ListShares: [v1.ListRecordsRequest, v1.ListSharesReply],
+    ChangeShare: [v1.ChangeShareRequest, v1.ChangeShareReply],
   }),
 } as const;

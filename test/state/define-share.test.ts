@@ -50,3 +50,33 @@ describe("the directory of a share on record", () => {
     assert.deepEqual(told(put("one", "", "late")), ["share late defined"]);
   });
 });
+
+describe("an operator's definition of a share", () => {
+  const define = (definition: string, replaces = "", isNew = false) => ({
+    defineShare: { share: { name: "ca", scaleOut: true, definition }, replaces, isNew },
+  });
+  const record = (world: World) => {
+    const { definition, scaleOut, uid } =
+      world.machine.cluster().shares?.find(({ name }) => name === "ca") ?? {};
+    return [definition || "", scaleOut, uid || ""];
+  };
+
+  it("is replaced only by a caller that knows it, and wins over the files of nodes", () => {
+    const world = new World({ level: 5 });
+    world.ok(define("{}"));
+    assert.equal(world.run(define("null")).error?.code, ErrorCode.PRECONDITION_FAILED);
+    world.ok({ defineShare: { share: { name: "ca", scaleOut: false } } });
+    world.ok({ defineShare: { share: { name: "ca", uid: "one" } } });
+    assert.deepEqual(record(world), ["{}", true, "one"]);
+    world.ok(define("null", "{}"));
+    world.ok(define("{}", "null", true));
+    assert.deepEqual(record(world), ["{}", true, ""]);
+  });
+
+  it("is ignored below level 5, as older programs ignore it", () => {
+    const world = new World({ level: 4 });
+    world.ok({ defineShare: { share: { name: "ca", uid: "one" } } });
+    world.ok(define("{}", "other", true));
+    assert.deepEqual(record(world), ["", true, "one"]);
+  });
+});

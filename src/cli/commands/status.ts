@@ -136,8 +136,16 @@ export function usersDiffer(rows: readonly StatusRow[]): string | null {
   if (files !== null)
     return `the users files of the nodes differ (${files}): users may be rejected after a failover. Next: copy one file to every node`;
   const rights = groupsBy(rows, "rightsDigest");
-  if (rights === null) return null;
+  if (rights === null) return sharesDiffer(rows);
   return `users and writers of shares differ between nodes (${rights}): each node enforces its own. Next: make the configurations the same`;
+}
+
+/** Builds have different fields and defaults, so only nodes of one build are compared. */
+function sharesDiffer(rows: readonly StatusRow[]): string | null {
+  const files = rows.filter((row) => row.roles.includes("file-node"));
+  const groups = new Set(files.map((row) => row.build)).size > 1 ? null : groupsBy(files, "sharesDigest");
+  if (groups === null) return null;
+  return `the shares or their settings differ between nodes (${groups}). Next: compare holdfast shares list -o yaml at each, with --endpoints`;
 }
 
 /** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. Null: it does, or nobody has a password. */
@@ -149,7 +157,10 @@ export function openToAnybody(rows: readonly StatusRow[]): string | null {
 }
 
 /** Nodes by what they say of something that should be the same everywhere; null when it is. */
-function groupsBy(rows: readonly StatusRow[], field: "usersDigest" | "rightsDigest"): string | null {
+function groupsBy(
+  rows: readonly StatusRow[],
+  field: "usersDigest" | "rightsDigest" | "sharesDigest",
+): string | null {
   const nodes = new Map<string, string[]>();
   for (const row of rows)
     if (row.error === null) nodes.set(row[field], [...(nodes.get(row[field]) ?? []), row.node]);

@@ -29,7 +29,7 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
     dav: { listen: forClients(ports.dav), certificate: TLS.cert, key: TLS.key },
     console: { listen: own(ports.console), operators: [ADMIN] },
   };
-  const config: Record<string, unknown> = { name: host.name, data, ...sections };
+  const config: Record<string, unknown> = { name: host.name, data, shareRoots: [plan.mount], ...sections };
   for (const [key, value] of Object.entries(plan.settings))
     if (value === null) delete config[key];
     else config[key] = key in sections && typeof value === "object" ? { ...sections[key], ...value } : value;

@@ -81,7 +81,7 @@ const LATE_IN_A_ROW_MAX = 3;
  */
 export class LeaseKeeper implements NodeLease {
   private readonly times: LeaseTimes;
-  private readonly canaries: Canary[];
+  private canaries: Canary[] = [];
   private readonly listeners = new Set<() => void>();
   private term: LeaseTerm;
   private present = 0;
@@ -97,9 +97,7 @@ export class LeaseKeeper implements NodeLease {
   constructor(private readonly env: LeaseKeeperOptions) {
     this.times = env.lease ?? TIMES;
     this.term = new LeaseTerm(this.times.leaseMs, this.times.marginMs);
-    this.canaries = [...env.shares].map(
-      ([share, vfs]) => new Canary(env.runtime, env.node.name, share, vfs, env.inUse),
-    );
+    for (const [share, vfs] of env.shares) this.addShare(share, vfs);
     env.network.onResponse((coordinator, response) => this.answered(coordinator, response));
   }
 
@@ -109,6 +107,19 @@ export class LeaseKeeper implements NodeLease {
 
   leftMs(): number {
     return this.term.leftMs(this.env.runtime.clock.monotonicMs());
+  }
+
+  /** From now on the lease also depends on this share's storage. */
+  addShare(share: string, vfs: Vfs): void {
+    const { runtime, node, inUse } = this.env;
+    const canary = new Canary(runtime, node.name, share, vfs, inUse);
+    this.canaries.push(canary);
+    if (this.beat !== null && !this.stopped) canary.start();
+  }
+
+  dropShare(share: string): void {
+    this.canaries.find((canary) => canary.share === share)?.stop();
+    this.canaries = this.canaries.filter((canary) => canary.share !== share);
   }
 
   onLost(listener: () => void): () => void {

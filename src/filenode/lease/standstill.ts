@@ -31,11 +31,14 @@ export class Standstill {
 
   /** The same shares with their changes counted. Closing counts: it flushes what non-durable handles have written. */
   watch(shares: ReadonlyMap<string, Vfs>): ReadonlyMap<string, Vfs> {
-    const watched = (vfs: Vfs) =>
-      interceptVfs(vfs, ({ kind, isOpen }, run) =>
-        kind === "change" || (isOpen && (kind === "sync" || kind === "close")) ? this.counted(run) : run(),
-      );
-    return new Map([...shares].map(([name, vfs]) => [name, watched(vfs)]));
+    return new Map([...shares].map(([name, vfs]) => [name, this.counting(vfs)]));
+  }
+
+  /** The same for one share. */
+  counting(vfs: Vfs): Vfs {
+    return interceptVfs(vfs, ({ kind, isOpen }, run) =>
+      kind === "change" || (isOpen && (kind === "sync" || kind === "close")) ? this.counted(run) : run(),
+    );
   }
 
   /** Gives a revoked incarnation up. True once it can write no more. */

@@ -22,7 +22,7 @@ export interface Companionship {
 /** Draws the secret of this process. */
 export function companionship(config: NodeConfig, replica: Replica, random: Random): Companionship {
   const secret = random.bytes(32);
-  const paths = config.shares.map(({ path }) => path);
+  const paths = () => config.shares.map(({ path }) => path);
   /** Of the shares' present mounts. Until that is known, a share counts as one that writes back. */
   let local = new Set<string>();
   const word = (): NodeWord => ({
@@ -32,7 +32,7 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
     coordinators: [...replica.state.members()]
       .filter(({ learner, name }) => !learner && name !== config.name)
       .map(({ grpcAddress }) => grpcAddress),
-    writesBack: paths.filter((path) => !local.has(path)),
+    writesBack: paths().filter((path) => !local.has(path)),
     ...(config.tls === undefined
       ? {}
       : { tls: { ca: config.tls.ca, cert: config.tls.cert, key: config.tls.key } }),
@@ -45,7 +45,7 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
       const found = (local = new Set());
       if (link === null) link = new CompanionLink(config.data, word);
       else link.look();
-      for (const path of paths)
+      for (const path of paths())
         void isLocal(path).then((is) => {
           if (is) found.add(path);
           link?.look();

@@ -55,9 +55,9 @@ export class NodeFence {
     };
   }
 
-  /** The shares as clients are to be served from them. */
-  watch(shares: ReadonlyMap<string, Vfs>): ReadonlyMap<string, Vfs> {
-    return this.standstill.watch(shares);
+  /** A share as clients are to be served from it. */
+  watch(share: Vfs): Vfs {
+    return this.standstill.counting(share);
   }
 
   async opened(share: string, path: string): Promise<void> {

@@ -119,7 +119,6 @@ class WebDav {
   private readonly authenticator: HttpAuthenticator;
   private readonly origins: Origins;
   /** The configured name of each share, by `shareKey`. */
-  private readonly shareNames: ReadonlyMap<string, string>;
   /** The HTTP server knows only those of a port of its own. */
   private readonly sockets = new Set<Socket>();
   /** By connection: the response that is being worked on. */
@@ -150,7 +149,6 @@ class WebDav {
       protocol: "webdav",
     });
     this.origins = new Origins(parts);
-    this.shareNames = new Map(node.shareNames.map((name) => [shareKey(name), name]));
     // Uploads take as long as they take; silence ends them.
     const options = {
       requestTimeout: 0,
@@ -237,7 +235,11 @@ class WebDav {
       const user = await this.authenticator.of(request, response, origin.address);
       this.logins.set(request, { socket, user });
       const handler = handlerOf(method);
-      urls = new Urls(request.url ?? "", origin, (name) => this.shareNames.get(shareKey(name)) ?? name);
+      urls = new Urls(
+        request.url ?? "",
+        origin,
+        (name) => this.parts.node.shareNames.find((each) => shareKey(each) === shareKey(name)) ?? name,
+      );
       const client = { principal: user.principal, address: origin.address, user };
       const { sessions, runtime, view } = this.server;
       const files = new Files(

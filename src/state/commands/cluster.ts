@@ -32,7 +32,7 @@ export function initCluster(tx: Tx, command: Decoded<v1.IInitCluster>): v1.IComm
     if (result.error) return result;
   }
   for (const share of command.shares) {
-    const result = defineShare(tx, { share, replaces: "" });
+    const result = defineShare(tx, { share, replaces: "", isNew: false });
     if (result.error) return result;
   }
   tx.emit(EventKind.cluster, "", `cluster ${cluster.r.clusterId} initialised`);
@@ -79,9 +79,14 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
       `share ${given.name} is ${known?.uid || "nothing"} on record, not ${command.replaces || "nothing"}`,
     );
   const ofStorage = !!given.uid || !!given.fileIds;
-  const uid = given.uid || known?.uid;
-  const fileIds = given.fileIds ? chooseFileIds(tx, given.name, given.fileIds) : known?.fileIds;
-  const settings = ofStorage && known !== undefined ? known : given;
+  const byOperator = !!given.definition && !ofStorage && levelOf(tx.store.cluster.r) >= 5;
+  if (byOperator && (known?.definition ?? "") !== command.replaces)
+    return fail(ErrorCode.PRECONDITION_FAILED, `share ${given.name} was changed meanwhile`);
+  const definition = byOperator ? given.definition : known?.definition;
+  const stored = byOperator && command.isNew ? undefined : known;
+  const uid = given.uid || stored?.uid;
+  const fileIds = given.fileIds ? chooseFileIds(tx, given.name, given.fileIds) : stored?.fileIds;
+  const settings = known !== undefined && (ofStorage || (definition && !byOperator)) ? known : given;
   const share: v1.IShareRecord = {
     name: given.name,
     continuouslyAvailable: settings.continuouslyAvailable ?? false,
@@ -91,12 +96,14 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
     // Programs of level 1 write records without these fields.
     ...(uid ? { uid } : {}),
     ...(fileIds ? { fileIds } : {}),
+    ...(definition ? { definition } : {}),
   };
   const cluster = tx.store.cluster;
   cluster.r.shares = [...cluster.r.shares.filter((other) => other.name !== share.name), share];
   tx.store.touch(cluster);
   // Nodes also put on record what they found out about its storage: that defines nothing.
-  if (known === undefined || !ofStorage) tx.emit(EventKind.share, "", `share ${share.name} defined`);
+  const what = byOperator && definition === "null" ? "removed" : "defined";
+  if (known === undefined || !ofStorage) tx.emit(EventKind.share, "", `share ${share.name} ${what}`);
   return {};
 }
 

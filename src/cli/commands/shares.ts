@@ -1,0 +1,114 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { parse } from "yaml";
+import { askAny, askEach, askInTurn } from "../../admin/ask.js";
+import { collectStatus } from "../../admin/status.js";
+import { v1 } from "../../wire/index.js";
+import { type CliContext, usageError } from "../context.js";
+import { EXIT } from "../exit-codes.js";
+import { type Column, printAnswer, printListing } from "../output.js";
+
+/** The flags of `shares add` and `shares set`. */
+export interface SettingFlags {
+  readonly users?: string;
+  readonly writers?: string;
+  readonly set?: readonly string[];
+}
+
+interface Row {
+  readonly name: string;
+  readonly source: string;
+  readonly nodes: readonly string[];
+  readonly settings: { readonly path: string; readonly users?: string[]; readonly writers?: string[] };
+}
+
+const listed = (names: readonly string[] | undefined) =>
+  names === undefined ? "all" : names.join(" ") || "none";
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: "SHARE", show: ({ name }) => name },
+  { title: "PATH", show: ({ settings }) => settings.path },
+  { title: "SOURCE", show: ({ source }) => source },
+  { title: "NODES", wide: true, show: ({ nodes }) => nodes.join(" ") },
+  { title: "USERS", show: ({ settings }) => listed(settings.users) },
+  { title: "WRITERS", text: true, show: ({ settings }) => listed(settings.writers) },
+];
+
+/** Nodes agree on a new directory within about ten seconds, also if one of them is down. */
+const SERVED_WITHIN_MS = 60_000;
+const POLL_MS = 250;
+
+/** `holdfast shares list`. */
+export async function listShares(context: CliContext): Promise<number> {
+  const { shares } = await askAny(context, "ListShares", { stale: context.stale });
+  const rows = shares.map(({ name, inCluster, inFile, nodes, settings }) => ({
+    name,
+    source: inCluster ? (inFile ? "cluster, hides file" : "cluster") : "file",
+    nodes,
+    settings: JSON.parse(settings) as Row["settings"],
+  }));
+  printListing(context, {
+    kind: "ShareList",
+    columns: COLUMNS,
+    rows,
+    empty: "no shares. Next: holdfast shares add NAME",
+  });
+  return EXIT.ok;
+}
+
+/** The settings that flags ask for. The nodes check them, so every field of a share can be set. */
+export function settingsFrom({ users, writers, set = [] }: SettingFlags): Record<string, unknown> {
+  const lists = Object.entries({ users, writers }).flatMap(([field, text]): [string, unknown][] =>
+    text === undefined ? [] : [[field, text.split(",").flatMap((entry) => entry.trim() || [])]],
+  );
+  const others = set.map((word): [string, unknown] => {
+    const [, field, value = ""] = /^(\w+)=(.*)$/s.exec(word) ?? [];
+    try {
+      if (field !== undefined) return [field, parse(value)];
+    } catch {
+      // Reported below.
+    }
+    throw usageError(`--set ${word} is not FIELD=VALUE`, "write for example --set leases=read");
+  });
+  return Object.fromEntries([...others, ...lists]);
+}
+
+/** `holdfast shares add`, `set` and `remove`. Every node that responds must accept the change before it is made. */
+export async function changeShare(
+  given: CliContext,
+  action: "add" | "set" | "remove",
+  name: string,
+  settings: Record<string, unknown> = {},
+): Promise<number> {
+  if (action === "set" && Object.keys(settings).length === 0)
+    throw usageError(`shares set ${name} changes nothing`, "add --users, --writers or --set FIELD=VALUE");
+  const request = { name: name.normalize("NFC"), action, settings: JSON.stringify(settings) };
+  const rows = await collectStatus(given);
+  const running = rows.flatMap(({ error, address }) => (error === null ? [address] : []));
+  const silent = rows.flatMap(({ error, node }) => (error !== null && node !== "" ? [node] : []));
+  const context = { ...given, endpoints: running.length > 0 ? running : given.endpoints };
+  // A share that one node cannot serve must still be removable.
+  if (action !== "remove" && running.length > 0)
+    for (const answer of await askEach(context, "ChangeShare", { ...request, checkOnly: true }))
+      if ("error" in answer) throw answer.error;
+  await askInTurn(context, "ChangeShare", request);
+  if (silent.length > 0)
+    context.say(`warning: not checked at ${silent.join(", ")}, which will apply the change later`);
+  const lagging = action === "set" ? [] : await untilApplied(context, request.name, action === "add");
+  const outcome = { add: "added", set: "changed", remove: "removed; its files stay on the storage" }[action];
+  printAnswer(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
+  if (lagging.length === 0) return EXIT.ok;
+  context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);
+  return EXIT.degraded;
+}
+
+/** Returns the nodes that are up and have not followed in time. */
+async function untilApplied(context: CliContext, share: string, isServed: boolean): Promise<string[]> {
+  for (const endMs = Date.now() + SERVED_WITHIN_MS; ; await sleep(POLL_MS)) {
+    const { nodes } = await askAny(context, "ListNodes", {});
+    const lagging = nodes.filter(
+      ({ status, foreign, shares }) =>
+        status === v1.NodeStatus.NODE_UP && !foreign && shares.includes(share) !== isServed,
+    );
+    if (lagging.length === 0 || Date.now() > endMs) return lagging.map((node) => node.name);
+  }
+}

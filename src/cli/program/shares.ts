@@ -1,0 +1,64 @@
+import type { Command } from "commander";
+import type { SettingFlags } from "../commands/shares.js";
+import { action, collect } from "./action.js";
+import { addCommand } from "./help.js";
+
+const commands = () => import("../commands/shares.js");
+
+const withSettings = (command: Command) =>
+  command
+    .option("--users <list>", "who may use it, such as user:anna,group:staff (default: all)")
+    .option("--writers <list>", "which of them may write (default: all)")
+    .option(
+      "--set <field=value>",
+      "any other field of a share; an empty value restores the default",
+      collect,
+    );
+
+/** `shares`: changes that are in effect on all nodes without a restart. */
+export function addShares(program: Command): void {
+  const shares = addCommand(program, "shares", {
+    group: "Files and users",
+    does: "List, add, change or remove shares, without a restart",
+    globals: "cluster+output",
+    notes:
+      "Changes are stored in the cluster. They hide the share's entry in the nodes' configuration files.",
+  });
+  addCommand(
+    shares,
+    "list",
+    { does: "List the shares", examples: ["holdfast shares list"], globals: "query" },
+    { isDefault: true },
+  ).action(action(async (context) => (await commands()).listShares(context)));
+  withSettings(
+    addCommand(shares, "add <name> [path]", {
+      does: "Add an existing directory below shareRoots as a share; the default path is its name",
+      examples: ["holdfast shares add plans --users user:anna,user:ben --writers user:anna"],
+    }),
+  ).action(
+    action<[string, string | undefined, SettingFlags]>(async (context, name, path, flags) => {
+      const { changeShare, settingsFrom } = await commands();
+      return changeShare(context, "add", name, { path, ...settingsFrom(flags) });
+    }),
+  );
+  withSettings(
+    addCommand(shares, "set <name>", {
+      does: "Change the users or other settings of a share",
+      examples: [
+        "holdfast shares set plans --writers user:anna,user:ben",
+        "holdfast shares set plans --set users=",
+      ],
+    }),
+  ).action(
+    action<[string, SettingFlags]>(async (context, name, flags) => {
+      const { changeShare, settingsFrom } = await commands();
+      return changeShare(context, "set", name, settingsFrom(flags));
+    }),
+  );
+  addCommand(shares, "remove <name>", {
+    does: "Remove a share that has no open files; its directory stays",
+    examples: ["holdfast shares remove plans"],
+  }).action(
+    action<[string]>(async (context, name) => (await commands()).changeShare(context, "remove", name)),
+  );
+}

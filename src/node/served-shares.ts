@@ -1,0 +1,162 @@
+import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
+import type { Replica } from "../replica/api.js";
+import type { Runtime, Timer } from "../runtime/api.js";
+import type { Vfs } from "../vfs/api.js";
+import type { ShareKeeper } from "../vfs/shares/keeper.js";
+import { v1 } from "../wire/index.js";
+import type { Share } from "./share-catalog.js";
+
+/** What the served shares stand on. */
+export interface ServedSharesParts {
+  readonly node: string;
+  readonly runtime: Runtime;
+  readonly replica: Pick<Replica, "state" | "propose">;
+  readonly lease: Pick<LeaseKeeper, "incarnation" | "addShare" | "dropShare" | "remounted">;
+  /** Those that the node registers with. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** What clients are served from; changed in place. */
+  readonly forClients: Map<string, Vfs>;
+  wanted(): readonly Share[];
+  keeperOf(share: Share): ShareKeeper;
+  vfsOf(keeper: ShareKeeper): Vfs;
+  /** A share has been added to a running node. */
+  added(): void;
+}
+
+interface Entry {
+  readonly keeper: ShareKeeper;
+  readonly path: string;
+  /**
+   * - new: not served until its storage has been found fit, so that a bad share cannot stop the others.
+   * - served: the node holds its lease only while it can serve this share.
+   * - leaving: closed to clients, and kept until its handles and operations have ended.
+   */
+  stage: "new" | "served" | "leaving";
+}
+
+const SETTLE_MS = 200;
+
+/** The shares that a node serves. They follow `wanted` while it runs. */
+export class ServedShares {
+  private readonly entries = new Map<string, Entry>();
+  private phase: "starting" | "running" | "stopped" = "starting";
+  private timer: Timer | null = null;
+  private isPublishing = false;
+
+  constructor(private readonly parts: ServedSharesParts) {
+    this.follow();
+  }
+
+  /** For the node's record. */
+  get names(): string[] {
+    return this.keepers("served").map(({ share }) => share);
+  }
+
+  /** The keepers of all shares that are in force. */
+  get all(): ShareKeeper[] {
+    return [...this.keepers("served"), ...this.keepers("new")];
+  }
+
+  /** Why the node may not serve; empty when it may. */
+  get unserved(): string {
+    for (const { keeper, stage } of this.entries.values())
+      if (stage === "served" && keeper.unserved !== "") return keeper.unserved;
+    return "";
+  }
+
+  get doubts(): string[] {
+    const ofNew = this.keepers("new").flatMap(({ unserved }) => unserved || []);
+    return [...ofNew, ...this.keepers("served").flatMap(({ doubts }) => doubts)];
+  }
+
+  /** Call it once the node has caught up with the cluster. Returns the keepers, which the caller starts. */
+  begin(): ShareKeeper[] {
+    this.follow();
+    if (this.phase === "starting") this.phase = "running";
+    return this.all;
+  }
+
+  stop(): void {
+    this.phase = "stopped";
+    this.timer?.cancel();
+    for (const { keeper } of this.entries.values()) keeper.stop();
+  }
+
+  /** Takes a step towards the wanted shares, and more until it is there. */
+  follow(): void {
+    if (this.phase === "stopped") return;
+    const wanted = this.parts.wanted();
+    for (const [name, entry] of this.entries) {
+      if (!wanted.some((share) => share.name === name && share.path === entry.path)) this.close(entry);
+      if (entry.stage !== "leaving") continue;
+      if (this.parts.forClients.has(name) && isInUse(this.parts.replica.state, name)) continue;
+      this.parts.forClients.delete(name);
+      this.entries.delete(name);
+    }
+    for (const share of wanted) if (!this.entries.has(share.name)) this.add(share);
+    for (const entry of this.entries.values())
+      if (entry.stage === "new" && this.isDue(entry)) this.serve(entry);
+    const isSettled = this.publish() && this.names.length === this.entries.size;
+    this.timer?.cancel();
+    this.timer = isSettled ? null : this.parts.runtime.scheduler.after(SETTLE_MS, () => this.follow());
+  }
+
+  private keepers(wanted: Entry["stage"]): ShareKeeper[] {
+    return [...this.entries.values()].flatMap(({ keeper, stage }) => (stage === wanted ? [keeper] : []));
+  }
+
+  private add(share: Share): void {
+    const keeper = this.parts.keeperOf(share);
+    this.entries.set(share.name, { keeper, path: share.path, stage: "new" });
+    if (this.phase !== "running") return;
+    this.parts.added();
+    void keeper.start();
+  }
+
+  /** A node that starts must have every share that its sessions may use: those of its file, and those that any node has served. */
+  private isDue({ keeper }: Entry): boolean {
+    if (this.phase === "running") return keeper.unserved === "";
+    const { state } = this.parts.replica;
+    const record = state.cluster().shares.find(({ name }) => name === keeper.share);
+    return !record?.definition || [...state.nodes()].some(({ shares }) => shares.includes(keeper.share));
+  }
+
+  private serve(entry: Entry): void {
+    const { lease, forClients } = this.parts;
+    const { keeper } = entry;
+    entry.stage = "served";
+    keeper.onRemount = () => lease.remounted();
+    lease.addShare(keeper.share, keeper.forProbes);
+    forClients.set(keeper.share, this.parts.vfsOf(keeper));
+  }
+
+  private close(entry: Entry): void {
+    if (entry.stage === "leaving") return;
+    entry.stage = "leaving";
+    entry.keeper.stop();
+    this.parts.lease.dropShare(entry.keeper.share);
+  }
+
+  /** True if the node's record names the shares that it serves, or its first registration will. */
+  private publish(): boolean {
+    const { node, replica, lease, labels } = this.parts;
+    if (lease.incarnation === 0) return true;
+    const record = replica.state.node(node);
+    const shares = this.names;
+    if (this.isPublishing || record?.incarnation !== lease.incarnation) return false;
+    if (record.shares.join("/") === shares.join("/")) return true;
+    if (record.status !== v1.NodeStatus.NODE_UP) return false;
+    this.isPublishing = true;
+    void replica
+      .propose({ registerNode: { node: { ...record, labels, shares } } })
+      .then(() => (this.isPublishing = false));
+    return false;
+  }
+}
+
+/** Whether a handle is open on a share, or a file system operation is in flight there. */
+export function isInUse(state: Replica["state"], share: string): boolean {
+  const [below] = state.handlesBelow(share, "");
+  const [atRoot] = state.handlesOfFile(share, "");
+  return (below ?? atRoot) !== undefined || [...state.effects()].some((effect) => effect.share === share);
+}

@@ -1,0 +1,216 @@
+import { constants } from "node:fs";
+import { access, realpath, stat } from "node:fs/promises";
+import { resolve } from "node:path";
+import type { UntypedServiceImplementation } from "@grpc/grpc-js";
+import { unary } from "../admin-server/service.js";
+import type { Replica } from "../replica/api.js";
+import type { Clock } from "../runtime/api.js";
+import { isWithin } from "../runtime/is-within.js";
+import { levelOf } from "../state/index.js";
+import { sambaAclRefusal } from "../vfs/shares/samba-acls.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import { shareKey } from "../wire/share-key.js";
+import type { NodeConfig } from "./config.js";
+import { ownersOf } from "./preflight/directory.js";
+import type { Rights } from "./rights.js";
+import { isInUse } from "./served-shares.js";
+import { definedShare, REMOVED, type Share } from "./share-catalog.js";
+import { settingsOf } from "./share-settings.js";
+
+/** What the calls about shares stand on. */
+export interface SharesAdminParts {
+  readonly config: Pick<NodeConfig, "name" | "shareRoots">;
+  readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
+  readonly rights: Pick<Rights, "catalog" | "sharesInFile">;
+  readonly clock: Clock;
+  readonly timeoutMs: number;
+}
+
+const LEVEL = 5;
+/** All definitions are in one record of the state, which each change writes whole. */
+export const DEFINITIONS_BYTES_MAX = 512 * 1024;
+
+const invalid = (message: string, next: string) =>
+  new HoldfastError(ErrorCode.INVALID_ARGUMENT, message, { next });
+const notNow = (message: string, next: string) =>
+  new HoldfastError(ErrorCode.PRECONDITION_FAILED, message, { next });
+
+/** The gRPC handlers. The authorization table keeps them to operators. */
+export function shareHandlers(parts: SharesAdminParts): UntypedServiceImplementation {
+  const admin = new SharesAdmin(parts);
+  return {
+    ListShares: unary((request: v1.IListRecordsRequest) => admin.list(request)),
+    ChangeShare: unary((request: v1.IChangeShareRequest) => admin.change(request)),
+  };
+}
+
+class SharesAdmin {
+  constructor(private readonly parts: SharesAdminParts) {}
+
+  async list({ stale }: v1.IListRecordsRequest): Promise<v1.IListSharesReply> {
+    const { replica, rights } = this.parts;
+    if (!stale) await replica.readBarrier(this.deadlineMs());
+    const up = [...replica.state.nodes()].filter(({ foreign }) => !foreign);
+    const shares = rights.catalog.shares.map((share) => ({
+      name: share.name,
+      settings: JSON.stringify(share),
+      inCluster: this.definitionOf(share.name) !== "",
+      inFile: this.inFile(share.name) !== undefined,
+      nodes: up.flatMap((node) => (node.shares.includes(share.name) ? [node.name] : [])),
+    }));
+    return { shares };
+  }
+
+  async change(request: v1.IChangeShareRequest): Promise<v1.IChangeShareReply> {
+    const { replica } = this.parts;
+    const deadlineMs = this.deadlineMs();
+    await replica.readBarrier(deadlineMs);
+    if (levelOf(replica.state.cluster()) < LEVEL)
+      throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
+    const name = (request.name ?? "").normalize("NFC");
+    const replaces = this.definitionOf(name);
+    const isNew = request.action === "add";
+    const definition = this.changed(name, request);
+    const share = definition === REMOVED ? undefined : this.checked(name, definition);
+    if (isNew && share) await this.checkDirectory(share);
+    if (share) await this.checkAcls(share);
+    if (request.checkOnly) return {};
+    const record = { ...(share && settingsOf(share)), name, definition };
+    const { error } = await replica.propose(
+      { defineShare: { share: record, replaces, isNew } },
+      { deadlineMs },
+    );
+    if (error) throw HoldfastError.fromDetail(error);
+    return {};
+  }
+
+  /** The definition that a request leaves. */
+  private changed(name: string, { action, settings }: v1.IChangeShareRequest): string {
+    const { rights, replica, config } = this.parts;
+    const { shares } = rights.catalog;
+    const given = fieldsOf(settings ?? "");
+    const before = this.definitionOf(name);
+    const isDefined = before !== "" && before !== REMOVED;
+    if (action === "add") {
+      const twin =
+        shares.find((share) => shareKey(share.name) === shareKey(name))?.name ?? (isDefined && name);
+      if (twin) throw notNow(`share ${twin} exists already`, `holdfast shares set ${twin}`);
+      const path = typeof given["path"] === "string" ? given["path"] : name;
+      return textOf({ ...given, path: resolve(config.shareRoots[0] ?? "/", path) });
+    }
+    const present = shares.find((share) => share.name === name);
+    if (present === undefined && !isDefined)
+      throw invalid(`there is no share ${name}`, "holdfast shares list");
+    if (action === "remove") {
+      if (!isInUse(replica.state, name)) return REMOVED;
+      throw notNow(
+        `share ${name} has open files`,
+        `holdfast shares set ${name} --users '' closes them and locks clients out`,
+      );
+    }
+    if (action !== "set")
+      throw invalid(`unknown share action ${JSON.stringify(action)}`, "use add, set or remove");
+    if ("path" in given || "name" in given)
+      throw invalid("a share keeps its name and path", "remove it, and add it again");
+    return textOf({
+      ...(isDefined ? fieldsOf(before) : { ...present, name: null, path: null, adopt: null }),
+      ...given,
+    });
+  }
+
+  private checked(name: string, definition: string): Share {
+    const { config, replica } = this.parts;
+    const others = replica.state.cluster().shares.filter((record) => record.name !== name);
+    if (
+      Buffer.byteLength(definition + others.map((record) => record.definition ?? "").join("")) >
+      DEFINITIONS_BYTES_MAX
+    )
+      throw new HoldfastError(
+        ErrorCode.LIMIT_EXCEEDED,
+        `the settings of all shares may take ${DEFINITIONS_BYTES_MAX} bytes`,
+        {
+          next: "name groups in place of many users",
+        },
+      );
+    try {
+      return definedShare(name, definition, this.inFile(name), config.shareRoots);
+    } catch (error) {
+      throw invalid(
+        `share ${name} at ${config.name}: ${(error as Error).message}`,
+        "see shares in docs/configuration.md",
+      );
+    }
+  }
+
+  private async checkDirectory({ path, adopt }: Share): Promise<void> {
+    const { config, rights, replica } = this.parts;
+    const where = `${path} at ${config.name}`;
+    const real = (each: string) => realpath(each).catch(() => each);
+    try {
+      if (!(await stat(path)).isDirectory()) throw new Error("it is not a directory");
+      await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
+    } catch (error) {
+      throw notNow(
+        `${where}: ${(error as Error).message}`,
+        `on a host: install -d -o ${process.getuid?.()} ${path}`,
+      );
+    }
+    const own = await real(path);
+    if (!(await Promise.all(config.shareRoots.map(real))).some((root) => isWithin(root, own)))
+      throw invalid(
+        `${where} leads to ${own}, which is not below shareRoots`,
+        "choose a directory on the shared storage",
+      );
+    for (const other of rights.catalog.shares) {
+      const theirs = await real(other.path);
+      // Locks taken through one share would not hold in the other.
+      if (isWithin(theirs, own) || isWithin(own, theirs))
+        throw notNow(`${where} overlaps share ${other.name}`, "choose another directory");
+    }
+    const { uid, formerUids } = replica.state.cluster();
+    const owner = (await ownersOf(path)).find(
+      ({ cluster }) => cluster !== uid && !formerUids.includes(cluster),
+    );
+    if (owner !== undefined && adopt !== owner.id && adopt !== "always")
+      throw notNow(
+        `${where} belongs to another cluster (${owner.clusterName})`,
+        `if that is gone for good, add --set 'adopt="${owner.id}"'`,
+      );
+  }
+
+  /** ACLs must not silently lose their effect. Other changes leave the storage alone, which may hang. */
+  private async checkAcls(share: Share): Promise<void> {
+    const before = this.parts.rights.catalog.shares.find(({ name }) => name === share.name);
+    if (before && before.acls === share.acls && before.acceptSambaAcls === share.acceptSambaAcls) return;
+    const why = await sambaAclRefusal(share.path, share);
+    if (why !== "") throw notNow(`share ${share.name}: ${why}`, "give that setting with --set FIELD=true");
+  }
+
+  private definitionOf(name: string): string {
+    return this.parts.replica.state.cluster().shares.find((record) => record.name === name)?.definition ?? "";
+  }
+
+  private inFile(name: string): Share | undefined {
+    return this.parts.rights.sharesInFile.find((share) => share.name === name);
+  }
+
+  private deadlineMs(): number {
+    return this.parts.clock.monotonicMs() + this.parts.timeoutMs;
+  }
+}
+
+function fieldsOf(json: string): Record<string, unknown> {
+  try {
+    const value: unknown = JSON.parse(json || "{}");
+    if (typeof value === "object" && value !== null && !Array.isArray(value)) return { ...value };
+  } catch {
+    // Reported below.
+  }
+  throw invalid("settings must be a JSON object", 'send for example {"users": ["user:anna"]}');
+}
+
+/** A field that is null goes back to its default. */
+function textOf(fields: Record<string, unknown>): string {
+  return JSON.stringify(Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null)));
+}
