@@ -9,8 +9,8 @@ import type { v1 } from "../wire/index.js";
 import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
-import { EffectRuns } from "./effects/runs.js";
-import { DeferredCommands } from "./deferred.js";
+import { EffectRuns } from "./effects/table.js";
+import { DeferredCommands } from "./sessions/deferred.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -59,7 +59,7 @@ export class NodeCore {
   readonly deferred: DeferredCommands;
   readonly limits = filenodeLimits;
   readonly sessions = new Map<number, OwnedSession>();
-  readonly files = new OpenFiles();
+  readonly files = new OpenFiles<OpenHandle>();
   readonly effects = new EffectRuns();
   readonly pending = new PendingCalls();
   /** Set by the way in for clients of single calls, see `FileNode`. */

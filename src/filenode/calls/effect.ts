@@ -4,7 +4,7 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
-import { effectReply } from "../effects/reply.js";
+import { effectReply } from "../effects/outcome.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
 

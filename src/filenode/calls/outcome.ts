@@ -3,7 +3,7 @@ import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { resolveShare } from "../resolve.js";
-import { effectReply } from "../effects/reply.js";
+import { effectReply } from "../effects/outcome.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";

@@ -1,7 +1,7 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
+import { v1 } from "../../wire/index.js";
 
 /** What an effect did, as it is recorded and answered. */
 export interface EffectOutcome {
@@ -74,3 +74,9 @@ export type EffectRun = "first" | "unsynced" | "resolve";
 
 /** The fields of an effect record, with the defaults that protobuf leaves out. */
 export type Effect = Readonly<Decoded<v1.IEffectRecord>>;
+
+/** The reply to the call behind an effect, once it is done; what is recorded as its outcome. */
+export function effectReply(effect: v1.IEffectRecord): Omit<v1.IFileResponse, "id"> {
+  if (effect.kind !== v1.EffectKind.EFFECT_APPEND) return { done: {} };
+  return { write: { written: effect.length ?? 0, offset: effect.offset ?? 0 } };
+}

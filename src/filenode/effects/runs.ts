@@ -8,45 +8,11 @@ import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
 import type { NodeCore } from "../core.js";
 import { crashPoint } from "../crash-points.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
-import { type EffectRun, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
-import { effectReply } from "./reply.js";
+import { effectReply, type EffectRun, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import { StuckEffects } from "./stuck.js";
-import { type Gate, guardedVfs } from "../../vfs/guarded-vfs.js";
-
-/** The effects that a node works on, by id. */
-export class EffectRuns {
-  /** Under way: a call and an event for the same effect must not run it twice. */
-  readonly running = new Map<number, Run>();
-  /** Whose outcome this process has recorded lately. */
-  readonly finished = new Set<number>();
-  /** How far they came is unknown, and they are still this node's: they are tried again later. */
-  readonly unfinished = new Map<number, v1.IEffectRecord>();
-  /** Outcomes that the log may not have taken. */
-  readonly performed = new Map<number, Performed>();
-  readonly stuck = new StuckEffects();
-  private readonly workspaces = new Map<string, KnownWorkspaces>();
-
-  workspacesIn(share: string): KnownWorkspaces {
-    const known = this.workspaces.get(share) ?? new Set();
-    this.workspaces.set(share, known);
-    return known;
-  }
-}
-
-interface Run {
-  readonly end: Promise<v1.ICommandResult>;
-  /** Of all calls that wait for its end. */
-  readonly takers: Take[];
-}
-
-interface Performed {
-  /** Of this node when it performed the effect. Under a later one another node may have taken the effect back in between. */
-  readonly incarnation: number;
-  readonly finish: v1.IFinishEffect;
-  readonly failure: HoldfastError | null;
-}
+import type { EffectRuns, Performed } from "./table.js";
+import { type Gate, guardedVfs } from "../../vfs/intercept.js";
 
 const FINISHED_KEPT = 10_000;
 

@@ -5,6 +5,7 @@ import type { NodeCore } from "../core.js";
 import { descriptor } from "./handles.js";
 import { idKey } from "../ids.js";
 import type { OpenFile } from "./open-file.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 
 /** A node that serves files hears of what happens at another one within this time. */
 export const HEARD_WITHIN_MS = 1000;
@@ -71,7 +72,7 @@ export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
  * How far the writes of this node reach, once those that go beyond `from` are over; zero if it has written nothing. An
  * append elsewhere goes behind that. Storage that does not answer is asked until it does, or the file is closed.
  */
-async function sizeLeft(core: NodeCore, file: OpenFile, from: number): Promise<number> {
+async function sizeLeft(core: NodeCore, file: OpenFile<OpenHandle>, from: number): Promise<number> {
   for (;;) {
     await file.writesEnded(from);
     const [writer] = file.writers;
@@ -110,7 +111,7 @@ export function leaseGranted(core: NodeCore, { handle, sessionId }: v1.IEvent): 
 
 function grantedOn(
   core: NodeCore,
-  file: OpenFile,
+  file: OpenFile<OpenHandle>,
   record: v1.IHandleRecord,
   sessionId: number | null | undefined,
 ): void {

@@ -4,7 +4,6 @@ import type { v1 } from "../../wire/index.js";
 import { FileTail } from "./file-tail.js";
 import { idKey } from "../ids.js";
 import { type RangeLock, rangeLock } from "./range-locks.js";
-import type { OpenHandle } from "../sessions/sessions.js";
 
 /** An I/O in flight. */
 interface RunningIo {
@@ -15,10 +14,13 @@ interface RunningIo {
 }
 
 /** A handle, as far as its locks go. */
-type LockOwner = Pick<OpenHandle, "key" | "locksRevision">;
+interface LockOwner {
+  readonly key: string;
+  locksRevision: number;
+}
 
 /** What this node knows of a file that it has or had open: the locks of all handles anywhere, and its own I/O in flight. */
-export class OpenFile {
+export class OpenFile<Handle = unknown> {
   locks: RangeLock[] = [];
   /** Revision of the latest whole lock table. */
   private locksRevision = 0;
@@ -30,7 +32,7 @@ export class OpenFile {
   leaseGrants = 1;
   readonly tail = new FileTail();
   /** Handles that have written here since they were opened. */
-  readonly writers = new Set<OpenHandle>();
+  readonly writers = new Set<Handle>();
   /** How many of the grants were broken for writes under a lease key. */
   private readonly broken = new Map<string, number>();
   private readonly running = new Set<RunningIo>();
@@ -83,7 +85,7 @@ export class OpenFile {
   }
 
   /** True while a write of this handle is in flight. */
-  isWriting({ key }: OpenHandle): boolean {
+  isWriting({ key }: LockOwner): boolean {
     for (const io of this.running) if (io.write && io.handle === key) return true;
     return false;
   }
@@ -125,18 +127,18 @@ export class OpenFile {
 }
 
 /** The files that this node has open, by share and identity. */
-export class OpenFiles {
-  private readonly files = new Map<string, OpenFile>();
+export class OpenFiles<Handle = unknown> {
+  private readonly files = new Map<string, OpenFile<Handle>>();
   /** Files of before whose tail may be closed, which only this node knows. */
   private readonly doubtful = new Set<string>();
   /** Those that were opened while there was no lease of their directory: a write does not ask for one to be broken. */
-  readonly unlisted = new Set<OpenFile>();
+  readonly unlisted = new Set<OpenFile<Handle>>();
 
-  take(share: string, fileId: string): OpenFile {
+  take(share: string, fileId: string): OpenFile<Handle> {
     const key = keyOf(share, fileId);
     let file = this.files.get(key);
     if (file === undefined) {
-      file = new OpenFile(share, fileId);
+      file = new OpenFile<Handle>(share, fileId);
       this.files.set(key, file);
       if (this.doubtful.delete(key)) file.tail.close(0, true);
     }
@@ -144,7 +146,7 @@ export class OpenFiles {
     return file;
   }
 
-  give(file: OpenFile): void {
+  give(file: OpenFile<Handle>): void {
     file.handles -= 1;
     if (file.handles > 0) return;
     const key = keyOf(file.share, file.fileId);
@@ -155,7 +157,7 @@ export class OpenFiles {
     keepLast(this.doubtful, DOUBTFUL_MAX);
   }
 
-  find(share: string, fileId: string): OpenFile | undefined {
+  find(share: string, fileId: string): OpenFile<Handle> | undefined {
     return this.files.get(keyOf(share, fileId));
   }
 }

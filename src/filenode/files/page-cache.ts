@@ -1,9 +1,16 @@
-import { EventKind } from "../../coordinator/api.js";
+import { type CoordinatorClient, EventKind } from "../../coordinator/api.js";
+import type { Runtime } from "../../runtime/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import { access } from "../../wire/access.js";
 import type { v1 } from "../../wire/index.js";
 import type { CachedReads, VfsFile } from "../../vfs/api.js";
-import type { NodeCore } from "../core.js";
+
+/** What the page cache needs of its file node. */
+interface Host {
+  readonly options: { readonly coordinator: CoordinatorClient; readonly runtime: Runtime };
+  /** Those that this node owns. */
+  readonly sessions: ReadonlyMap<number, unknown>;
+}
 
 /** What is known of one file's pages on this host. */
 interface Pages {
@@ -35,7 +42,7 @@ export class PageCache {
   /** By descriptor. Null: it was read once. */
   private readonly readers = new WeakMap<CachedReads, Promise<Pages | null> | null>();
 
-  constructor(private readonly core: Pick<NodeCore, "options" | "sessions">) {}
+  constructor(private readonly core: Host) {}
 
   async read(file: VfsFile, of: ReadFile, offset: number, length: number): Promise<Uint8Array> {
     const { cached } = file;

@@ -1,7 +1,6 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
-import type { NodeCore } from "../core.js";
 import { msOf } from "../effects/attributes.js";
 import { birthplace, makeAsIn } from "../effects/birth.js";
 import {
@@ -12,11 +11,20 @@ import {
   statIfThere,
 } from "../../vfs/names.js";
 import { attributesOf } from "../effects/put.js";
+import type { EffectRuns } from "../effects/table.js";
 import { allWorkspaces, inWorkspace } from "../effects/workspace.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import { EFFECTS_FOLDER } from "../../vfs/paths.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import { StagedFile } from "./staged-file.js";
+
+/** What staging needs of its file node. */
+interface Host {
+  readonly options: { readonly shares: ReadonlyMap<string, Vfs> };
+  readonly effects: EffectRuns;
+  writeGateOf(share: string): KernelGate;
+  admit(session: OwnedSession): void;
+}
 
 /**
  * Content that clients send ahead of the name that it is for. It lies on the share and in no log: the next owner of the
@@ -28,7 +36,7 @@ export class Staging {
   /** By session: the workspaces below the roots in which it has staged something at this node. */
   private readonly visited = new Map<number, Map<string, Place>>();
 
-  constructor(private readonly core: NodeCore) {}
+  constructor(private readonly core: Host) {}
 
   /** On stable storage when it resolves. `path`: where the content is to stand. */
   async write(session: OwnedSession, vfs: Vfs, piece: StagedPiece): Promise<void> {

@@ -3,7 +3,7 @@ import { Signal } from "../../runtime/signal.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
-import type { Orphans } from "../calls/orphans.js";
+import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
 import type { OpenFile } from "../files/open-file.js";
@@ -88,7 +88,7 @@ export class OpenHandle {
     readonly session: OwnedSession,
     public record: v1.IHandleRecord,
     readonly vfs: Vfs,
-    readonly openFile: OpenFile,
+    readonly openFile: OpenFile<OpenHandle>,
   ) {
     this.key = idKey(record.id);
     this.writeThrough = record.kind !== v1.HandleKind.PLAIN;

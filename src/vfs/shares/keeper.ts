@@ -152,7 +152,7 @@ export class ShareKeeper {
     const { coherence, mount } = this;
     const late = [...new Set([...coherence.lateFor(), ...(this.others?.late ?? [])])].sort();
     if (late.length > 0)
-      return `changes of ${late.join(", ")} are seen late here, so writes can be lost: ${mountAdvice(mount)}`;
+      return `changes by ${late.join(", ")} become visible late here, so writes can be lost: ${mountAdvice(mount)}`;
     const peers = coherence.present().length;
     const others = coherence.otherNumbers();
     if (others.length > 0 && others.length * 2 > peers)

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { stuckEffects } from "../../../src/filenode/effects/runs.js";
-import { STUCK_MS } from "../../../src/filenode/effects/stuck.js";
+import { STUCK_MS } from "../../../src/filenode/effects/table.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { quiet, TestClient, World } from "../world.js";
 

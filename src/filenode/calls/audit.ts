@@ -1,10 +1,10 @@
 /** What the audit log is told of the calls of a file node. */
-import type { Audit, AuditEntry } from "../runtime/audit.js";
-import { ErrorCode } from "../wire/errors.js";
-import { v1 } from "../wire/index.js";
-import { useOf } from "./calls/rights.js";
-import type { Target } from "./calls/target.js";
-import type { OpenHandle } from "./sessions/sessions.js";
+import type { Audit, AuditEntry } from "../../runtime/audit.js";
+import { ErrorCode } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { useOf } from "./rights.js";
+import type { Target } from "./target.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 
 type Client = Pick<AuditEntry, "protocol" | "user" | "address">;
 

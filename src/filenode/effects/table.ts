@@ -1,4 +1,40 @@
+import type { Take } from "../../coordinator/api.js";
+import type { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import type { KnownWorkspaces } from "./workspace.js";
+
+/** The effects that a node works on, by id. */
+export class EffectRuns {
+  /** In flight: a call and an event for the same effect must not run it twice. */
+  readonly running = new Map<number, Run>();
+  /** Whose outcome this process has recorded lately. */
+  readonly finished = new Set<number>();
+  /** How far they came is unknown, and they are still this node's: they are tried again later. */
+  readonly unfinished = new Map<number, v1.IEffectRecord>();
+  /** Outcomes that the log may not have taken. */
+  readonly performed = new Map<number, Performed>();
+  readonly stuck = new StuckEffects();
+  private readonly workspaces = new Map<string, KnownWorkspaces>();
+
+  workspacesIn(share: string): KnownWorkspaces {
+    const known = this.workspaces.get(share) ?? new Set();
+    this.workspaces.set(share, known);
+    return known;
+  }
+}
+
+interface Run {
+  readonly end: Promise<v1.ICommandResult>;
+  /** Of all calls that wait for its end. */
+  readonly takers: Take[];
+}
+
+export interface Performed {
+  /** Of this node when it performed the effect. Under a later one another node may have taken the effect back in between. */
+  readonly incarnation: number;
+  readonly finish: v1.IFinishEffect;
+  readonly failure: HoldfastError | null;
+}
 
 /** An operation that has failed to end for this long is told to the operator. */
 export const STUCK_MS = 5_000;

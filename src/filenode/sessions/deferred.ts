@@ -1,9 +1,9 @@
-import type { CoordinatorClient, CoordinatorEvents, Take } from "../coordinator/api.js";
-import type { Scheduler, Timer } from "../runtime/api.js";
-import { ErrorCode, errorDetail } from "../wire/errors.js";
-import type { v1 } from "../wire/index.js";
-import { crashPoint } from "./crash-points.js";
-import { filenodeLimits } from "./options.js";
+import type { CoordinatorClient, CoordinatorEvents, Take } from "../../coordinator/api.js";
+import type { Scheduler, Timer } from "../../runtime/api.js";
+import { ErrorCode, errorDetail } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import { crashPoint } from "../crash-points.js";
+import { filenodeLimits } from "../options.js";
 
 interface Deferred {
   readonly sessionId: number;
