@@ -110,7 +110,7 @@ export class Channel implements SessionChannel {
     if (this.calls.size >= this.core.limits.callsPerChannelMax)
       throw new HoldfastError(
         ErrorCode.OVERLOADED,
-        `${this.calls.size} calls of this connection are under way`,
+        `${this.calls.size} calls of this connection are in flight`,
         {
           retryAfterMs: 20,
         },

@@ -46,7 +46,7 @@ export class FileNodeImpl implements FileNode {
     const { core } = this;
     this.endWatch();
     this.endLost();
-    this.dropAll("the node registered anew");
+    this.dropAll("the node registered again");
     core.pageCache.forget();
     this.endLost = core.options.lease.onLost(() => this.dropAll("the node lost its lease"));
     this.endWatch = core.options.coordinator.watch(core.node, {

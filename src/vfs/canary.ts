@@ -120,7 +120,7 @@ export class Canary {
       const isNews = code !== ErrorCode.SHARE_UNAVAILABLE && message !== this.failure;
       this.runtime.log[isNews ? "warn" : "debug"](
         { share: this.share, error: message },
-        "the share refused a test write",
+        "a test write to the share failed",
       );
       this.answeredMs = -Infinity;
       asked.timely = 0;

@@ -116,17 +116,16 @@ export async function expectIdentity(
   replaced = ErrorCode.FILE_NOT_AVAILABLE,
 ): Promise<VfsStat> {
   const stat = await vfs.stat(path);
-  if (stat === null)
-    throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there any more`);
+  if (stat === null) throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: it no longer exists`);
   if (fileId !== "" && stat.fileId !== fileId)
     throw new HoldfastError(
       replaced,
-      `${path}: another file stands there now (${stat.fileId} instead of ${fileId})`,
+      `${path}: another file has this name now (${stat.fileId} instead of ${fileId})`,
     );
   return stat;
 }
 
 /** The rejection of a name that is taken. */
 export function collision(path: string): HoldfastError {
-  return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
+  return new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);
 }

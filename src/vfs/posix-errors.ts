@@ -29,11 +29,11 @@ const CODES: Record<string, ErrorCode> = {
 
 /** What the system says when the caller has the wrong name, in the words of this program. */
 const WORDS: Record<string, string> = {
-  ENOENT: "nothing stands there",
-  EEXIST: "something stands there",
-  ENOTDIR: "it is a file and no folder",
-  EISDIR: "it is a folder",
-  ENOTEMPTY: "the folder is not empty",
+  ENOENT: "no such file or directory",
+  EEXIST: "already exists",
+  ENOTDIR: "it is a file, not a directory",
+  EISDIR: "it is a directory",
+  ENOTEMPTY: "the directory is not empty",
 };
 
 /**
@@ -94,5 +94,5 @@ export function fileError(thrown: unknown, what: string): HoldfastError {
 
 /** A path as people read it in a rejection. */
 export function placeOf(path: string): string {
-  return path || "the share's own folder";
+  return path || "the share's root";
 }

@@ -27,7 +27,7 @@ export class SyncGuard {
     if (errno !== "EIO" || this.failure !== null) return error;
     this.failure = new HoldfastError(
       ErrorCode.STORAGE_FAILED,
-      `the share refused a sync (${error.message}); this node writes to it no more`,
+      `the share failed an fsync (${error.message}); this node writes to it no more`,
       { next: "check the storage, then restart the node", cause: error },
     );
     this.onFailure(this.failure);

@@ -119,7 +119,7 @@ export class PosixVfs implements Vfs {
       checkKind(before, this.walk.device, what);
       if (before.isDirectory()) {
         await checkDirectory(name, before, options.write);
-        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${what}: it is a folder`);
+        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${what}: it is a directory`);
       }
       const fd = await (options.write ? openWritable(name, flags, before) : openFd(name, flags));
       try {
@@ -182,12 +182,12 @@ export class PosixVfs implements Vfs {
 
   async makeDirectory(path: string, mode = 0o777): Promise<void> {
     this.guard.check();
-    await this.at(path, `make folder ${path}`, (name) => mkdir(name, path === EFFECTS_FOLDER ? 0o700 : mode));
+    await this.at(path, `mkdir ${path}`, (name) => mkdir(name, path === EFFECTS_FOLDER ? 0o700 : mode));
   }
 
   removeDirectory(path: string): Promise<void> {
     this.guard.check();
-    return this.at(path, `remove folder ${path}`, rmdir);
+    return this.at(path, `rmdir ${path}`, rmdir);
   }
 
   setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
@@ -318,7 +318,7 @@ export class PosixVfs implements Vfs {
 
   syncDirectory(path: string): Promise<void> {
     this.guard.check();
-    const what = `sync folder ${path}`;
+    const what = `fsync directory ${path}`;
     return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what));
   }
 

@@ -83,8 +83,8 @@ export class PosixWalk {
     } catch (error) {
       if (rootFd >= 0) await closeFd(rootFd);
       const why = errnoOf(error) || String(error);
-      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share folder ${root}: ${why}`, {
-        next: "create the folder or mount the storage, then start the node again",
+      throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, `share directory ${root}: ${why}`, {
+        next: "create the directory or mount the storage, then start the node again",
         cause: error,
       });
     }
@@ -223,7 +223,7 @@ export class PosixWalk {
     if (errno === "ENOENT" || errno === "ENOTDIR")
       return new HoldfastError(
         ErrorCode.OBJECT_PATH_NOT_FOUND,
-        `${what}: ${errno === "ENOENT" ? `there is no folder "${component}"` : `"${component}" is a file and no folder`}`,
+        `${what}: ${errno === "ENOENT" ? `there is no directory "${component}"` : `"${component}" is a file, not a directory`}`,
       );
     return fileError(error, what);
   }

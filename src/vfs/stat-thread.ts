@@ -57,7 +57,7 @@ export class StatThread {
 function answerOf(worker: Worker, question: StatQuestion): Promise<readonly (VfsStat | null)[]> {
   return new Promise((resolve, reject) => {
     const ended = (why: unknown) =>
-      reject(new HoldfastError(ErrorCode.NOT_READY, `the thread that looks at files ended: ${String(why)}`));
+      reject(new HoldfastError(ErrorCode.NOT_READY, `the stat thread ended: ${String(why)}`));
     worker.once("error", ended).once("exit", ended);
     worker.once("message", ({ stats }: StatAnswer) => {
       worker.off("error", ended).off("exit", ended).unref();

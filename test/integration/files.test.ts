@@ -162,7 +162,7 @@ describe("the command line's files", function () {
     assert.match(await fine("get", "-r", "demo:/tree", back), /0 files.*3 already existed/);
     rmSync(join(tree, "link"));
     execFileSync("diff", ["-r", tree, back]);
-    await refused(/tree: the folder holds "one", "sub"/, "rm", "-d", "demo:/tree");
+    await refused(/tree: the directory holds "one", "sub"/, "rm", "-d", "demo:/tree");
   });
 
   const TREES = [
@@ -290,10 +290,10 @@ describe("the command line's files", function () {
   });
 
   describe("say in plain words what is in the way of", () => {
-    const NOTHING = /^none: nothing stands there$|^demo:none: does not exist$|there is no folder "none"$/;
-    const FILE = /file"?:? (it )?is a file|^file: something stands there$/;
-    const FOLDER =
-      /^folder: (it is a folder|something stands there)$|^folder is a folder|^demo:folder exists/;
+    const NOTHING =
+      /^none: no such file or directory$|^demo:none: does not exist$|there is no directory "none"$/;
+    const FILE = /file"?:? (it )?is a file|^file: already exists$/;
+    const FOLDER = /^folder: (it is a directory|already exists)$|^folder is a folder|^demo:folder exists/;
     type Verb = readonly [verb: string, run: (path: string) => Promise<unknown>, other: string | null];
     /** `other`: a folder where the verb wants a file, or a file where it wants a folder. */
     const finding: readonly Verb[] = [
@@ -330,7 +330,7 @@ describe("the command line's files", function () {
     for (const [verb, run, other] of [...finding, ...making])
       it(verb, async () => {
         if (finding.some(([name]) => name === verb)) await says(run("demo:/none"), NOTHING);
-        await says(run("demo:/file/below"), /"file" is a file and no folder$/);
+        await says(run("demo:/file/below"), /"file" is a file, not a directory$/);
         if (other !== null) await says(run(`demo:/${other}`), other === "file" ? FILE : FOLDER);
       });
   });

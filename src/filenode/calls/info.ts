@@ -76,7 +76,7 @@ async function mustStat(vfs: Vfs, path: string) {
 }
 
 export function missing(path: string): never {
-  throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there`);
+  throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
 }
 
 /** Sets the delete mark, the end of the file, attributes or the modification time. */

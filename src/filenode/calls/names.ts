@@ -145,7 +145,7 @@ async function targetOf(
   if (replace && !call.replay && (target.directory || target.readOnly))
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
-      `${targetPath} is ${target.directory ? "a folder" : "read-only"}, which is not replaced`,
+      `${targetPath} is ${target.directory ? "a directory" : "read-only"}, which is not replaced`,
       { next: target.directory ? "remove it first" : "make it writable or remove it first" },
     );
   return target.fileId;
@@ -190,7 +190,7 @@ export async function checkRemovable(
   if (stat.directory !== wantDirectory)
     throw new HoldfastError(
       stat.directory ? ErrorCode.FILE_IS_A_DIRECTORY : ErrorCode.NOT_A_DIRECTORY,
-      `${path}: it is a ${stat.directory ? "folder" : "file"}`,
+      `${path}: it is a ${stat.directory ? "directory" : "file"}`,
     );
   if (stat.readOnly)
     throw new HoldfastError(ErrorCode.CANNOT_DELETE, `${path}: it is read-only`, {
@@ -203,7 +203,7 @@ export async function checkRemovable(
   const shown = held.names.length > 0 ? held.names.map((name) => JSON.stringify(name)) : hidden;
   throw new HoldfastError(
     ErrorCode.DIRECTORY_NOT_EMPTY,
-    `${path}: the folder holds ${shown.join(", ")}${held.more ? " and more" : ""}`,
+    `${path}: the directory holds ${shown.join(", ")}${held.more ? " and more" : ""}`,
     hidden.length > 0 ? { next: "a share does not serve that: remove it on the storage itself" } : {},
   );
 }
@@ -221,7 +221,7 @@ export async function makeDirectoryCall(
   }
   return byPath(core, call, request, MAKES_DIRECTORY, async ({ share, path, stat, permissions }) => {
     if (stat !== null && !call.replay)
-      throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
+      throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);
     return {
       kind: v1.EffectKind.EFFECT_MKDIR,
       share,
@@ -238,7 +238,7 @@ export async function makeDirectoryCall(
 // from a call that comes too late, so with the replay flag everything goes there.
 export function existing(call: Call, path: string, stat: VfsStat | null): VfsStat | null {
   if (stat === null && !call.replay)
-    throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there`);
+    throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
   return stat;
 }
 

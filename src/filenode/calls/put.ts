@@ -89,7 +89,7 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
   if (clientName(file.name).length === 1) return file;
   throw new HoldfastError(
     ErrorCode.OBJECT_NAME_INVALID,
-    `${file.name}: a file of a new folder has a name, no path`,
+    `${file.name}: a file of a new directory has a name, no path`,
   );
 }
 
@@ -175,10 +175,13 @@ export function stagedId(id: Uint8Array | null | undefined): Uint8Array {
 
 function checkReplaceable(path: string, stat: VfsStat | null, { onlyNew, insteadOf }: v1.IPutRequest): void {
   if (insteadOf && stat?.fileId !== insteadOf)
-    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${path}: somebody has changed it meanwhile`);
+    throw new HoldfastError(
+      ErrorCode.PRECONDITION_FAILED,
+      `${path}: another client has changed it meanwhile`,
+    );
   if (stat === null) return;
   if (onlyNew) throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path} exists already`);
-  if (stat.directory) throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: it is a folder`);
+  if (stat.directory) throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: it is a directory`);
   if (stat.readOnly)
     throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${path} is read-only`, {
       next: "make it writable first: holdfast files attrib --writable PATH",

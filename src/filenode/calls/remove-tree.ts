@@ -53,7 +53,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
 async function checkBelow(vfs: Vfs, share: string, path: string): Promise<void> {
   const [hidden] = await vfs.unlisted(path);
   if (hidden !== undefined)
-    throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove ${path}: the folder holds ${hidden}`, {
+    throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove ${path}: the directory holds ${hidden}`, {
       next: "a share does not serve that: remove it on the storage itself",
     });
   // Unlike `statAll`, this tells who owns it.

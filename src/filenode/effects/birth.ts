@@ -17,13 +17,13 @@ export async function makeAsIn(
   vfs: Vfs,
   path: string,
   own: string,
-  kind: "file" | "folder",
+  kind: "file" | "directory",
   directoryMode?: number,
 ): Promise<void> {
   if ((await vfs.stat(own)) !== null) return;
   const made = birthplace(path, own);
   const make =
-    kind === "folder"
+    kind === "directory"
       ? vfs.makeDirectory(made, directoryMode)
       : vfs.create(made).then((file) => file.close());
   await unless(ErrorCode.OBJECT_NAME_COLLISION, make);
@@ -33,7 +33,7 @@ export async function makeAsIn(
     if (!(error instanceof HoldfastError)) throw error;
     // Done, and only the response was lost.
     if ((await vfs.stat(own)) !== null) return;
-    await (kind === "folder" ? vfs.removeDirectory(made) : vfs.unlink(made));
+    await (kind === "directory" ? vfs.removeDirectory(made) : vfs.unlink(made));
     throw error;
   }
 }

@@ -20,7 +20,7 @@ export async function continueOnCopy(vfs: Vfs, effect: Effect): Promise<EffectOu
   const standing = await vfs.stat(effect.path);
   if (standing?.fileId !== mine.fileId) {
     if (standing === null || standing.fileId !== effect.fileId)
-      throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${effect.path}: another file stands there now`);
+      throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${effect.path}: another file has this name now`);
     await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(effectName(effect.id), second));
     crashPoint("fence.second-name");
     await vfs.rename(second, effect.path);

@@ -36,7 +36,9 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
     for (const left of [own, birthplace(effect.path, own)]) await removeFolder(vfs, left);
     throw collision(effect.path);
   }
-  await (effect.description.length > 0 ? take(vfs, effect, own) : makeAsIn(vfs, effect.path, own, "folder"));
+  await (effect.description.length > 0
+    ? take(vfs, effect, own)
+    : makeAsIn(vfs, effect.path, own, "directory"));
   crashPoint("mkdir.temp");
   if (effect.description.length > 0) await protectStaged(vfs, own, effect);
   await protectNew(vfs, own, effect);

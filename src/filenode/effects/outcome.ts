@@ -51,7 +51,7 @@ export function outcomeOpen(path: string, why: unknown): HoldfastError {
   const { message } = HoldfastError.from(why);
   return new HoldfastError(
     ErrorCode.OUTCOME_UNKNOWN,
-    `${path}: nobody knows yet whether it was done: ${message}`,
+    `${path}: it is not known yet whether it was done: ${message}`,
     { retryAfterMs: 50, cause: why },
   );
 }

@@ -82,7 +82,7 @@ export async function supersedeFile(vfs: Vfs, effect: Effect, run: EffectRun): P
   const standing = await vfs.stat(effect.path);
   if (standing?.fileId !== mine?.fileId) {
     if (standing !== null && effect.fileId !== "" && standing.fileId !== effect.fileId)
-      throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${effect.path}: another file stands there now`);
+      throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${effect.path}: another file has this name now`);
     if (standing !== null && mine !== null && !(await succeeds(vfs, effect, mine))) {
       const emptied = await overwriteFile(vfs, effect, run === "resolve" ? run : "first");
       return { ...emptied, createAction: v1.CreateAction.SUPERSEDED };

@@ -250,7 +250,7 @@ const TOLD_AS_THEY_ARE: ReadonlySet<ErrorCode> = new Set([
 function admitStill(core: NodeCore, session: OwnedSession | null, incarnation: number): void {
   core.admit(session);
   if (core.options.lease.incarnation === incarnation) return;
-  throw new HoldfastError(ErrorCode.NOT_OWNER, `${core.node} has registered anew since this began`, {
+  throw new HoldfastError(ErrorCode.NOT_OWNER, `${core.node} has registered again since this began`, {
     node: core.node,
   });
 }
@@ -297,7 +297,7 @@ function notRecorded(
   core.effects.unfinished.set(record.id ?? 0, record);
   return new HoldfastError(
     ErrorCode.OUTCOME_UNKNOWN,
-    `${record.path}: the outcome is not on record yet: ${error.message}`,
+    `${record.path}: the outcome is not committed yet: ${error.message}`,
     { retryAfterMs: 50, cause: error },
   );
 }

@@ -150,7 +150,7 @@ async function openExpected(handle: OpenHandle, onStale: () => void): Promise<Vf
   await file.close();
   throw new HoldfastError(
     OPEN_FILE_REPLACED,
-    `${handle.path}: another file stands there now; it was replaced past Holdfast`,
+    `${handle.path}: another file has this name now; it was replaced past Holdfast`,
     { next: "open the file again" },
   );
 }

@@ -248,7 +248,7 @@ interface StagedFolder {
 async function makeStagedDirectory(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
   await ensureEffectsFolder(vfs);
   // The node has to fill it and move it.
-  await makeAsIn(vfs, path, name, "folder", (mode & 0o777) | 0o700);
+  await makeAsIn(vfs, path, name, "directory", (mode & 0o777) | 0o700);
   await vfs.syncDirectory(EFFECTS_FOLDER);
 }
 

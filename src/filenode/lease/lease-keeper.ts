@@ -271,7 +271,7 @@ export class LeaseKeeper implements NodeLease {
     this.renewing = true;
     this.env.runtime.log.warn(
       { incarnation: this.present },
-      "this incarnation was revoked; registering anew",
+      "this incarnation was revoked; registering again",
     );
     for (const listener of [...this.listeners]) listener();
     void this.registerAgain();

@@ -60,7 +60,7 @@ async function fenceFile(core: NodeCore, session: OwnedSession, handle: v1.IHand
   try {
     const seenRevision = core.revision;
     const stat = await core.vfs(share).stat(path);
-    if (stat === null || stat.fileId !== handle.fileId) return log("another file stands there");
+    if (stat === null || stat.fileId !== handle.fileId) return log("another file has this name");
     // A copy would part from the other names of the file.
     if (stat.linkCount > 1) return log("it has several names");
     const result = await core.execute({

@@ -56,7 +56,7 @@ export class MemoryVfs implements Vfs {
     return this.run("open", path, () => {
       const inode = this.must(path);
       if (inode.names !== null)
-        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `open ${path}: it is a folder`);
+        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `open ${path}: it is a directory`);
       return this.file(inode, path, options.write);
     });
   }
@@ -98,7 +98,7 @@ export class MemoryVfs implements Vfs {
   unlink(path: string): Promise<void> {
     return this.run("unlink", path, () => {
       if (this.must(path).names !== null)
-        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `delete ${path}: it is a folder`);
+        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `delete ${path}: it is a directory`);
       this.takeName(path);
     });
   }
@@ -110,7 +110,7 @@ export class MemoryVfs implements Vfs {
   removeDirectory(path: string): Promise<void> {
     return this.run("removeDirectory", path, () => {
       if (namesOf(this.must(path)).size > 0)
-        throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove folder ${path}: it is not empty`);
+        throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `rmdir ${path}: it is not empty`);
       this.takeName(path);
     });
   }
@@ -234,7 +234,7 @@ export class MemoryVfs implements Vfs {
   private must(path: string): MemoryInode {
     const inode = this.find(path);
     if (inode === undefined)
-      throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: nothing stands there`);
+      throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
     return inode;
   }
 
@@ -260,7 +260,7 @@ export class MemoryVfs implements Vfs {
   private addName(path: string, inode: MemoryInode): void {
     const folder = this.folderOf(path);
     if (namesOf(folder).has(baseName(path)))
-      throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: something stands there`);
+      throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);
     this.share.record([folder], this.share.setName(folder, baseName(path), inode));
   }
 
@@ -272,7 +272,7 @@ export class MemoryVfs implements Vfs {
 
 function checkReplace(inode: MemoryInode, target: MemoryInode, to: string): void {
   if (inode.names === null && target.names !== null)
-    throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `rename to ${to}: it is a folder`);
+    throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `rename to ${to}: it is a directory`);
   if (inode.names !== null && target.names === null)
     throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `rename to ${to}: it is a file`);
   if (target.names !== null && target.names.size > 0)

@@ -133,7 +133,7 @@ function anothers(other: ShareIdentity): string {
 }
 
 function notThisOne(found: string, registered: string): string {
-  return `another share of this cluster stands there (${found}, on record is ${registered}): mount the right one`;
+  return `another share of this cluster is there (${found}, registered is ${registered}): mount the right one`;
 }
 
 function adoptHint(id: string): string {

@@ -227,7 +227,7 @@ export class ShareKeeper {
       const { code, message } = HoldfastError.from(thrown);
       if (this.refusal !== "") this.refusal = message;
       if (code !== ErrorCode.DISK_FULL) this.place = "";
-      this.env.runtime.log.debug({ share: this.env.share, error: message }, "a look at a share failed");
+      this.env.runtime.log.debug({ share: this.env.share, error: message }, "a probe of a share failed");
     }
     if (this.place !== "" && !this.stopped) void this.others?.watch(this.coherence.lives());
     this.tell();

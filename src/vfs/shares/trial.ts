@@ -50,7 +50,7 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
   if (refused !== null)
     return `it has no hard links, which new files need (exFAT, FAT and some SMB servers have none; ${refused.message})`;
   if (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(first, second)))
-    return "a hard link replaces what stands at its name";
+    return "a hard link replaces an existing name";
   const otherId = await withFile(vfs.create(third), async (file) => (await file.stat()).fileId);
   // By the number alone: that is all of the identity where some host is not told birth times.
   if (withoutBirth(otherId) === withoutBirth(id))
@@ -58,7 +58,7 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
   await vfs.rename(second, third);
   await vfs.syncDirectory(EFFECTS_FOLDER);
   const [here, there, gone] = [await vfs.stat(first), await vfs.stat(third), await vfs.stat(second)];
-  if (gone !== null || there === null) return "a rename does not replace what stands at the new name";
+  if (gone !== null || there === null) return "a rename does not replace an existing name";
   if (here?.fileId !== id || there.fileId !== id)
     return `files do not keep their inode number (${[id, here?.fileId, there.fileId].join(", ")})`;
   return withFile(vfs.open(third, { write: true }), async (file) => {
