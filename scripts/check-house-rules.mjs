@@ -106,6 +106,45 @@ function findCycles(file, way) {
 }
 for (const file of graph.keys()) findCycles(file, []);
 
+/** Phrases that users would have to translate, and the term to write instead. */
+const PHRASES = [
+  [/half of the times/, "p50"],
+  [/99 of 100/, "p99"],
+  [/address that moves/, "virtual IP"],
+  [/data folder/, "data directory"],
+  [/held folder/, "directory delegation"],
+  [/direct line/, "raw TCP transport"],
+  [/\bplain handle/, "non-durable handle"],
+  [/in other letters/, "case-insensitive"],
+  [/NTLM 2/, "NTLMv2"],
+  [/has to be given/, "required"],
+  [/processor time/i, "CPU time"],
+  [/\banew\b/, "again"],
+  [/\bunder way\b/, "in flight, or in progress"],
+  [/\b(somebody|whoever)\b/i, "the client, node or user that is meant"],
+];
+
+function checkWords(path, shownOf) {
+  readFileSync(path, "utf8")
+    .split("\n")
+    .forEach((line, i) => {
+      for (const [phrase, term] of PHRASES) {
+        const hit = phrase.exec(shownOf(line));
+        if (hit) problems.push(`${relative(root, path)}:${i + 1}: "${hit[0]}"; write: ${term}`);
+      }
+    });
+}
+
+// The texts of src/state are replicated; src/wire/reword.ts translates them.
+const KEEPS_WORDS = /^src\/(state\/|testing\/|wire\/reword\.ts)/;
+const stringsOf = (line) =>
+  /^\s*(\/\/|\/?\*)/.test(line) ? "" : (line.match(/"[^"]* [^"]*"|`[^`]*`/g) ?? []).join("\n");
+for (const path of sources(join(root, "src")))
+  if (!KEEPS_WORDS.test(relative(root, path))) checkWords(path, stringsOf);
+const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
+for (const page of ["README.md", "CHANGELOG.md", ...pages.map((name) => join("docs", name))])
+  checkWords(join(root, page), (line) => line);
+
 if (problems.length > 0) {
   console.error(problems.join("\n"));
   process.exit(1);

@@ -40,7 +40,10 @@ export function loadConfig(sources: ConfigSources): NodeConfig {
   for (const [key, value] of Object.entries(sources.env)) applyEnvironment(raw, key, value);
   for (const setting of sources.settings) applySetting(raw, setting);
   if (sources.file === undefined && Object.keys(raw).length === 0)
-    refuse("a node wants a configuration", "holdfast node --config FILE, with deploy/n1.yaml as an example");
+    refuse(
+      "a node requires a configuration",
+      "holdfast node --config FILE, with deploy/n1.yaml as an example",
+    );
   return checkConfig(raw, sources.file === undefined ? process.cwd() : dirname(resolve(sources.file)));
 }
 
@@ -106,7 +109,7 @@ function isOfService(key: string, value: string): boolean {
 
 function applySetting(raw: Record<string, unknown>, setting: string): void {
   const equals = setting.indexOf("=");
-  if (equals < 1) refuse(`--set ${setting}: wants path=value`, "for example --set options.leaseMs=2000");
+  if (equals < 1) refuse(`--set ${setting}: expected path=value`, "for example --set options.leaseMs=2000");
   const path = setting.slice(0, equals);
   if (!settablePaths().includes(path)) {
     refuse(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
@@ -196,7 +199,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   }
   if (member === undefined) {
     refuse(
-      `configuration: name is ${config.name}, which is none of cluster.members (${config.cluster.members.map((each) => each.name).join(", ")})`,
+      `configuration: name is ${config.name}, which is not in cluster.members (${config.cluster.members.map((each) => each.name).join(", ")})`,
       "correct name, or add this node to cluster.members",
     );
   }
@@ -259,7 +262,7 @@ function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
   const door = forLocalUsers.find((field) => config[field] !== undefined);
   if (door === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
   refuse(
-    `configuration: ${door} is set without users or tls: nobody could log in, since only a cluster with tls keeps users beyond loopback`,
+    `configuration: ${door} is set without users or tls: no user could log in, since beyond loopback only a cluster with tls stores users`,
     "set tls.cert, tls.key and tls.ca, or name a users file: users: FILE",
   );
 }
@@ -267,10 +270,10 @@ function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
 function checkDav({ dav, insecure }: ParsedConfig): void {
   if (dav === undefined) return;
   if ((dav.certificate === undefined) !== (dav.key === undefined))
-    refuse("configuration: dav has one of certificate and key", "set both, or none on loopback");
+    refuse("configuration: dav has only one of certificate and key", "set both, or neither on loopback");
   if (dav.certificate === undefined && !insecure && !isLoopback(dav.listen))
     refuse(
-      `configuration: dav.listen is ${dav.listen}, beyond loopback, without a certificate: passwords could be read on the way`,
+      `configuration: dav.listen is ${dav.listen}, beyond loopback, without a certificate: passwords would be sent in clear text`,
       "set dav.certificate and dav.key, or insecure: true behind a proxy with TLS",
     );
 }
@@ -279,7 +282,7 @@ function checkConsole({ console, tls, insecure }: ParsedConfig): void {
   if (console === undefined) return;
   if (tls === undefined && !insecure && !isLoopback(console.listen))
     refuse(
-      `configuration: console.listen is ${console.listen}, beyond loopback, without tls: passwords could be read on the way`,
+      `configuration: console.listen is ${console.listen}, beyond loopback, without tls: passwords would be sent in clear text`,
       "set tls.cert, tls.key and tls.ca, or insecure: true if the network is trusted",
     );
 }
@@ -297,10 +300,7 @@ function checkMembers(config: ParsedConfig): void {
       const value = member[field];
       const many = field === "grpc" && String(value).endsWith(":0");
       if (seen.has(value) && !many) {
-        refuse(
-          `configuration: cluster.members: ${field} ${value} stands there twice`,
-          "give each member its own",
-        );
+        refuse(`configuration: cluster.members: ${field} ${value} appears twice`, "give each member its own");
       }
       seen.add(value);
     }
@@ -313,8 +313,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">): void {
   for (const share of config.shares) {
     const { name } = share;
     const twin = names.get(shareKey(name));
-    if (twin === name)
-      refuse(`configuration: shares: ${name} stands there twice`, "give each share its own name");
+    if (twin === name) refuse(`configuration: shares: ${name} appears twice`, "give each share its own name");
     if (twin !== undefined)
       refuse(
         `configuration: shares: ${twin} and ${name} differ only in case or Unicode form, which clients ignore`,
@@ -336,7 +335,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">): void {
     if (stranger !== undefined)
       refuse(
         `configuration: shares: ${name}: ${stranger} is among its writers, but not among its users`,
-        "name everybody who may use the share in users",
+        "list every user of the share in users",
       );
   }
 }

@@ -13,9 +13,9 @@ describe("certificates of one's own", () => {
   after(() => rmSync(folder, { recursive: true, force: true }));
 
   it("are signed by their authority, for nodes with their hosts, and keys are for their owner alone", () => {
-    assert.throws(() => authority.issue("n1", ["n1.example"], 10), /no authority/);
+    assert.throws(() => authority.issue("n1", ["n1.example"], 10), /has no CA/);
     authority.create(100);
-    assert.throws(() => authority.create(100), /has an authority already/);
+    assert.throws(() => authority.create(100), /already has a CA/);
     const { hosts } = authority.issue("n1", ["n1.example", "10.0.0.1", "fd00::1"], 10);
     assert.deepEqual(hosts, ["n1.example", "10.0.0.1", "FD00:0:0:0:0:0:0:1"]);
     assert.ok(certificate("n1").verify(certificate("ca").publicKey));

@@ -100,7 +100,7 @@ describe("the command line against a cluster", function () {
       [["leader", "move", "n1"], /too many arguments/, "holdfast leader move --help"],
       [["members", "add"], /required option '--id <number>'/, "holdfast members add --help"],
       [["status", "--endpoints", "127.0.0.1:99999"], /is not host:port/, "--endpoints host:port,host:port"],
-      [["events", "--limit", "0"], /--limit 0 asks for nothing/, "--limit 100"],
+      [["events", "--limit", "0"], /--limit must be at least 1/, "--limit 100"],
     ];
     for (const [args, said, next] of wrong) {
       const { code, stderr } = await run(args);

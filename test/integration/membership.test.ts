@@ -53,7 +53,7 @@ describe("membership of real processes", function () {
     const n4 = cluster.node("n4");
     for (const [args, words] of [
       [["add", "n4", "--id", "3", "--grpc", n4.grpc], /INVALID_ARGUMENT: n3 is member 3/],
-      [["add", "n4", "--id", "x", "--grpc", n4.grpc], /--id x is no number/],
+      [["add", "n4", "--id", "x", "--grpc", n4.grpc], /--id x is not a number/],
       [["promote", "n9"], /UNKNOWN_MEMBER: there is no member n9; known are n1, n2, n3/],
       [["remove", "n1"], /PRECONDITION_FAILED: without n1 only 1 of 2 voters/],
       [["demote", "n1"], /PRECONDITION_FAILED: without n1 only 1 of 2 voters/],

@@ -50,7 +50,7 @@ describe("node configuration", () => {
       refusal({ ...minimal, options: { leazeMs: 1 } }).message,
       /options: there is no field leazeMs/,
     );
-    assert.match(refusal({ ...minimal, name: "n9" }).message, /none of cluster\.members \(n1, n2\)/);
+    assert.match(refusal({ ...minimal, name: "n9" }).message, /not in cluster\.members \(n1, n2\)/);
     assert.match(refusal({ ...minimal, roles: ["file-node"] }).message, /roles has no coordinator/);
     assert.match(refusal(null).message, /configuration/);
   });
@@ -126,7 +126,7 @@ describe("node configuration", () => {
       ...minimal,
       shares: names.map((name) => ({ name, path: name })),
     });
-    assert.match(refusal(shares("plans", "plans")).message, /plans stands there twice/);
+    assert.match(refusal(shares("plans", "plans")).message, /plans appears twice/);
     assert.match(refusal(shares("plans", "Plans")).message, /plans and Plans differ only in case/);
   });
 
@@ -199,7 +199,7 @@ describe("node configuration", () => {
       assert.equal(loadConfig({ file, env: {}, settings: [] }).data, join(folder, "d/n1"));
       const bad = (run: () => unknown, pattern: RegExp) =>
         assert.throws(run, (error) => error instanceof NodeExitError && pattern.test(error.message));
-      bad(() => loadConfig({ env: {}, settings: [] }), /a node wants a configuration/);
+      bad(() => loadConfig({ env: {}, settings: [] }), /a node requires a configuration/);
       bad(() => loadConfig({ file, env: { HOLDFAST_NODE_FROB: "1" }, settings: [] }), /HOLDFAST_NODE_FROB/);
       const service = {
         HOLDFAST_NODE_SERVICE_HOST: "10.96.0.7",
@@ -223,7 +223,7 @@ describe("node configuration", () => {
           new RegExp(`${key} names no setting`),
         );
       bad(() => loadConfig({ file, env: {}, settings: ["frob=1"] }), /no setting frob/);
-      bad(() => loadConfig({ file, env: {}, settings: ["frob"] }), /wants path=value/);
+      bad(() => loadConfig({ file, env: {}, settings: ["frob"] }), /expected path=value/);
       bad(() => loadConfig({ file: join(folder, "none"), env: {}, settings: [] }), /cannot be read/);
       writeFileSync(file, "name: [");
       bad(() => loadConfig({ file, env: {}, settings: [] }), /line 1/);

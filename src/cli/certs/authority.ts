@@ -25,8 +25,8 @@ export class Authority {
   /** Makes it; refuses where there is one, whose certificates would be good for nothing then. */
   create(days: number): Issued {
     if (existsSync(this.file(CA, "key")))
-      throw new HoldfastError(ErrorCode.NO_CHANGE, `${this.folder} has an authority already`, {
-        next: `holdfast certs node NAME HOST, or another folder with --folder`,
+      throw new HoldfastError(ErrorCode.NO_CHANGE, `${this.folder} already has a CA`, {
+        next: `holdfast certs node NAME HOST, or another directory with --folder`,
       });
     mkdirSync(this.folder, { recursive: true, mode: 0o700 });
     const key = newKey();
@@ -38,7 +38,7 @@ export class Authority {
   /** Signs a certificate for a name. `hosts`: of a node, where others reach it. One that exists is renewed, with its key and hosts. */
   issue(name: string, hosts: readonly string[], days: number): Issued {
     if (!existsSync(this.file(CA, "key")))
-      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${this.folder} has no authority (ca.key)`, {
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${this.folder} has no CA (ca.key)`, {
         next: `holdfast certs authority --folder ${this.folder}`,
       });
     if (name === CA) throw usageError("ca is the authority itself", "give another name");
@@ -57,8 +57,8 @@ export class Authority {
   /** All that lie here, the authority first. */
   list(): Issued[] {
     if (!existsSync(this.folder))
-      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `there is no folder ${this.folder}`, {
-        next: "holdfast certs authority makes it, --folder names another one",
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `there is no directory ${this.folder}`, {
+        next: "holdfast certs authority creates it, --folder names another one",
       });
     const names = readdirSync(this.folder).flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? []);
     return names

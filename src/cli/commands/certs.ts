@@ -30,7 +30,7 @@ const COLUMNS: readonly Column<Issued>[] = [
 /** `holdfast certs authority`. */
 export async function makeAuthority(context: CliContext, options: CertsOptions): Promise<number> {
   return issued(context, new Authority(options.folder).create(options.days), [
-    "keep ca.key where nobody else reads it, off the nodes",
+    "keep ca.key where only you can read it, off the nodes",
     "holdfast certs node NAME HOST, for each node",
   ]);
 }
@@ -43,7 +43,8 @@ export async function certifyNode(
   options: CertsOptions,
 ): Promise<number> {
   const wrong = hosts.find((host) => !/^([A-Za-z0-9._-]+|[0-9a-fA-F:.]+)$/.test(host));
-  if (wrong !== undefined) throw usageError(`${wrong} is no host`, "give names or addresses, without a port");
+  if (wrong !== undefined)
+    throw usageError(`${wrong} is not a host name or address`, "give names or addresses, without a port");
   const authority = new Authority(options.folder);
   if (hosts.length === 0 && !authority.list().some((each) => each.name === name))
     throw usageError(

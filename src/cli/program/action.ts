@@ -25,13 +25,14 @@ export const collect = (value: string, before: string[] = []): string[] => [...b
 
 /** A flag's number. `example`: what the error proposes. */
 export function count(text: string, flag: string, example = 100): number {
-  if (!/^\d{1,15}$/.test(text)) throw usageError(`${flag} ${text} is no number`, `write ${flag} ${example}`);
+  if (!/^\d{1,15}$/.test(text))
+    throw usageError(`${flag} ${text} is not a number`, `write ${flag} ${example}`);
   return Number(text);
 }
 
 /** The same, of a flag that asks for so many of something. */
 export function atLeastOne(text: string, flag: string): number {
   const number = count(text, flag);
-  if (number === 0) throw usageError(`${flag} 0 asks for nothing`, `write ${flag} 100`);
+  if (number === 0) throw usageError(`${flag} must be at least 1`, `write ${flag} 100`);
   return number;
 }

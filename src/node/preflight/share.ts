@@ -11,17 +11,17 @@ import { liveScheduler } from "../../runtime/live-scheduler.js";
 import type { NodeConfig } from "../config.js";
 import { checkContent } from "./share-content.js";
 
-/** What was found out about one thing. `warn`: it works, and something is not as it should be. */
+/** The result of one check. `warn`: it works, but needs attention. */
 export interface Finding {
   readonly check: string;
   readonly result: "ok" | "warn" | "fail";
   readonly text: string;
 }
 
-/** Each host leaves a file with its node's name: a host that sees those of the others has the same share. */
-const MARK = "checked-";
+/** Each host leaves a probe file with its node's name: a host that sees the others' files has the same share. */
+const PROBE_PREFIX = "checked-";
 
-/** Whether a share is there, can do what is needed, and is the one that other hosts have. */
+/** Checks that a share exists, supports the required operations, and is the same as on the other hosts. */
 export async function checkShare(
   config: NodeConfig,
   share: NodeConfig["shares"][number],
@@ -95,9 +95,9 @@ async function watchTwice(vfs: PosixVfs, names: readonly string[]): ReturnType<t
 
 async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {
   await ensureEffectsFolder(vfs);
-  const own = `${EFFECTS_FOLDER}/${MARK}${name}`;
+  const own = `${EFFECTS_FOLDER}/${PROBE_PREFIX}${name}`;
   if ((await vfs.stat(own)) === null) await (await vfs.create(own)).close();
-  const { names } = await vfs.list(EFFECTS_FOLDER, MARK, 100);
-  const met = new Set(names.map((each) => each.slice(MARK.length)));
+  const { names } = await vfs.list(EFFECTS_FOLDER, PROBE_PREFIX, 100);
+  const met = new Set(names.map((each) => each.slice(PROBE_PREFIX.length)));
   return { missing: cluster.members.map((member) => member.name).filter((each) => !met.has(each)) };
 }

@@ -67,7 +67,7 @@ export class RpcGuard {
     // A refused peer comes back ten times a second.
     if (who === "peer" && refusal.message !== this.lastPeerRefused) {
       this.lastPeerRefused = refusal.message;
-      this.runtime.log.warn({ peerAddress: call.getPeer(), reason: refusal.message }, "refused a peer link");
+      this.runtime.log.warn({ peerAddress: call.getPeer(), reason: refusal.message }, "rejected a peer link");
     }
     if (answer === undefined) call.emit("error", toServiceError(refusal));
     else answer(toServiceError(refusal));
