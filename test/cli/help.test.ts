@@ -5,7 +5,7 @@ import { examplesOf, GROUPS } from "../../src/cli/program/help.js";
 
 /** The verbs that a description may begin with. Add to them as needed. */
 const VERBS = new Set(
-  `Add Allow Apply Back Cancel Change Check Close Collect Copy Cordon Create Delete Explain Export Generate Grant Import Install Join List
+  `Add Allow Apply Back Cancel Change Check Close Collect Copy Cordon Create Delete Explain Export Generate Grant Import Install Join List Look
   Make Manage Move Open Prepare Print Remove Rename Replace Restart Resume Revoke Run Save Serve Set Show Start Stop Suspend Transfer
   Upgrade Verify Wait Write`.split(/\s+/),
 );

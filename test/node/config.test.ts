@@ -258,7 +258,7 @@ describe("node configuration", () => {
       mkdirSync(join(folder, "share"));
       assert.match(
         checkedConfig(sources).join("\n"),
-        /is right: n1 of cluster test \(n1, n2\)\nit serves demo/,
+        /is valid: n1 of cluster test \(n1, n2\)\nit serves demo/,
       );
       assert.deepEqual(readdirSync(folder).sort(), ["node.json", "share"]);
     } finally {
