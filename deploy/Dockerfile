@@ -20,8 +20,8 @@ COPY --from=build /src/dist/src dist/src
 COPY --from=build /src/proto proto
 COPY --from=build /src/bin bin
 COPY deploy deploy
-# `holdfast certs` runs openssl.
-RUN apt-get update && apt-get install -y --no-install-recommends openssl && rm -rf /var/lib/apt/lists/*
+# `holdfast certs` runs openssl; `domain.keytab` needs the Kerberos library.
+RUN apt-get update && apt-get install -y --no-install-recommends openssl libgssapi-krb5-2 && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 10077 holdfast \
  && mkdir -p /var/lib/holdfast /srv/holdfast/demo /certs \
  && chown -R holdfast /var/lib/holdfast /srv/holdfast /certs

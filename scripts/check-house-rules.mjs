@@ -24,7 +24,7 @@ const FLOORS = {
   state: ["wire"],
   access: ["runtime", "wire"],
   acl: ["wire"],
-  auth: ["protocols", "runtime", "wire"],
+  auth: ["runtime", "wire"],
   rpc: ["access", "runtime", "wire"],
   vfs: ["runtime", "wire"],
   storage: ["raft", "runtime", "wire"],

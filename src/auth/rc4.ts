@@ -1,4 +1,4 @@
-/** RC4, which OpenSSL no longer offers. NTLM wraps a session key with it; it is good for nothing else. */
+/** RC4, which OpenSSL no longer offers. Only for NTLM's key exchange and signature. */
 export function rc4(key: Uint8Array, data: Uint8Array): Buffer {
   const box = Uint8Array.from({ length: 256 }, (_, i) => i);
   const swap = (a: number, b: number): void => {

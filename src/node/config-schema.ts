@@ -116,7 +116,9 @@ export const configSchema = z.strictObject({
     .describe(
       "A users file, in addition to the users in the cluster; the same on every node. See [users.md](users.md).",
     ),
-  domain: domainSchema.optional().describe("Lets the users of an Active Directory domain in."),
+  domain: domainSchema
+    .optional()
+    .describe("Lets the users of an Active Directory domain in. See [domain.md](domain.md)."),
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
   console: consoleSchema

@@ -133,6 +133,9 @@ export class Winbind {
         response,
       };
       const result = await call(this.wbc.authenticate, parameters, info, error);
+      // The library reports a socket that it may not open as one that is not there.
+      if (result === WbcErr.WINBIND_NOT_AVAILABLE && (await call(this.wbc.ping)) === WbcErr.SUCCESS)
+        throw unavailable(NOT_PRIVILEGED);
       if (result !== WbcErr.SUCCESS) {
         const status = this.statusOf(result, error);
         if (NO_CONTROLLER.test(status)) throw noController(status);
@@ -291,6 +294,7 @@ function bind(koffi: typeof Koffi, library: string) {
       out(pointer(handle)),
     ]),
     interfaceDetails: wbc.func("int wbcInterfaceDetails(_Out_ void **)"),
+    ping: wbc.func("int wbcPing()"),
     pingDc: wbc.func("int wbcPingDc(const char *, _Out_ void **)"),
     checkTrust: wbc.func("int wbcCheckTrustCredentials(const char *, _Out_ void **)"),
     lookupSid: wbc.func("int wbcLookupSid(void *, _Out_ void **, _Out_ void **, _Out_ int *)"),

@@ -2,10 +2,10 @@ import { createHmac } from "node:crypto";
 import { formatHash, type PasswordHash } from "./passwords.js";
 import { plainName, type Token, type User } from "./users-file.js";
 
-/** A user who has proved one credential. What that opens lasts only as long as the user has this credential. */
+/** A local user, authenticated by one credential. Its sessions last only as long as the user has that credential. */
 export interface LoggedIn extends User {
   readonly by: "ntlm" | "password" | "token";
-  /** Tells it from every other one of the user. A secret. */
+  /** Distinguishes it from the user's other credentials. A secret. */
   readonly credential: string;
 }
 
@@ -33,7 +33,7 @@ export function loginsOf(user: User): LoggedIn[] {
 
 /**
  * What a session keeps of its login: `source:name:MAC`. Lists and events show sessions, but never their resume tokens, and without
- * the token nobody can try passwords against the MAC.
+ * the token the MAC is of no use for guessing passwords.
  */
 export function sealLogin(login: LoggedIn, resumeToken: Uint8Array): string {
   const mac = createHmac("sha256", resumeToken).update(`${login.credential} ${login.principal}`);

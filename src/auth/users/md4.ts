@@ -17,7 +17,7 @@ const MIX = [
   (x: number, y: number, z: number) => x ^ y ^ z,
 ];
 
-/** MD4 (RFC 1320), which OpenSSL no longer offers. NTLM knows passwords by it; it is good for nothing else. */
+/** MD4 (RFC 1320), which OpenSSL no longer offers. Only for the NT hash. */
 export function md4(data: Uint8Array): Buffer {
   const padded = Buffer.alloc((((data.length + 8) >> 6) + 1) * 64);
   padded.set(data);

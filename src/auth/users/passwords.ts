@@ -1,9 +1,9 @@
 import { createHash, scrypt, timingSafeEqual } from "node:crypto";
 import { md4 } from "./md4.js";
 
-/** What a users file keeps of a password: enough to recognise it, and what that costs. */
+/** An scrypt hash with its parameters. */
 export interface PasswordHash {
-  /** Of the cost, two to the power of it. */
+  /** log2 of the cost parameter N. */
   readonly logN: number;
   readonly r: number;
   readonly p: number;
@@ -11,13 +11,13 @@ export interface PasswordHash {
   readonly hash: Buffer;
 }
 
-/** About 40 ms of one processor and 16 MiB: people wait for it once in a while, programs never do. */
+/** 16 MiB for each hash. Results are cached, and tokens need none. */
 const COST = { logN: 14, r: 8, p: 1 };
 const HASH_BYTES = 32;
 /** No line of a users file may cost more: each login makes the node pay it. */
 const MEMORY_MAX = 64 * 1024 * 1024;
 
-/** What SMB's logon proves the password by. As good as the password itself. */
+/** The NT hash (MS-NLMP 3.3.1). For NTLM it is equivalent to the password. */
 export function ntHash(password: string): Buffer {
   return md4(Buffer.from(password.normalize("NFC"), "utf16le"));
 }
@@ -32,17 +32,17 @@ export async function isPassword(password: string, kept: PasswordHash): Promise<
   return timingSafeEqual(await derive(password, kept), kept.hash);
 }
 
-/** Of a token: it is random and long, so a quick hash does. */
+/** A token is long and random, so a fast hash suffices. */
 export function tokenDigest(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 
-/** As it stands in a line: `$scrypt$ln=14,r=8,p=1$salt$hash`. */
+/** The text form: `$scrypt$ln=14,r=8,p=1$salt$hash`. */
 export function formatHash({ logN, r, p, salt, hash }: PasswordHash): string {
   return `$scrypt$ln=${logN},r=${r},p=${p}$${salt.toString("base64url")}$${hash.toString("base64url")}`;
 }
 
-/** Null where it is none, or one that costs too much. */
+/** Null if the text is malformed, or its parameters cost too much. */
 export function parseHash(text: string): PasswordHash | null {
   const match = /^\$scrypt\$ln=(\d{1,2}),r=(\d{1,2}),p=(\d{1,2})\$([\w-]{11,86})\$([\w-]{43})$/.exec(text);
   if (match === null) return null;

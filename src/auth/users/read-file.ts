@@ -18,7 +18,7 @@ export interface ReadUsers {
   readonly latin1: boolean;
 }
 
-/** Writing by the group, anything by everybody. Reading by the group is an operator's choice, as for /etc/shadow. */
+/** Mode bits: write for the group, read and write for others. Read for the group is an operator's choice, as for /etc/shadow. */
 export const OPEN_TO_OTHERS = 0o026;
 
 /** Reads a users file; undefined when its mark is still `mark`. Throws HoldfastError with what to do next. */
@@ -34,7 +34,7 @@ export async function readUsersFile(file: string, mark = ""): Promise<ReadUsers 
   }
 }
 
-/** The same for a command that has nothing else to do meanwhile. */
+/** The same, for the CLI. */
 export function readUsersFileSync(file: string): ReadUsers {
   try {
     const stat = statSync(file);
@@ -54,7 +54,7 @@ export function usersText(bytes: Buffer): string {
 
 function unreadable(file: string, thrown: unknown): never {
   const { code, message } = thrown as NodeJS.ErrnoException;
-  return refuse(
+  return reject(
     `users file ${file} cannot be read: ${code === "ENOENT" ? "it is not there" : message}`,
     code === "ENOENT"
       ? `make it with its first user: holdfast users passwd NAME --users ${file}`
@@ -67,14 +67,14 @@ function markOf(stat: Stats): string {
 }
 
 function checkStat(file: string, stat: Stats): void {
-  if (!stat.isFile()) refuse(`users file ${file} is no file`, "name the file itself");
+  if (!stat.isFile()) reject(`users file ${file} is not a regular file`, "name the file itself");
   if ((stat.mode & OPEN_TO_OTHERS) !== 0)
-    refuse(
+    reject(
       `users file ${file} is open to others (mode ${(stat.mode & 0o777).toString(8)}): what is in it lets them in as anybody`,
       `chmod 600 ${file}, and give everybody a new password if others may have read it`,
     );
   if (stat.size > limits.usersFileBytesMax)
-    refuse(`users file ${file} has more than ${limits.usersFileBytesMax} bytes`, "remove users from it");
+    reject(`users file ${file} has more than ${limits.usersFileBytesMax} bytes`, "remove users from it");
 }
 
 function parsed(file: string, stat: Stats, bytes: Buffer): ReadUsers {
@@ -95,6 +95,6 @@ function digestOf(text: string): string {
   return createHash("sha256").update(text).digest("hex").slice(0, 16);
 }
 
-function refuse(message: string, next: string): never {
+function reject(message: string, next: string): never {
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, message, { next });
 }

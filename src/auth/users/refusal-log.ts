@@ -8,7 +8,7 @@ export const LINES_MAX = 200;
 const NAME_MAX = 80;
 const REASON_MAX = 200;
 
-/** A login that was refused. */
+/** A rejected login. */
 export interface Refusal {
   readonly protocol: string;
   readonly address: string;
@@ -17,7 +17,7 @@ export interface Refusal {
   readonly reason: string;
 }
 
-/** Logs refused logins at a bounded rate. */
+/** Logs rejected logins at a bounded rate. */
 export class RefusalLog {
   private readonly byAddress = new Map<string, number>();
   private lines = 0;

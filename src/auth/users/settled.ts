@@ -1,14 +1,14 @@
-/** How often a file that says who may do what is looked at. */
+/** How often files with users, permissions or keys are polled. */
 export const LOOK_EVERY_MS = 1_000;
 
 /**
- * Tells when a changed file has come to rest. One that `cp` or an editor writes in place is empty or cut for a moment, and taken
- * at its word it would end everybody's sessions, or open a share to all.
+ * Debounces a changed file. One that `cp` or an editor writes in place is empty or truncated for a moment, and applying that
+ * would end all sessions, or open a share to all users.
  */
 export class Settling {
   private seen = "";
 
-  /** True if the look before saw the same mark. */
+  /** True if the previous poll saw the same mark. */
   isAtRest(mark: string): boolean {
     const same = mark === this.seen;
     this.seen = mark;

@@ -33,14 +33,14 @@ export interface User extends Membership {
   readonly inCluster?: true;
 }
 
-/** Random text that lets a program or a phone in, and can be withdrawn alone. */
+/** A random secret for a program or device, which can be revoked by itself. */
 export interface Token {
   readonly label: string;
   /** SHA-256 in hex. */
   readonly digest: string;
 }
 
-/** What a person's line is made of. A principal that is not said is `user:` and the name. */
+/** A user's main line. The default principal is `user:` and the name. */
 export interface Account {
   readonly name: string;
   readonly ntHash: Buffer | null;
@@ -64,9 +64,9 @@ const SMBPASSWD = /^[^:]*:\d{1,10}:[^:]{32}:([^:]{32}):(?:\[([A-Z ]*)\])?/;
 const NT_HASH = /^[0-9a-f]{32}$/i;
 const NAME_WORDS = `a name has 1 to ${NAME_LENGTH_MAX} characters, none of them : \\ / @ # " and no space at its ends`;
 
-/** The name by which two spellings are one person: `DOMAIN\Anna`, `anna@example.org` and `ANNA` are. */
-export function plainName(spelling: string): string {
-  const local = spelling.slice(spelling.lastIndexOf("\\") + 1);
+/** The key of a user: the same for `DOMAIN\Anna`, `anna@example.org` and `ANNA`. */
+export function plainName(name: string): string {
+  const local = name.slice(name.lastIndexOf("\\") + 1);
   return (local.split("@", 1)[0] ?? "").normalize("NFC").toLowerCase();
 }
 
@@ -80,7 +80,7 @@ export function plainPrincipal(entry: string): string {
   return entry.replace(/(?<=^user:).*/s, plainName);
 }
 
-/** Throws unless it may be the name of a person. */
+/** Throws unless it is a valid user name. */
 export function checkName(name: string): string {
   if (isName(name)) return name;
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(name)} cannot be a user's name`, {
@@ -126,7 +126,7 @@ export function checkLabel(label: string): void {
   });
 }
 
-/** Everybody in a users file, by `plainName`. Throws with the line that cannot be read. */
+/** The users of a users file, by `plainName`. Throws with the line that cannot be read. */
 export function parseUsers(text: string): Map<string, User> {
   const users = new Map<string, User>();
   const details: { readonly line: Detail; readonly at: number }[] = [];
@@ -136,12 +136,12 @@ export function parseUsers(text: string): Map<string, User> {
     if (line.kind !== "account") return void details.push({ line, at: i + 1 });
     const { account } = line;
     const key = plainName(account.name);
-    if (users.has(key)) refuse(i + 1, `${account.name} stands there twice`);
+    if (users.has(key)) reject(i + 1, `${account.name} stands there twice`);
     users.set(key, { ...account, principal: account.principal ?? `user:${key}`, tokens: [] });
   });
   for (const { line, at } of details) {
     const key = plainName(line.name);
-    const user = users.get(key) ?? refuse(at, `a ${line.kind} of ${line.name}, who has no line`);
+    const user = users.get(key) ?? reject(at, `a ${line.kind} of ${line.name}, who has no line`);
     users.set(key, withDetail(user, line, at));
   }
   return users;
@@ -152,21 +152,21 @@ function withDetail(user: User, line: Detail, at: number): User {
   switch (line.kind) {
     case "token":
       if (tokens.some(({ label }) => label === line.token.label))
-        refuse(at, `${line.name} has two tokens ${line.token.label}`);
+        reject(at, `${line.name} has two tokens ${line.token.label}`);
       return { ...user, tokens: [...tokens, line.token] };
     case "sid":
-      if (user.sid !== undefined) refuse(at, `${line.name} has two SIDs`);
+      if (user.sid !== undefined) reject(at, `${line.name} has two SIDs`);
       return { ...user, sid: line.sid };
     case "group":
       if (groups.some(({ name }) => groupKey(name) === groupKey(line.group.name)))
-        refuse(at, `${line.name} is in the group ${line.group.name} twice`);
+        reject(at, `${line.name} is in the group ${line.group.name} twice`);
       if (groups.length >= limits.groupsPerUserMax)
-        refuse(at, `${line.name} is in more than ${limits.groupsPerUserMax} groups`);
+        reject(at, `${line.name} is in more than ${limits.groupsPerUserMax} groups`);
       return { ...user, groups: [...groups, line.group] };
   }
 }
 
-/** The text with this person's line new, in its old place; everything else stays. A principal that was set stays too. */
+/** The text with this user's main line replaced in place; everything else stays. A principal that was set stays too. */
 export function withAccount(text: string, account: Account): string {
   return edited(text, account.name, (line) => {
     if (line !== undefined && line.kind !== "account") return "keep";
@@ -175,7 +175,7 @@ export function withAccount(text: string, account: Account): string {
   });
 }
 
-/** The text with one more token of a person who is in it. */
+/** The text with one more token of an existing user. */
 export function withToken(text: string, name: string, token: Token): string {
   const rest = withoutToken(text, name, token.label);
   return `${rest}${name}:*:$token$${token.label}$${token.digest}\n`;
@@ -205,12 +205,12 @@ export function withoutGroup(text: string, name: string, group: string): string 
   );
 }
 
-/** The text without this person. */
+/** The text without this user. */
 export function withoutUser(text: string, name: string): string {
   return edited(text, name, () => null);
 }
 
-/** `change` gets each line of a person, and undefined at the end if there was no line with a password. */
+/** `change` gets each line of a user, and undefined at the end if there was no line with a password. */
 function edited(text: string, name: string, change: (line?: Line) => string | null): string {
   const key = plainName(name);
   let found = false;
@@ -241,21 +241,21 @@ function parseLine(raw: string, at: number): Line | null {
   const text = raw.trim();
   if (text === "" || text.startsWith("#")) return null;
   const [name = "", nt = "", secret, ...principals] = text.split(":");
-  if (secret === undefined) return refuse(at, "it wants name:NT hash or *:password hash or *");
-  if (!isName(name)) refuse(at, `${JSON.stringify(name)} cannot be a name: ${NAME_WORDS}`);
+  if (secret === undefined) return reject(at, "it wants name:NT hash or *:password hash or *");
+  if (!isName(name)) reject(at, `${JSON.stringify(name)} cannot be a name: ${NAME_WORDS}`);
   const samba = SMBPASSWD.exec(text);
   if (samba !== null) return { kind: "account", account: sambaAccount(name, samba[1] ?? "", samba[2] ?? "") };
   const token = TOKEN.exec(secret);
   if (token !== null)
     return { kind: "token", name, token: { label: token[1] ?? "", digest: token[2] ?? "" } };
   if (/^\$(sid|group)\$/.test(secret)) return identityLine(name, [secret, ...principals].join(":"), at);
-  if (nt !== "*" && !NT_HASH.test(nt)) refuse(at, "the NT hash is neither 32 hex digits nor *");
+  if (nt !== "*" && !NT_HASH.test(nt)) reject(at, "the NT hash is neither 32 hex digits nor *");
   const password = secret === "*" ? null : parseHash(secret);
   if (password === null && secret !== "*")
-    refuse(at, "the password hash is none that this version knows, nor *");
+    reject(at, "the password hash is none that this version knows, nor *");
   // A principal has a colon of its own.
   const principal = principals.join(":");
-  if (Buffer.byteLength(principal) > limits.labelBytesMax) refuse(at, "the principal is too long");
+  if (Buffer.byteLength(principal) > limits.labelBytesMax) reject(at, "the principal is too long");
   const ntHash = nt === "*" ? null : Buffer.from(nt, "hex");
   return {
     kind: "account",
@@ -270,7 +270,7 @@ function identityLine(name: string, field: string, at: number): Detail {
     if (group === undefined) return { kind: "sid", name, sid: checkSid(field.slice("$sid$".length)) };
     return { kind: "group", name, group: checkGroup({ name: group, ...(sid === undefined ? {} : { sid }) }) };
   } catch (error) {
-    return refuse(at, HoldfastError.from(error).message);
+    return reject(at, HoldfastError.from(error).message);
   }
 }
 
@@ -280,8 +280,8 @@ function sambaAccount(name: string, nt: string, flags: string): Account {
   return { name, ntHash: usable ? Buffer.from(nt, "hex") : null, password: null };
 }
 
-function refuse(line: number, why: string): never {
+function reject(line: number, why: string): never {
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `line ${line}: ${why}`, {
-    next: "mend the line, or let the command write it: holdfast users passwd NAME --users FILE",
+    next: "fix the line, or let the command write it: holdfast users passwd NAME --users FILE",
   });
 }

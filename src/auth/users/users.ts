@@ -17,30 +17,30 @@ export type { LoggedIn } from "./logins.js";
 export type { User } from "./users-file.js";
 
 const NO_FILE: ReadUsers = { users: new Map(), digest: "", mark: "", latin1: false };
-/** A password comes with each request of WebDAV, and is too dear to be hashed each time. */
-const REMEMBER_MS = 5 * 60_000;
-const REMEMBERED_MAX = 10_000;
-/** Hashes at a time: they take threads that the disk needs too. */
+/** WebDAV sends the password with each request, and hashing it each time would cost too much. */
+const CACHE_MS = 5 * 60_000;
+const CACHED_MAX = 10_000;
+/** Concurrent hashes: they take threads that file I/O needs too. */
 const HASHES_MAX = 2;
-const LONGEST_PASSWORD = 1024;
-/** Some hash: an unknown name takes as long to refuse as a known one. */
-const NOBODY = parseHash(`$scrypt$ln=14,r=8,p=1$${"A".repeat(22)}$${"A".repeat(43)}`);
+const PASSWORD_LENGTH_MAX = 1024;
+/** A dummy hash, so that an unknown name takes as long to reject as a known one. */
+const DUMMY_HASH = parseHash(`$scrypt$ln=14,r=8,p=1$${"A".repeat(22)}$${"A".repeat(43)}`);
 
-/** The people who may use the shares, of the cluster and of a file, for all protocols that know them by a name and a password. */
+/** The local users, of the cluster and of a users file, for all protocols. */
 export class Users {
   /** One for all protocols, so that guessing passwords through several of them gives no more tries. */
   readonly guard: GuessGuard;
   readonly refusals: RefusalLog;
   private readonly key: Uint8Array;
-  private readonly remembered = new Map<
+  private readonly cache = new Map<
     string,
     { readonly user: Promise<LoggedIn | null>; readonly until: number }
   >();
-  /** Ends the looks at the file. */
+  /** Stops polling the file. */
   readonly close: () => void;
   private hashing = 0;
   private readonly waiting: (() => void)[] = [];
-  private trouble = "";
+  private fileProblem = "";
   private records = NO_RECORDS;
   private readonly settling = new Settling();
   private readonly subscribers = new Subscribers();
@@ -53,7 +53,7 @@ export class Users {
     this.guard = new GuessGuard(runtime);
     this.refusals = new RefusalLog(runtime);
     this.key = runtime.random.bytes(32);
-    this.close = file === undefined ? () => {} : every(runtime.scheduler, LOOK_EVERY_MS, () => this.look());
+    this.close = file === undefined ? () => {} : every(runtime.scheduler, LOOK_EVERY_MS, () => this.poll());
   }
 
   /** Reads the file, if there is one, and again whenever it changes. Throws HoldfastError when it cannot be used. */
@@ -71,14 +71,14 @@ export class Users {
     this.changed();
   }
 
-  /** Calls the listener after each change; the returned function ends that. */
+  /** Calls the listener after each change; the returned function unsubscribes. */
   onChange(listener: () => void): () => void {
     return this.subscribers.add(listener);
   }
 
-  /** Reads the file now, also where it seems unchanged. Never rejects. */
+  /** Reads the file now, even if it seems unchanged. Never rejects. */
   reload(): Promise<void> {
-    return this.look(true);
+    return this.poll(true);
   }
 
   /** The same at nodes with the same file; empty without one. */
@@ -86,9 +86,9 @@ export class Users {
     return this.read.digest;
   }
 
-  /** Why the file as it is now is not used, but the one before; empty when nothing is wrong. */
+  /** Why the current file is not in use; empty if it is. */
   get problem(): string {
-    return this.trouble;
+    return this.fileProblem;
   }
 
   /** By `plainName`, hidden or not. */
@@ -102,20 +102,20 @@ export class Users {
     for (const [key, user] of this.read.users) if (this.records.user(key) === undefined) yield user;
   }
 
-  /** The person that a name means in any spelling: `DOMAIN\name`, `name@domain`, in any case. */
-  find(spelling: string): User | null {
-    const key = plainName(spelling);
+  /** Case-insensitive; also takes `DOMAIN\name` and `name@domain`. */
+  find(name: string): User | null {
+    const key = plainName(name);
     const record = this.records.user(key);
     return record === undefined ? (this.read.users.get(key) ?? null) : userOf(record);
   }
 
-  /** True as long as the user is there, with the same principal, and has the credential. */
+  /** True while the user exists with the same principal and credential. */
   honours({ name, principal, credential }: LoggedIn): boolean {
     const user = this.find(name);
     return user?.principal === principal && loginsOf(user).some((each) => each.credential === credential);
   }
 
-  /** The same of a login that a session has on record. A node without a file cannot tell what became of a file's user. */
+  /** The same for the login in a session record. A node without a file cannot tell what became of a file's user. */
   honoursSealed(seal: string, resumeToken: Uint8Array): boolean {
     const { ofFile, name, mac } = parseSeal(seal);
     const user = this.find(name);
@@ -123,24 +123,24 @@ export class Users {
     return loginsOf(user).some((login) => parseSeal(sealLogin(login, resumeToken)).mac === mac);
   }
 
-  /** The person whose password, or one of whose tokens, this is. Ask through the `guard`. */
-  login(spelling: string, password: string): Promise<LoggedIn | null> {
-    if (password.length > LONGEST_PASSWORD) return Promise.resolve(null);
+  /** Verifies a password, or a token in its place. Call it through the `guard`. */
+  login(name: string, password: string): Promise<LoggedIn | null> {
+    if (password.length > PASSWORD_LENGTH_MAX) return Promise.resolve(null);
     const { clock } = this.runtime;
     const key = createHmac("sha256", this.key)
-      .update(`${plainName(spelling)}\0${password}`)
+      .update(`${plainName(name)}\0${password}`)
       .digest("base64");
-    const known = this.remembered.get(key);
+    const known = this.cache.get(key);
     if (known !== undefined && known.until > clock.monotonicMs()) return known.user;
-    const user = this.judge(spelling, password);
-    this.remembered.set(key, { user, until: clock.monotonicMs() + REMEMBER_MS });
-    const forget = () => this.remembered.delete(key);
+    const user = this.verify(name, password);
+    this.cache.set(key, { user, until: clock.monotonicMs() + CACHE_MS });
+    const forget = () => this.cache.delete(key);
     user.then((found) => found ?? forget(), forget);
-    keepLast(this.remembered, REMEMBERED_MAX);
+    keepLast(this.cache, CACHED_MAX);
     return user;
   }
 
-  /** The person to whom a token was given. */
+  /** The user who has this token. */
   byToken(token: string): LoggedIn | null {
     const digest = tokenDigest(token);
     for (const users of [this.records.users(), this.read.users.values()])
@@ -149,20 +149,20 @@ export class Users {
     return null;
   }
 
-  private async judge(spelling: string, password: string): Promise<LoggedIn | null> {
-    const user = this.find(spelling);
+  private async verify(name: string, password: string): Promise<LoggedIn | null> {
+    const user = this.find(name);
     const holder = withToken(user, tokenDigest(password));
     if (holder !== null) return holder;
-    const kept = user?.password ?? NOBODY;
+    const kept = user?.password ?? DUMMY_HASH;
     if (kept === null) return null;
-    const right = await this.oneOfFew(() => isPassword(password, kept));
-    if (!right || !user?.password) return null;
+    const isValid = await this.limitHashing(() => isPassword(password, kept));
+    if (!isValid || !user?.password) return null;
     const login = byPassword(user, user.password);
     // It may have been revoked while the hash was computed.
     return this.honours(login) ? login : null;
   }
 
-  private async oneOfFew<T>(run: () => Promise<T>): Promise<T> {
+  private async limitHashing<T>(run: () => Promise<T>): Promise<T> {
     if (this.hashing >= HASHES_MAX) await new Promise<void>((resolve) => this.waiting.push(resolve));
     else this.hashing += 1;
     try {
@@ -175,27 +175,28 @@ export class Users {
   }
 
   private changed(): void {
-    this.remembered.clear();
+    this.cache.clear();
     this.subscribers.tell();
   }
 
-  private async look(atOnce = false): Promise<void> {
+  private async poll(force = false): Promise<void> {
     if (this.file === undefined) return;
     const { log } = this.runtime;
     try {
-      const fresh = await readUsersFile(this.file, atOnce ? "" : this.read.mark);
+      const fresh = await readUsersFile(this.file, force ? "" : this.read.mark);
       if (fresh !== undefined) {
-        if (!atOnce && !this.settling.isAtRest(fresh.mark)) return;
+        if (!force && !this.settling.isAtRest(fresh.mark)) return;
         this.read = fresh;
         this.changed();
         log.info({ users: fresh.users.size }, "the users file was read again");
       }
-      this.trouble = "";
+      this.fileProblem = "";
     } catch (thrown) {
       const { message } = HoldfastError.from(thrown);
-      const trouble = `${message}; the users from before stay`;
-      if (trouble !== this.trouble) log.warn({ next: HoldfastError.from(thrown).extras.next }, trouble);
-      this.trouble = trouble;
+      const fileProblem = `${message}; the users from before stay`;
+      if (fileProblem !== this.fileProblem)
+        log.warn({ next: HoldfastError.from(thrown).extras.next }, fileProblem);
+      this.fileProblem = fileProblem;
     }
   }
 }

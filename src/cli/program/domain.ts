@@ -6,7 +6,7 @@ import { addCommand } from "./help.js";
 export function addDomain(program: Command): void {
   const domain = addCommand(program, "domain", {
     group: "Files and users",
-    does: "Look up users and groups of an Active Directory domain",
+    does: "Show users and groups of an Active Directory domain",
     globals: "output",
   });
   addCommand(domain, "sid <name>", {

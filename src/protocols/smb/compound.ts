@@ -193,6 +193,9 @@ export class CompoundProcessor {
     const { connection } = this;
     try {
       const handler = handlerOf(request.header.Command);
+      // A client that has cancelled a request just before expects that response first, as Windows and Samba send it.
+      if (verdict === STATUS_NETWORK_SESSION_EXPIRED)
+        await new Promise<void>((resolve) => connection.server.runtime.scheduler.soon(resolve));
       if (verdict !== STATUS_SUCCESS || handler === undefined) throw new SmbError(verdict);
       return await handler(request);
     } catch (thrown) {
