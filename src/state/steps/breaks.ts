@@ -113,7 +113,8 @@ function breakAbsent(tx: Tx, lease: LeaseRow, rule: BreakRule): boolean {
 function breakDirectory(tx: Tx, share: string, path: string, client: string, parentKey: string): void {
   for (const lease of tx.store.leases.paths.at(share, parentOf(path)).toSorted(byLeaseId)) {
     if (!lease.r.directory) continue;
-    if (parentKey !== "" && lease.client === client && lease.key === parentKey) continue;
+    // MS-FSA 2.1.4.12 compares the keys alone.
+    if (parentKey !== "" && lease.key === parentKey && (lease.client === client || followsFsa(tx))) continue;
     breakOne(tx, lease, "directory-change");
   }
 }

@@ -41,6 +41,10 @@ export class DirectoryRule implements Rule {
   }
 }
 
+function followsFsa({ view }: Entry): boolean {
+  return (view.cluster()?.level ?? 0) >= 5;
+}
+
 function directoryLeases({ view }: Entry): LeaseRecord[] {
   const found: LeaseRecord[] = [];
   for (const lease of view.leases()) if (lease.directory) found.push({ ...lease });
@@ -54,7 +58,7 @@ function look(entry: Entry, change: Change, before: LeaseRecord, others: boolean
   const own =
     change.parentKey !== "" &&
     key(before.key) === change.parentKey &&
-    key(before.clientGuid) === change.client;
+    (key(before.clientGuid) === change.client || followsFsa(entry));
   const ends = !now?.state || (now.breaking && !now.breakToRequired);
   const where = `${change.share}:${change.path} was changed`;
   if (!own && !ends) violated("directory lease", entry, `${where}, and lease ${now.state} of ${above} stays`);
@@ -68,7 +72,7 @@ function changesOf(entry: Entry): Change[] {
   if (finishEffect && !finishEffect.error) return ofEffect(entry, finishEffect.effectId ?? 0);
   if (closeHandle && !closeHandle.unmodified) return ofHandle(entry, closeHandle.handleId, closes);
   // From level 5 on a write counts at the close.
-  if (breakLeases?.operation === "write" && (entry.view.cluster()?.level ?? 0) < 5)
+  if (breakLeases?.operation === "write" && !followsFsa(entry))
     return ofHandle(entry, breakLeases.handleId, () => true);
   return [];
 }

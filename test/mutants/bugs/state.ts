@@ -189,7 +189,7 @@ export const STATE_BUGS = {
     patches: [
       [
         "state/steps/breaks.js",
-        'if (parentKey !== "" && lease.client === client && lease.key === parentKey)',
+        'if (parentKey !== "" && lease.key === parentKey && (lease.client === client || followsFsa(tx)))',
         "if (false)",
       ],
     ],

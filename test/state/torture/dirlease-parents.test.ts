@@ -175,6 +175,14 @@ describe("directory leases follow MS-FSA from level 5 on", () => {
       assert.equal(on.lease(b, "kb")?.breaking, isFsa);
     });
 
+    it(`level ${level}: a parent key ${isFsa ? "exempts" : "does not exempt"} the lease of another client`, () => {
+      const on = world(level);
+      const [a, b] = [on.client("a"), on.client("b")];
+      leased(on, b, "one", "kb");
+      create(on, a, "kb");
+      assert.equal(on.lease(b, "kb")?.breaking, !isFsa);
+    });
+
     for (const parentKey of ["ka", "kb"])
       it(`level ${level}: the last close of a file that was deleted under parent key ${parentKey}`, () => {
         const on = world(level);
