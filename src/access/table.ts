@@ -181,6 +181,8 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   makeDirectory: "writer",
   link: "writer",
   flush: "writer",
+  zero: "writer",
+  ranges: "reader",
   stage: "writer",
   put: "writer",
   // By name; by request id it names no share.

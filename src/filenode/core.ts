@@ -7,6 +7,7 @@ import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
+import type { ReportedSize } from "../vfs/reported-size.js";
 import type { Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/table.js";
@@ -45,6 +46,8 @@ export interface FileNodeOptions {
   readonly identify?: (principal: string) => Identity;
   /** Read at each use. Default: "off". */
   readonly aclMode?: (share: string) => AclMode;
+  /** Of the shares that have `sizeBytes`. */
+  readonly reportedSizes?: ReadonlyMap<string, ReportedSize>;
   /** Default: well-known SIDs alone. */
   readonly accounts?: Accounts;
 }

@@ -36,6 +36,7 @@ import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
 import { ServedShares } from "./served-shares.js";
 import { aclModeOf, settingDoubts } from "./share-settings.js";
+import { ReportedSize } from "../vfs/reported-size.js";
 import type { v1 } from "../wire/index.js";
 import { shareStates } from "./share-states.js";
 
@@ -245,6 +246,7 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
+    reportedSizes: new Map(config.shares.flatMap(({ name, sizeBytes }) => sizeBytes === undefined ? [] : [[name, new ReportedSize(sizeBytes, runtime)]])),
     accounts: rights.accounts,
     aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),
     identify: (principal) => rights.identityOf(principal),

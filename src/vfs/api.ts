@@ -10,7 +10,7 @@ export interface VfsStat {
   readonly createdMs: number;
   readonly createdTicks: number;
   readonly readOnly: boolean;
-  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, and of a folder read-only 1. Absent: none. */
+  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, sparse 0x200, and of a folder read-only 1. Absent: none. */
   readonly marks?: number;
   /** The archive attribute of this file was cleared, and it has not changed since. */
   readonly archived?: boolean;
@@ -46,10 +46,25 @@ export interface CachedReads {
   drop(): Promise<void>;
 }
 
+export interface ByteRange {
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** The holes of an open file. */
+export interface SparseFile {
+  /** The range reads as zeros and the size stays. Durable with the next sync. NOT_SUPPORTED where the storage cannot. */
+  punchHole(range: ByteRange): Promise<void>;
+  /** The first `limit` parts of a range inside the file that may hold data. */
+  dataRanges(within: ByteRange, limit: number): Promise<ByteRange[]>;
+}
+
 /** An open file of the share. Offsets are bytes. A read returns what any host has written before. */
 export interface VfsFile {
   /** Only where `read` has to bypass the page cache for that. */
   readonly cached?: CachedReads | undefined;
+  /** Absent: the file has no holes, and cannot get any. */
+  readonly sparse?: SparseFile | undefined;
   read(offset: number, length: number): Promise<Uint8Array>;
   write(offset: number, data: Uint8Array): Promise<void>;
   truncate(size: number): Promise<void>;

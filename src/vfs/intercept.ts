@@ -72,11 +72,15 @@ export function interceptFile(
   file: VfsFile,
   around: <T>(kind: VfsCall["kind"], run: () => Promise<T>) => Promise<T>,
 ): VfsFile {
-  const { cached } = file;
+  const { cached, sparse } = file;
   return {
     cached: cached && {
       read: (offset, length) => around("read", () => cached.read(offset, length)),
       drop: () => around("read", () => cached.drop()),
+    },
+    sparse: sparse && {
+      punchHole: (range) => around("change", () => sparse.punchHole(range)),
+      dataRanges: (within, limit) => around("read", () => sparse.dataRanges(within, limit)),
     },
     read: (offset, length) => around("read", () => file.read(offset, length)),
     write: (offset, data) => around("change", () => file.write(offset, data)),

@@ -1,11 +1,12 @@
 import { constants, fchmod, fstatSync, ftruncate } from "node:fs";
 import type { DirectIo } from "./direct-io.js";
-import type { CachedReads, FileAttributes, VfsFile, VfsStat } from "./api.js";
+import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
 import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
+import { dataRanges, punchHole } from "./sparse.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /**
@@ -63,6 +64,16 @@ export class PosixFile implements VfsFile {
     this.cached = {
       read: (offset, length) => this.run("read", async () => readAt(await cachedFd(), offset, length)),
       drop: () => this.run("drop the cache of", () => direct.drop(fd)),
+    };
+  }
+
+  get sparse(): SparseFile {
+    return {
+      punchHole: (range) => {
+        this.guard.check();
+        return this.run("punch a hole in", () => punchHole(this.fd, range));
+      },
+      dataRanges: (within, limit) => this.run("find the holes of", () => dataRanges(this.fd, within, limit)),
     };
   }
 

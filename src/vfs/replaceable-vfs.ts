@@ -156,6 +156,7 @@ class ForwardingVfs implements Vfs {
     if (!this.numbersAlone()) return open;
     return {
       cached: open.cached,
+      sparse: open.sparse,
       read: (offset, length) => open.read(offset, length),
       write: (offset, data) => open.write(offset, data),
       truncate: (size) => open.truncate(size),

@@ -7,6 +7,7 @@ export const Attribute = {
   ARCHIVE: 0x20,
   NORMAL: 0x80,
   TEMPORARY: 0x100,
+  SPARSE_FILE: 0x200,
 } as const;
 
 /** Those that a file keeps as they were set. */

@@ -179,6 +179,8 @@ describe("each row of the authorization table", function () {
       makeDirectory: ({ share, path }) => ({ share, path: `${path}.d` }),
       link: ({ path }, handle) => ({ handle, targetPath: `${path}.link` }),
       flush: (_, handle) => ({ handle }),
+      zero: (_, handle) => ({ handle, length: 1 }),
+      ranges: (_, handle) => ({ handle, length: 1 }),
       stage: (place) => ({ ...place, staged: randomBytes(16), data }),
       put: (place) => ({ ...place, size: 1, content: data }),
       resolve: (place) => place,

@@ -26,7 +26,7 @@ export function auditCall(
   const { share, handle } = target;
   const action = actionOf(request, response) ?? (result === "refused" ? target.kind : null);
   if (action === null) return;
-  if (request.write && result === "ok" && handle !== undefined) {
+  if ((request.write || request.zero) && result === "ok" && handle !== undefined) {
     if (written.has(handle)) return;
     written.add(handle);
   }
@@ -52,7 +52,7 @@ function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string 
   const { open, setInfo } = request;
   if (open) return openAction(open, response.open);
   if (setInfo) return infoAction(setInfo);
-  if (request.write || request.put || request.stage?.files?.length) return "write";
+  if (request.write || request.zero || request.put || request.stage?.files?.length) return "write";
   if (request.fetch) return "open-read";
   if (request.remove) return "delete";
   if (request.makeDirectory) return "mkdir";

@@ -18,6 +18,7 @@ import { putCall, stageCall } from "./put.js";
 import { resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 import { lookupCall, recordedIfDenied } from "./security.js";
+import { rangesCall, zeroCall } from "./sparse.js";
 
 /** Hands a request to what serves it. The most frequent kinds come first. */
 export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
@@ -53,6 +54,8 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
   if (request.link) return linkCall(core, call, request.link);
   if (request.flush) return flushCall(core, call, request.flush);
+  if (request.zero) return zeroCall(core, call, request.zero);
+  if (request.ranges) return rangesCall(core, call, request.ranges);
   if (request.stage) return stageCall(core, call, request.stage);
   if (put) return recordedIfDenied(core, call, () => putCall(core, call, put));
   if (request.fetch) return fetchCall(core, call, request.fetch);

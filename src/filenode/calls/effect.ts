@@ -29,6 +29,7 @@ export interface EffectWish {
   readonly early?: boolean;
   readonly directory?: boolean;
   readonly description?: Uint8Array;
+  readonly attributes?: number;
   /** See `EffectRecord.descriptor`. */
   readonly descriptor?: Uint8Array | null | undefined;
   /** Of a call by path: the client's lease of the directory, which does not end by it. */
@@ -143,6 +144,7 @@ function effectRecord(call: Call, wish: EffectWish): v1.IEffectRecord {
     replace: wish.replace ?? false,
     directory: wish.directory ?? false,
     description: wish.description ?? null,
+    attributes: wish.attributes ?? null,
     descriptor: wish.descriptor ?? null,
     parentKey: wish.parentKey ?? null,
     begunRevision: wish.seenRevision ?? 0,

@@ -19,6 +19,7 @@ import {
   executeToEnd,
 } from "./call.js";
 import { effectCall } from "./effect.js";
+import { setSparse } from "./sparse.js";
 import { closeWhole, holdingTail } from "./tail.js";
 import { descriptorFor, setSecurity } from "./security.js";
 
@@ -56,7 +57,9 @@ async function isMarked(core: NodeCore, { share, path, session, mayDelete }: Ope
 /** How much room there is where a share lies. */
 export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRequest): Promise<Reply> {
   core.admit(call.session);
-  const space = await resolveShare(core, core.identityOf(call.session), request.share ?? "", "read").space();
+  const share = request.share ?? "";
+  const vfs = resolveShare(core, core.identityOf(call.session), share, "read");
+  const space = await (core.options.reportedSizes?.get(share)?.spaceOf(vfs) ?? vfs.space());
   core.admitReply(call.session);
   return { space };
 }
@@ -88,6 +91,7 @@ export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequ
     if (request.endOfFile !== null && request.endOfFile !== undefined)
       return setEnd(core, call, handle, request.endOfFile);
     if (request.security) return setSecurity(core, call, handle, request.security);
+    if (request.sparse !== null && request.sparse !== undefined) return setSparse(core, call, handle, request.sparse);
     return setAttributes(core, call, handle, request);
   });
 }

@@ -2,6 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
+import type { ByteRange } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
 import { descriptor, pipeOf } from "../files/handles.js";
@@ -46,9 +47,17 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
   if (request.append) return appendCall(core, call, handle, data);
   needAccess(handle, access.writeData, "write");
   const offset = position(request.offset, "offset");
-  const end = position(offset + data.length, "end of the write");
+  position(offset + data.length, "end of the write");
   return onHandle(core, call, handle, WRITING, async () => {
-    checkLocks(handle, offset, data.length, true);
+    await asWrite(core, call, handle, { offset, length: data.length }, () => pipeOf(core, handle).write(offset, data), data.length);
+    return { write: { written: data.length, offset } };
+  });
+}
+
+/** Changes a range of a file once locks, leases and the file's tail allow it. `heldBytes`: the memory that it holds while it waits. */
+export async function asWrite(core: NodeCore, call: Call, handle: OpenHandle, { offset, length }: ByteRange, perform: () => Promise<void>, heldBytes = 0): Promise<void> {
+  const end = offset + length;
+    checkLocks(handle, offset, length, true);
     const { openFile: file } = handle;
     // Until nothing stands in its way. All this comes before the write counts as running: closing the file's tail waits for
     // running writes, and a lease holder may have to write there before it can give up the lease. The two would deadlock.
@@ -57,23 +66,21 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
         await breakLeases(core, call, handle);
         allowed = false;
       } else if (file.tail.against(end, allowed) === null) break;
-      else allowed = await queued(core, data.length, () => untilTailOpen(core, call, handle, end));
+      else allowed = await queued(core, heldBytes, () => untilTailOpen(core, call, handle, end));
     }
     // A client that went on without it has repeated it: it would land over what came after that.
     stillWanted(core, call, handle);
     const used = firstUse(core, handle);
     used.catch(() => undefined);
-    await withoutConflict(handle, offset, data.length, true, async () => {
+    await withoutConflict(handle, offset, length, true, async () => {
       file.writers.add(handle);
       try {
-        await queued(core, data.length, () => pipeOf(core, handle).write(offset, data));
+        await queued(core, heldBytes, perform);
       } finally {
         handle.wroteMs = core.options.runtime.clock.monotonicMs();
       }
     });
     await used;
-    return { write: { written: data.length, offset } };
-  });
 }
 
 /**
@@ -89,7 +96,7 @@ async function breakLeases(core: NodeCore, call: Call, handle: OpenHandle): Prom
 
 export const READING = { modifying: false, recorded: false };
 /** The use of the handle is recorded beside the first write, or with the break of leases that it asks for. */
-const WRITING = { modifying: true, recorded: true };
+export const WRITING = { modifying: true, recorded: true };
 
 /** The length of one piece of data; throws when it is more than one call may carry. */
 export function checkedLength(length: number): number {

@@ -1,3 +1,4 @@
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
@@ -89,7 +90,7 @@ function accessNeeded({ disposition, desiredAccess }: v1.IOpenRequest): number {
 const CUTS: ReadonlySet<v1.Disposition> = new Set([v1.Disposition.OVERWRITE, v1.Disposition.OVERWRITE_IF]);
 
 function spareMarked(path: string, stat: VfsStat | null, { fileAttributes }: v1.IOpenRequest): void {
-  if (((stat?.marks ?? 0) & ~(fileAttributes ?? 0)) !== 0)
+  if (((stat?.marks ?? 0) & KEPT_ATTRIBUTES & ~(fileAttributes ?? 0)) !== 0)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
       `${path} is hidden or a system file: name that to overwrite it`,

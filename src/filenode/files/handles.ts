@@ -167,6 +167,7 @@ function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
   let named: Promise<void> | null = null;
   return {
     cached: file.cached,
+    sparse: file.sparse,
     read: (offset, length) => file.read(offset, length),
     write: (offset, data) => file.write(offset, data),
     truncate: (size) => file.truncate(size),

@@ -1,5 +1,5 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { VfsFile } from "../../vfs/api.js";
+import type { ByteRange, VfsFile } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import type { KernelGate } from "../../vfs/kernel-gate.js";
 import { filenodeLimits } from "../options.js";
@@ -7,6 +7,8 @@ import { filenodeLimits } from "../options.js";
 interface QueuedWrite {
   readonly offset: number;
   readonly data: Uint8Array;
+  /** Set: it has no data, and punches this hole. */
+  readonly hole?: ByteRange;
   readonly done: () => void;
   readonly failed: (error: unknown) => void;
 }
@@ -35,8 +37,17 @@ export class WritePipe {
 
   /** Resolves when the data is written and, with write-through, on stable storage. */
   write(offset: number, data: Uint8Array): Promise<void> {
+    return this.enqueue({ offset, data });
+  }
+
+  /** The same for a hole, in order with the writes. */
+  punchHole(hole: ByteRange): Promise<void> {
+    return this.enqueue({ offset: hole.offset, data: new Uint8Array(0), hole });
+  }
+
+  private enqueue(write: Omit<QueuedWrite, "done" | "failed">): Promise<void> {
     return new Promise((done, failed) => {
-      this.queue.push({ offset, data, done, failed });
+      this.queue.push({ ...write, done, failed });
       if (!this.busy) void this.pump();
     });
   }
@@ -76,7 +87,9 @@ export class WritePipe {
     const data = row.length === 1 ? first.data : Buffer.concat(row.map((write) => write.data));
     this.env.admit();
     try {
-      await file.write(first.offset, data);
+      if (first.hole === undefined) await file.write(first.offset, data);
+      else if (file.sparse) await file.sparse.punchHole(first.hole);
+      else throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "the storage cannot punch holes in this file");
       written.push(...row);
     } catch (error) {
       // A failed device concerns all that follow; a full disk only the writes that do not fit.
@@ -94,8 +107,8 @@ function rowsOf(batch: readonly QueuedWrite[]): Row[] {
   const rows: Row[] = [];
   let end = -1;
   for (const write of batch) {
-    const row = write.offset === end ? rows.at(-1) : undefined;
-    end = write.offset + write.data.length;
+    const row = write.offset === end && !write.hole ? rows.at(-1) : undefined;
+    end = write.hole ? -1 : write.offset + write.data.length;
     if (row !== undefined && end - row[0].offset <= filenodeLimits.joinedWriteBytesMax) row.push(write);
     else rows.push([write]);
   }

@@ -1,7 +1,12 @@
 import { createHash } from "node:crypto";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import type { v1 } from "../../wire/index.js";
-import { FILE_ATTRIBUTE_ARCHIVE, FILE_ATTRIBUTE_DIRECTORY, FILE_ATTRIBUTE_NORMAL } from "./wire/fscc.js";
+import {
+  FILE_ATTRIBUTE_ARCHIVE,
+  FILE_ATTRIBUTE_DIRECTORY,
+  FILE_ATTRIBUTE_NORMAL,
+  FILE_ATTRIBUTE_SPARSE_FILE,
+} from "./wire/fscc.js";
 import { windowsTime } from "./wire/times.js";
 
 /** The allocation unit that the server reports. */
@@ -33,7 +38,9 @@ export function fileInformation(info: v1.IFileInfo | null | undefined): FileInfo
     ChangeTime: written,
     EndOfFile: BigInt(size),
     AllocationSize: BigInt(Math.ceil(size / CLUSTER_BYTES) * CLUSTER_BYTES),
-    FileAttributes: kind | ((info?.attributes ?? 0) & KEPT_ATTRIBUTES) || FILE_ATTRIBUTE_NORMAL,
+    FileAttributes:
+      kind | ((info?.attributes ?? 0) & (KEPT_ATTRIBUTES | FILE_ATTRIBUTE_SPARSE_FILE)) ||
+      FILE_ATTRIBUTE_NORMAL,
     IndexNumber: indexNumberOf(info?.fileId ?? ""),
   };
 }

@@ -1,3 +1,4 @@
+import { Attribute } from "../../wire/attributes.js";
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -357,10 +358,12 @@ function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
   return needs(attempt, rights, "write") ?? breaks(tx, attempt, "write");
 }
 
-function mayChangeAttributes(_tx: Tx, attempt: EffectAttempt): Step {
+function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
   if (attempt.handle === null)
     return refuse(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
-  return needs(attempt, Access.writeAttributes, "change attributes");
+  // A handle that may write may also set the sparse attribute (semantics.md F7).
+  const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && levelOf(tx.store.cluster.r) >= 5;
+  return needs(attempt, Access.writeAttributes | (isSparse ? Access.writeData | Access.appendData : 0), "change attributes");
 }
 
 /**

@@ -1,4 +1,4 @@
-import type { Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../../vfs/api.js";
+import type { ByteRange, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
 import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -213,6 +213,13 @@ export class MemoryVfs implements Vfs {
       read: (offset, length) => this.run("read", path, () => inode.data.slice(offset, offset + length)),
       write: (offset, data) => change("write", offset, data.slice()),
       truncate: (size) => change("truncate", size, null),
+      sparse: {
+        punchHole: async ({ offset, length }) => {
+          const inside = Math.min(length, inode.data.length - offset);
+          if (inside > 0) await change("write", offset, new Uint8Array(inside));
+        },
+        dataRanges: (within, limit) => this.run("read", path, () => dataRanges(inode.data, within).slice(0, limit)),
+      },
       setAttributes: (attributes) =>
         this.run("setAttributes", path, () => {
           inode.mode = attributes.mode ?? inode.mode;
@@ -268,6 +275,23 @@ export class MemoryVfs implements Vfs {
     const folder = this.folderOf(path);
     this.share.record([folder], this.share.setName(folder, baseName(path), null));
   }
+}
+
+const BLOCK_BYTES = 4096;
+
+/** A block of zeros counts as a hole. */
+function dataRanges(data: Uint8Array, within: ByteRange): ByteRange[] {
+  const ranges: { offset: number; length: number }[] = [];
+  const end = within.offset + within.length;
+  for (let block = within.offset - (within.offset % BLOCK_BYTES); block < end; block += BLOCK_BYTES) {
+    if (data.subarray(block, block + BLOCK_BYTES).every((byte) => byte === 0)) continue;
+    const offset = Math.max(block, within.offset);
+    const length = Math.min(block + BLOCK_BYTES, end) - offset;
+    const last = ranges.at(-1);
+    if (last !== undefined && last.offset + last.length === offset) last.length += length;
+    else ranges.push({ offset, length });
+  }
+  return ranges;
 }
 
 function checkReplace(inode: MemoryInode, target: MemoryInode, to: string): void {

@@ -36,7 +36,7 @@ const GATES: Readonly<Record<string, number>> = {
   session: 15,
   notify: 19,
   timestamps: 10,
-  ioctl: 23,
+  ioctl: 41,
 };
 
 /** Most of these tests wait most of the time. */

@@ -2,17 +2,25 @@ import { limits } from "../../../wire/limits.js";
 import { fileInformation, volumeIdOf } from "../file-information.js";
 import { copyChunk, requestResumeKey } from "../fsctl/copy-chunk.js";
 import { queryNetworkInterfaceInfo } from "../fsctl/network-interface.js";
+import { queryAllocatedRanges, setSparse, setZeroData } from "../fsctl/sparse.js";
 import type { Body, Request } from "../request.js";
 import { FILE_READ_DATA, FILE_WRITE_DATA } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
 import {
+  Compression,
+  COMPRESSION_FORMAT_NONE,
   FILE_OBJECTID_BUFFER,
   FSCTL_CREATE_OR_GET_OBJECT_ID,
   FSCTL_DFS_GET_REFERRALS,
   FSCTL_DFS_GET_REFERRALS_EX,
+  FSCTL_GET_COMPRESSION,
   FSCTL_LMR_REQUEST_RESILIENCY,
   FSCTL_PIPE_TRANSCEIVE,
+  FSCTL_QUERY_ALLOCATED_RANGES,
   FSCTL_QUERY_NETWORK_INTERFACE_INFO,
+  FSCTL_SET_COMPRESSION,
+  FSCTL_SET_SPARSE,
+  FSCTL_SET_ZERO_DATA,
   FSCTL_SRV_COPYCHUNK,
   FSCTL_SRV_COPYCHUNK_WRITE,
   FSCTL_SRV_ENUMERATE_SNAPSHOTS,
@@ -59,6 +67,11 @@ const CONTROLS = new Map<number, Control>([
   [FSCTL_QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaceInfo],
   [FSCTL_VALIDATE_NEGOTIATE_INFO, (request, _, input) => validateNegotiateInfo(request, input)],
   [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
+  [FSCTL_SET_SPARSE, setSparse],
+  [FSCTL_SET_ZERO_DATA, setZeroData],
+  [FSCTL_QUERY_ALLOCATED_RANGES, queryAllocatedRanges],
+  [FSCTL_GET_COMPRESSION, getCompression],
+  [FSCTL_SET_COMPRESSION, setCompression],
 ]);
 
 /** SMB2_IOCTL (MS-SMB2 3.3.5.15). */
@@ -103,6 +116,20 @@ async function pipeTransceive(
   if (pipe === null) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
   await pipe.write(input);
   return readPipe(request, pipe, maxOutput);
+}
+
+/** No file is compressed. A program may ask, and may turn compression off. */
+function getCompression(request: Request, fileId: Buffer, _: Buffer, maxOutput: number): Buffer {
+  request.file(fileId);
+  if (maxOutput < Compression.length) throw new SmbError(STATUS_INVALID_PARAMETER);
+  return Compression.write({ CompressionState: COMPRESSION_FORMAT_NONE });
+}
+
+function setCompression(request: Request, fileId: Buffer, input: Buffer): Buffer {
+  request.file(fileId);
+  if (Compression.read(input).CompressionState !== COMPRESSION_FORMAT_NONE)
+    throw new SmbError(STATUS_NOT_SUPPORTED);
+  return Buffer.alloc(0);
 }
 
 /** The object id is derived from the inode, so nothing is stored. */

@@ -1,6 +1,6 @@
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { CLUSTER_BYTES, fileInformation, type FileInformation, volumeIdOf } from "../file-information.js";
+import { CLUSTER_BYTES, type FileInformation, fileInformation, volumeIdOf } from "../file-information.js";
 import type { Open } from "../model.js";
 import { wirePath } from "../names.js";
 import type { Body, Request } from "../request.js";
@@ -36,6 +36,7 @@ import {
   FILE_STANDARD_INFORMATION,
   FILE_STREAM_INFORMATION,
   FILE_SUPPORTS_HARD_LINKS,
+  FILE_SUPPORTS_SPARSE_FILES,
   FILE_UNICODE_ON_DISK,
   FileInformationClass,
   FsInformationClass,
@@ -197,7 +198,11 @@ async function queryFileSystem(request: Request, open: Open, infoClass: number):
 const SECTOR_BYTES = 512;
 const NO_QUOTA = ALL_ONES;
 const FILE_SYSTEM_ATTRIBUTES =
-  FILE_CASE_SENSITIVE_SEARCH | FILE_CASE_PRESERVED_NAMES | FILE_UNICODE_ON_DISK | FILE_SUPPORTS_HARD_LINKS;
+  FILE_CASE_SENSITIVE_SEARCH |
+  FILE_CASE_PRESERVED_NAMES |
+  FILE_UNICODE_ON_DISK |
+  FILE_SUPPORTS_SPARSE_FILES |
+  FILE_SUPPORTS_HARD_LINKS;
 
 const FILE_SYSTEM_QUERIES = byClass<
   keyof typeof FsInformationClass,

@@ -154,6 +154,7 @@ export const FILE_CASE_SENSITIVE_SEARCH = 0x1;
 export const FILE_CASE_PRESERVED_NAMES = 0x2;
 export const FILE_UNICODE_ON_DISK = 0x4;
 export const FILE_PERSISTENT_ACLS = 0x8;
+export const FILE_SUPPORTS_SPARSE_FILES = 0x40;
 export const FILE_SUPPORTS_HARD_LINKS = 0x400000;
 export const FILE_FS_CONTROL_INFORMATION = struct(48, {
   DefaultQuotaThreshold: u64(24),
@@ -176,6 +177,7 @@ export const FILE_ATTRIBUTE_DIRECTORY = 0x10;
 export const FILE_ATTRIBUTE_ARCHIVE = 0x20;
 export const FILE_ATTRIBUTE_NORMAL = 0x80;
 export const FILE_ATTRIBUTE_TEMPORARY = 0x100;
+export const FILE_ATTRIBUTE_SPARSE_FILE = 0x200;
 export const FILE_ATTRIBUTE_VALID_FLAGS = 0x7fb7;
 
 /** MS-FSCC 2.7.1 */

@@ -1,9 +1,14 @@
 // Control codes and their structures (MS-SMB2 2.2.31, 2.2.32; MS-FSCC 2.3).
 
-import { bytes, struct, u16, u32, u64 } from "./layout.js";
+import { bytes, struct, u16, u32, u64, u8 } from "./layout.js";
 
 export const FSCTL_DFS_GET_REFERRALS = 0x00060194;
 export const FSCTL_DFS_GET_REFERRALS_EX = 0x000601b0;
+export const FSCTL_GET_COMPRESSION = 0x0009003c;
+export const FSCTL_SET_COMPRESSION = 0x0009c040;
+export const FSCTL_SET_SPARSE = 0x000900c4;
+export const FSCTL_SET_ZERO_DATA = 0x000980c8;
+export const FSCTL_QUERY_ALLOCATED_RANGES = 0x000940cf;
 export const FSCTL_CREATE_OR_GET_OBJECT_ID = 0x000900c0;
 export const FSCTL_PIPE_TRANSCEIVE = 0x0011c017;
 export const FSCTL_SRV_REQUEST_RESUME_KEY = 0x00140078;
@@ -56,6 +61,13 @@ export const ValidateNegotiateInfoResponse = struct(24, {
   SecurityMode: u16(20),
   Dialect: u16(22),
 });
+
+// MS-FSCC 2.3
+export const FILE_SET_SPARSE_BUFFER = struct(1, { SetSparse: u8(0) });
+export const FILE_ZERO_DATA_INFORMATION = struct(16, { FileOffset: u64(0), BeyondFinalZero: u64(8) });
+export const FILE_ALLOCATED_RANGE_BUFFER = struct(16, { FileOffset: u64(0), Length: u64(8) });
+export const Compression = struct(2, { CompressionState: u16(0) });
+export const COMPRESSION_FORMAT_NONE = 0;
 
 /** MS-FSCC 2.1.3. The two halves of ObjectId. */
 export const FILE_OBJECTID_BUFFER = struct(64, { ObjectIdLow: u64(0), ObjectIdHigh: u64(8) });
