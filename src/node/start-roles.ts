@@ -246,7 +246,11 @@ async function startFileNode(
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",
-    reportedSizes: new Map(config.shares.flatMap(({ name, sizeBytes }) => sizeBytes === undefined ? [] : [[name, new ReportedSize(sizeBytes, runtime)]])),
+    reportedSizes: new Map(
+      config.shares.flatMap(({ name, sizeBytes }) =>
+        sizeBytes === undefined ? [] : [[name, new ReportedSize(sizeBytes, runtime)]],
+      ),
+    ),
     accounts: rights.accounts,
     aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),
     identify: (principal) => rights.identityOf(principal),

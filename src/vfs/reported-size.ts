@@ -45,7 +45,10 @@ export class ReportedSize {
     try {
       this.usedBytes = await bytesIn(vfs);
     } catch (error) {
-      log.warn({ error: String(error) }, "cannot count the files of a share for sizeBytes; reporting the previous count");
+      log.warn(
+        { error: String(error) },
+        "cannot count the files of a share for sizeBytes; reporting the previous count",
+      );
     }
     const nowMs = clock.monotonicMs();
     this.validUntilMs = nowMs + Math.max(COUNT_VALID_MS, PAUSE_FACTOR * (nowMs - startMs));

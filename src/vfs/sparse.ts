@@ -25,7 +25,9 @@ function systemCalls() {
         // errno is valid only inside koffi's callback.
         const async = (...args: unknown[]) => {
           const done = args.pop() as (error: Error | null, result: number) => void;
-          call.async(...args, (error: Error | null, value: number) => done(error, value < 0 ? -koffi.errno() : value));
+          call.async(...args, (error: Error | null, value: number) =>
+            done(error, value < 0 ? -koffi.errno() : value),
+          );
         };
         return (...args) => callLater({ async }, ...args);
       };

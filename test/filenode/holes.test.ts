@@ -21,7 +21,10 @@ describe("holes in real files", () => {
       assert.equal((await file.stat()).size, 12 * MIB);
       assert.deepEqual([...(await file.read(4 * MIB - 1, 2))], [1, 0]);
       const all = { offset: 1, length: 12 * MIB - 1 };
-      const data = [{ offset: 1, length: 4 * MIB - 1 }, { offset: 6 * MIB, length: 4 * MIB }];
+      const data = [
+        { offset: 1, length: 4 * MIB - 1 },
+        { offset: 6 * MIB, length: 4 * MIB },
+      ];
       assert.deepEqual(await sparse.dataRanges(all, 5), data);
       assert.deepEqual(await sparse.dataRanges(all, 1), data.slice(0, 1));
       await assert.rejects(sparse.punchHole({ offset: 0, length: 0 }), { code: ErrorCode.INVALID_PARAMETER });

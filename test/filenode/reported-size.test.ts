@@ -7,7 +7,9 @@ import { quiet, TestTime } from "./world.js";
 function share(sizeBytes: number) {
   const time = new TestTime();
   const hold = { until: Promise.resolve() };
-  const vfs = new MemoryVfs(new MemoryShare(), "n1", (operation) => (operation === "list" ? hold.until : undefined));
+  const vfs = new MemoryVfs(new MemoryShare(), "n1", (operation) =>
+    operation === "list" ? hold.until : undefined,
+  );
   const size = new ReportedSize(sizeBytes, time.runtime(1));
   const put = async (path: string, bytes: number) => (await vfs.create(path)).write(0, new Uint8Array(bytes));
   return { time, hold, vfs, put, space: () => size.spaceOf(vfs) };

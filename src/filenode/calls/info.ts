@@ -91,7 +91,8 @@ export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequ
     if (request.endOfFile !== null && request.endOfFile !== undefined)
       return setEnd(core, call, handle, request.endOfFile);
     if (request.security) return setSecurity(core, call, handle, request.security);
-    if (request.sparse !== null && request.sparse !== undefined) return setSparse(core, call, handle, request.sparse);
+    if (request.sparse !== null && request.sparse !== undefined)
+      return setSparse(core, call, handle, request.sparse);
     return setAttributes(core, call, handle, request);
   });
 }

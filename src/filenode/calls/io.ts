@@ -49,38 +49,52 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
   const offset = position(request.offset, "offset");
   position(offset + data.length, "end of the write");
   return onHandle(core, call, handle, WRITING, async () => {
-    await asWrite(core, call, handle, { offset, length: data.length }, () => pipeOf(core, handle).write(offset, data), data.length);
+    await asWrite(
+      core,
+      call,
+      handle,
+      { offset, length: data.length },
+      () => pipeOf(core, handle).write(offset, data),
+      data.length,
+    );
     return { write: { written: data.length, offset } };
   });
 }
 
 /** Changes a range of a file once locks, leases and the file's tail allow it. `heldBytes`: the memory that it holds while it waits. */
-export async function asWrite(core: NodeCore, call: Call, handle: OpenHandle, { offset, length }: ByteRange, perform: () => Promise<void>, heldBytes = 0): Promise<void> {
+export async function asWrite(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  { offset, length }: ByteRange,
+  perform: () => Promise<void>,
+  heldBytes = 0,
+): Promise<void> {
   const end = offset + length;
-    checkLocks(handle, offset, length, true);
-    const { openFile: file } = handle;
-    // Until nothing stands in its way. All this comes before the write counts as running: closing the file's tail waits for
-    // running writes, and a lease holder may have to write there before it can give up the lease. The two would deadlock.
-    for (let allowed = false; ; ) {
-      if (file.leasesPossible(handle.record.leaseKey)) {
-        await breakLeases(core, call, handle);
-        allowed = false;
-      } else if (file.tail.against(end, allowed) === null) break;
-      else allowed = await queued(core, heldBytes, () => untilTailOpen(core, call, handle, end));
+  checkLocks(handle, offset, length, true);
+  const { openFile: file } = handle;
+  // Until nothing stands in its way. All this comes before the write counts as running: closing the file's tail waits for
+  // running writes, and a lease holder may have to write there before it can give up the lease. The two would deadlock.
+  for (let allowed = false; ; ) {
+    if (file.leasesPossible(handle.record.leaseKey)) {
+      await breakLeases(core, call, handle);
+      allowed = false;
+    } else if (file.tail.against(end, allowed) === null) break;
+    else allowed = await queued(core, heldBytes, () => untilTailOpen(core, call, handle, end));
+  }
+  // A client that went on without it has repeated it: it would land over what came after that.
+  stillWanted(core, call, handle);
+  const used = firstUse(core, handle);
+  used.catch(() => undefined);
+  await withoutConflict(handle, offset, length, true, async () => {
+    file.writers.add(handle);
+    try {
+      await queued(core, heldBytes, perform);
+    } finally {
+      handle.wroteMs = core.options.runtime.clock.monotonicMs();
     }
-    // A client that went on without it has repeated it: it would land over what came after that.
-    stillWanted(core, call, handle);
-    const used = firstUse(core, handle);
-    used.catch(() => undefined);
-    await withoutConflict(handle, offset, length, true, async () => {
-      file.writers.add(handle);
-      try {
-        await queued(core, heldBytes, perform);
-      } finally {
-        handle.wroteMs = core.options.runtime.clock.monotonicMs();
-      }
-    });
-    await used;
+  });
+  await used;
 }
 
 /**

@@ -14,9 +14,18 @@ import { effectCall } from "./effect.js";
 import { asWrite, READING, WRITING } from "./io.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */
-export async function setSparse(core: NodeCore, call: Call, handle: OpenHandle, sparse: boolean): Promise<Reply> {
+export async function setSparse(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  sparse: boolean,
+): Promise<Reply> {
   needFile(handle);
-  needAccess(handle, access.writeData | access.appendData | access.writeAttributes, "set the sparse attribute of");
+  needAccess(
+    handle,
+    access.writeData | access.appendData | access.writeAttributes,
+    "set the sparse attribute of",
+  );
   await needLevel(core, 5, "sparse files");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
@@ -38,7 +47,8 @@ export function zeroCall(core: NodeCore, call: Call, request: v1.IZeroRequest): 
   return onHandle(core, call, handle, WRITING, async () => {
     // Locks beyond the end of the file do not count.
     const range = upTo((await (await descriptor(core, handle)).stat()).size, wanted);
-    if (range.length > 0) await asWrite(core, call, handle, range, () => pipeOf(core, handle).punchHole(range));
+    if (range.length > 0)
+      await asWrite(core, call, handle, range, () => pipeOf(core, handle).punchHole(range));
     return { done: {} };
   });
 }
@@ -61,7 +71,11 @@ export function rangesCall(core: NodeCore, call: Call, request: v1.IRangesReques
 }
 
 function needFile({ record, path }: OpenHandle): void {
-  if (record.directory) throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path} is a directory, and only files can be sparse`);
+  if (record.directory)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      `${path} is a directory, and only files can be sparse`,
+    );
 }
 
 function rangeOf(request: v1.IZeroRequest): ByteRange {

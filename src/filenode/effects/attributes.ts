@@ -43,9 +43,13 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
 
 function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat): VfsAttributes {
   const { SPARSE_FILE } = Attribute;
-  if (change.change === "sparse") return { marks: change.sparse ? marks | SPARSE_FILE : marks & ~SPARSE_FILE };
+  if (change.change === "sparse")
+    return { marks: change.sparse ? marks | SPARSE_FILE : marks & ~SPARSE_FILE };
   // Only a change of its own sets or clears the sparse attribute.
-  const ofFile = (attributes: number): VfsAttributes => ({ ...attributesOf(attributes), marks: (attributes & HIDDEN_OR_SYSTEM) | (marks & SPARSE_FILE) });
+  const ofFile = (attributes: number): VfsAttributes => ({
+    ...attributesOf(attributes),
+    marks: (attributes & HIDDEN_OR_SYSTEM) | (marks & SPARSE_FILE),
+  });
   if (change.change === "attributes") return ofFile(change.attributes ?? 0);
   if (change.change === "modifiedMs") return { modifiedMs: change.modifiedMs ?? 0 };
   const { modified, accessed, created, attributes = 0, archived } = change.basic ?? {};

@@ -81,8 +81,14 @@ export const shareSchema = z.strictObject({
       "`false`, for office documents: only WebDAV locks are persistent handles, so a client that has vanished blocks no other, " +
         "and other handles close when their node fails. SMB writes are synced only on request, and most closes wait for no commit. Default: `true`. The node that starts last decides for the cluster.",
     ),
-  sizeBytes: z.number().int().min(1).optional().describe(
-      "The size that clients are shown, for Time Machine. Free space is this less the length of the share's files, and never more than the storage has. Writes beyond it are not rejected."),
+  sizeBytes: z
+    .number()
+    .int()
+    .min(1)
+    .optional()
+    .describe(
+      "The size that clients are shown, for Time Machine. Free space is this less the length of the share's files, and never more than the storage has. Writes beyond it are not rejected.",
+    ),
   handleTimeoutMs: z
     .number()
     .int()

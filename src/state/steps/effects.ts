@@ -363,7 +363,11 @@ function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
     return refuse(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
   // A handle that may write may also set the sparse attribute (semantics.md F7).
   const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && levelOf(tx.store.cluster.r) >= 5;
-  return needs(attempt, Access.writeAttributes | (isSparse ? Access.writeData | Access.appendData : 0), "change attributes");
+  return needs(
+    attempt,
+    Access.writeAttributes | (isSparse ? Access.writeData | Access.appendData : 0),
+    "change attributes",
+  );
 }
 
 /**

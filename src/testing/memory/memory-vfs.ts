@@ -218,7 +218,8 @@ export class MemoryVfs implements Vfs {
           const inside = Math.min(length, inode.data.length - offset);
           if (inside > 0) await change("write", offset, new Uint8Array(inside));
         },
-        dataRanges: (within, limit) => this.run("read", path, () => dataRanges(inode.data, within).slice(0, limit)),
+        dataRanges: (within, limit) =>
+          this.run("read", path, () => dataRanges(inode.data, within).slice(0, limit)),
       },
       setAttributes: (attributes) =>
         this.run("setAttributes", path, () => {
