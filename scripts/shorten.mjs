@@ -18,17 +18,27 @@ const LOCALS = {
   $undefined: "U",
   $Object: "B",
   $util: "$u",
+  $Array: "$A",
+  $BigInt: "$B",
+  $Error: "$E",
+  $Number: "$N",
+  $Reader: "$R",
+  $String: "$S",
+  $TypeError: "$T",
+  $Writer: "$W",
 };
 
-/** A string, a path to a message, a word that is no property, or a sign between spaces. */
+/** A string, a path to a message, the test for an own property, a word that is no property, or a needless space. */
 const TOKEN =
-  /"(?:[^"\\\n]|\\.)*"|\$root\.holdfast\.v1\.(?=[A-Z])|(?<![\w$.])[\w$]+(?![\w$:])| (?:[!=]==?|[=<>?:]|&&|\|\|) |, /g;
+  /"(?:[^"\\\n]|\\.)*"|\$root\.holdfast\.v1\.(?=[A-Z])|\$Object\.hasOwnProperty(?=\.call)|(?<![\w$.])[\w$]+(?![\w$:])| (?:[!=]==?|[=<>?:]|&&|\|\|) |[,;] | (?=[({])/g;
 
 /** The same program in fewer bytes, line for line. Messages, fields and the texts of errors keep their names. */
 export function shorten(code) {
-  return code.replace(TOKEN, (token) => {
+  const short = code.replace(TOKEN, (token) => {
     if (token.startsWith("$root.")) return "v1.";
+    if (token.startsWith("$Object.")) return "H";
     if (token.startsWith('"')) return token;
     return Object.hasOwn(LOCALS, token) ? LOCALS[token] : token.trim();
   });
+  return `const H=Object.hasOwnProperty;${short}`;
 }
