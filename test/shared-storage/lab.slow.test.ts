@@ -1,14 +1,10 @@
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { parse } from "yaml";
 import { connect } from "../../src/client/index.js";
 import { VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
-import { CHECKOUT } from "../lab/network.js";
-import { collect, WITHIN_MS } from "../lab/processes.js";
+import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { SERVICE_ID, uidsOf } from "../service-user.js";
 import { until } from "../until.js";
@@ -68,41 +64,5 @@ describe("the lab", function () {
     await lab().untilReady();
     assert.equal(before.signalCode, "SIGKILL");
     assert.ok(existsSync(node.host.path(`${lab().mountPoint}/demo`)));
-  });
-});
-
-describe("the configuration files in deploy/", function () {
-  this.timeout(3 * WITHIN_MS);
-  const lab = useLab({
-    storage: "local",
-    // As shipped, but for the two paths and TLS, with which test/deploy runs them.
-    config(node, { mountPoint }) {
-      const text = readFileSync(join(CHECKOUT, "deploy", `${node.name}.yaml`), "utf8");
-      const moved = text.replace("/var/lib/holdfast", node.data).replace("/srv/holdfast", mountPoint);
-      return { ...(parse(moved) as object), tls: undefined };
-    },
-  });
-
-  it("make a cluster that carries a put of 200 MB through the kill of its owner", async () => {
-    const source = randomBytes(200 * 2 ** 20);
-    const holdfast = [...lab().holdfast, "--endpoints", lab().endpoints.join(","), "--timeout", "100s"];
-    const put = lab().client.spawn([...holdfast, "files", "put", "-", "demo:/big"]);
-    put.stdin?.write(source.subarray(0, 20 * 2 ** 20));
-    const owner = await until("the put has a session", WITHIN_MS, async () => {
-      const sessions = await lab().items<{ client: string; state: string; owner: string }>("sessions");
-      return sessions.find(({ client, state }) => client.startsWith("holdfast-cli/") && state === "connected")
-        ?.owner;
-    });
-    await lab().node(owner).kill();
-    put.stdin?.write(source.subarray(20 * 2 ** 20));
-    const { code, stderr } = await collect(put);
-    assert.equal(code, 0, stderr);
-    const back = join(lab().directory, "back");
-    await lab().client.must([...holdfast, "files", "get", "demo:/big", back]);
-    for (const file of [back, lab().nodes[0].host.path(`${lab().mountPoint}/demo/big`)])
-      assert.ok(readFileSync(file).equals(source), file);
-    assert.equal((await lab().cli("status")).code, 3, "degraded");
-    lab().node(owner).start();
-    await until("status is ok", WITHIN_MS, async () => (await lab().cli("status")).code === 0);
   });
 });

@@ -16,6 +16,8 @@ export interface GuestOptions {
   readonly address?: string;
   /** Also holds every file that the guest writes outside `shared`. */
   readonly memoryMb?: number;
+  /** Makes systemd the first process, without the services that the machine has enabled. */
+  readonly systemd?: boolean;
 }
 
 export interface GuestRunOptions {
@@ -148,6 +150,7 @@ export class Guest {
       ADDRESS: address,
       MAC: host.mac.replace(/^02/, "06"),
       PORT: COMMAND_PORT,
+      INIT: options.systemd ? "systemd" : "bash",
     }).map(([key, value]) => `GUEST_${key}=${value}`);
     const machine = host.daemon("console", machineCommand(kernel, directory, memoryMb, variables));
     const guest = new Guest(host, machine, directory);

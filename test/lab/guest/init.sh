@@ -48,4 +48,11 @@ END
 # nc ignores SIGCHLD, and its children would inherit that.
 # Each -l lengthens the listen queue, which has to hold all commands that start at once.
 busybox nc -llllllllllllllll -p "$GUEST_PORT" -e /usr/bin/env --default-signal /bin/bash &
+if [ "$GUEST_INIT" = systemd ]; then
+  rm -rf /etc/systemd/system/* /etc/rc?.d /etc/fstab /.dockerenv
+  for unit in getty.target timers.target systemd-{logind,udevd,udev-trigger,modules-load,firstboot,tmpfiles-setup}.service; do
+    ln -s /dev/null "/etc/systemd/system/$unit"
+  done
+  exec /lib/systemd/systemd --unit=multi-user.target
+fi
 wait

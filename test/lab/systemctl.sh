@@ -1,0 +1,38 @@
+#!/bin/bash
+# Stands in for systemctl on a host of the lab, which has no first process of its own. It runs a unit's ExecStart as its User, with
+# the capability that it names, and restarts nothing.
+set -u
+state=/run/systemd/system
+verb=$1
+shift
+setting() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit.service"; }
+is_active() { [ -e "$state/$unit.pid" ] && grep -qs '^State:\s[^Z]' "/proc/$(<"$state/$unit.pid")/status"; }
+stop() {
+  is_active && kill "$(<"$state/$unit.pid")"
+  while is_active; do sleep 0.1; done
+}
+start() {
+  local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all
+  if [ "$unit" != keepalived ]; then
+    [ "$(setting AmbientCapabilities)" = CAP_NET_BIND_SERVICE ] && capabilities+=,+net_bind_service
+    command="setpriv --reuid=$(setting User) --regid=$(setting Group) --clear-groups --no-new-privs"
+    command+=" --inh-caps=$capabilities --ambient-caps=$capabilities --bounding-set=$capabilities $(setting ExecStart)"
+  fi
+  cd /
+  setsid $command </dev/null >>"/var/log/$unit.log" 2>&1 &
+  echo $! >"$state/$unit.pid"
+}
+for word; do
+  [ "$word" = --quiet ] && continue
+  unit=${word%.service}
+  case $verb in
+    enable) touch "$state/$unit.enabled" ;;
+    is-enabled) [ -e "$state/$unit.enabled" ] ;;
+    is-active) is_active ;;
+    is-failed) [ -e "$state/$unit.pid" ] && ! is_active ;;
+    start) is_active || start ;;
+    stop) stop ;;
+    restart) stop && start ;;
+    *) echo "no verb $verb" >&2 && false ;;
+  esac || exit
+done
