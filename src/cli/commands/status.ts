@@ -142,7 +142,7 @@ export function usersDiffer(rows: readonly StatusRow[]): string | null {
 
 /** Builds have different fields and defaults, so only nodes of one build are compared. */
 function sharesDiffer(rows: readonly StatusRow[]): string | null {
-  const files = rows.filter((row) => row.roles.includes("file-node"));
+  const files = rows.filter((row) => row.sharesDigest && row.roles.includes("file-node"));
   const groups = new Set(files.map((row) => row.build)).size > 1 ? null : groupsBy(files, "sharesDigest");
   if (groups === null) return null;
   return `the shares or their settings differ between nodes (${groups}). Next: compare holdfast shares list -o yaml at each, with --endpoints`;
