@@ -10,15 +10,18 @@ import { bash } from "./client.js";
 
 const WITHIN_MS = 360_000;
 /** The guest has one slow CPU. */
-const TIMING = "options: { leaseMs: 20000, leaseHeartbeatMs: 1000, tickMs: 100, proposalTimeoutMs: 30000, readyTimeoutMs: 20000 }";
+const TIMING =
+  "options: { leaseMs: 20000, leaseHeartbeatMs: 1000, tickMs: 100, proposalTimeoutMs: 30000, readyTimeoutMs: 20000 }";
 
 describe("the generated units under systemd", function () {
   this.timeout(2 * WITHIN_MS);
   let network: Network | undefined;
   let guest: Guest;
 
-  const sh = async (commands: string) => (await guest.must(bash(commands), { cwd: "/root", timeoutMs: WITHIN_MS })).trim();
-  const property = (name: string, unit = "holdfast") => sh(`systemctl show --value --property=${name} ${unit}`);
+  const sh = async (commands: string) =>
+    (await guest.must(bash(commands), { cwd: "/root", timeoutMs: WITHIN_MS })).trim();
+  const property = (name: string, unit = "holdfast") =>
+    sh(`systemctl show --value --property=${name} ${unit}`);
   const readyz = async () => {
     // Each request costs the guest time that its node needs.
     await sleep(500);
@@ -28,7 +31,9 @@ describe("the generated units under systemd", function () {
   const ready = () => until("the node is ready", WITHIN_MS, async () => (await readyz()).ok);
   /** The listener may come a moment after readiness. */
   const dav = (args: string) =>
-    sh(`curl -sSf --retry 20 --retry-all-errors --retry-delay 1 --cacert /etc/holdfast/tls/ca.crt -u anna:secret https://${guest.host.address}/demo/file ${args}`);
+    sh(
+      `curl -sSf --retry 20 --retry-all-errors --retry-delay 1 --cacert /etc/holdfast/tls/ca.crt -u anna:secret https://${guest.host.address}/demo/file ${args}`,
+    );
 
   before(async function () {
     const why = missingPrograms({ ...guestPrograms("uml"), systemctl: "systemd", curl: "curl" });
@@ -76,7 +81,9 @@ describe("the generated units under systemd", function () {
     await sh("systemctl stop holdfast holdfast-companion; umount /srv/holdfast");
     assert.deepEqual([await property("Result"), await property("ExecMainStatus")], ["success", "0"]);
     await sh("systemctl start multi-user.target");
-    await until("the node misses its storage", WITHIN_MS, async () => /is the storage mounted/.test((await readyz()).text));
+    await until("the node misses its storage", WITHIN_MS, async () =>
+      /is the storage mounted/.test((await readyz()).text),
+    );
     const pid = await property("MainPID");
     await sh("mount --bind /storage /srv/holdfast");
     await ready();

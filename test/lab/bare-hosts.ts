@@ -36,7 +36,8 @@ pid=$(cat "${network.directory}/sshd-\${1#root@}") && shift && exec nsenter --ta
 tar -C "$(dirname "$2")" -c "$(basename "$2")" | ssh "\${3%:}" tar -x`,
     };
     mkdirSync(join(prefix, "bin"), { recursive: true });
-    for (const [name, text] of Object.entries(programs)) writeFileSync(join(prefix, "bin", name), text, { mode: 0o755 });
+    for (const [name, text] of Object.entries(programs))
+      writeFileSync(join(prefix, "bin", name), text, { mode: 0o755 });
     network.binds.push([prefix, "/usr/local"], [network.node, "/usr/local/bin/node"]);
   }
 

@@ -27,7 +27,8 @@ function commandsOf(heading: string): string {
 }
 
 /** All hosts, the storage and a guest share this machine's cores. A lease of a second would get live hosts fenced. */
-const SLOW_MACHINE = "  options: { leaseMs: 6000, tickMs: 50, readyTimeoutMs: 5000, loopDelayDegradedMs: 5000 }\n";
+const SLOW_MACHINE =
+  "  options: { leaseMs: 6000, tickMs: 50, readyTimeoutMs: 5000, loopDelayDegradedMs: 5000 }\n";
 /** Every file that an installation writes, with its inode and time, and the processes that it has started. */
 const FINGERPRINT = "find /etc /run/systemd -type f -printf '%p %i %C@\\n' | sort; ls /var/lib /srv/holdfast";
 
@@ -45,7 +46,12 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
   let hasFailed = false;
 
   before(async function () {
-    const programs = { ...guestPrograms("uml"), "mount.cifs": "cifs-utils", systemctl: "systemd", perl: "perl" };
+    const programs = {
+      ...guestPrograms("uml"),
+      "mount.cifs": "cifs-utils",
+      systemctl: "systemd",
+      perl: "perl",
+    };
     const why = missing({ storage: "ceph", virtualIp: true }, programs);
     if (why !== null) {
       console.log(`      SKIPPED: ${why}`);
@@ -56,7 +62,12 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     const prefix = join(work, "prefix");
     await succeed(CHECKOUT, "npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", work);
     // The lab has no route to the registry, so the page's first command runs once, for the /usr/local of all hosts.
-    await succeed(work, "sh", "-c", `umask 022; ${installing} --prefix ${prefix} --prefer-offline --no-audit --no-fund`);
+    await succeed(
+      work,
+      "sh",
+      "-c",
+      `umask 022; ${installing} --prefix ${prefix} --prefer-offline --no-audit --no-fund`,
+    );
     network = await Network.create();
     const storage = cephStorage(network);
     bare = new BareHosts(network, prefix);
@@ -72,7 +83,9 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     if (this.currentTest?.state !== "failed") return;
     hasFailed = true;
     for (const host of hosts)
-      console.log(`--- ${host.name}\n${(await shell(host, "tail -n 15 /var/log/*.log /var/lib/holdfast/log")).stdout}`);
+      console.log(
+        `--- ${host.name}\n${(await shell(host, "tail -n 15 /var/log/*.log /var/lib/holdfast/log")).stdout}`,
+      );
   });
   after(async () => {
     writer?.end();
@@ -82,8 +95,12 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
 
   /** ceph-fuse stays behind, and must not keep the shell's output open. */
   const prepare = (host: Host) => must(host, `{ ${mounting.join("\n")}\n} >/var/log/mount.log 2>&1`);
-  const healthy = () => until("status is ok", 2 * WITHIN_MS, () => must(operator, "holdfast status >&2 || { sleep 1; false; }; echo ok"));
-  const items = async <Item>(command: string) => (JSON.parse(await must(operator, `holdfast ${command} -o json`)) as { items: Item[] }).items;
+  const healthy = () =>
+    until("status is ok", 2 * WITHIN_MS, () =>
+      must(operator, "holdfast status >&2 || { sleep 1; false; }; echo ok"),
+    );
+  const items = async <Item>(command: string) =>
+    (JSON.parse(await must(operator, `holdfast ${command} -o json`)) as { items: Item[] }).items;
 
   async function assertNothingLost(): Promise<void> {
     assert.ok(writer);
@@ -101,7 +118,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     const [n1] = hosts as [Host];
     await must(operator, commandsOf("2."));
     appendFileSync(operator.path("/root/holdfast-cluster/cluster.yaml"), SLOW_MACHINE);
-    await must(operator, "holdfast init --refresh; for n in n1 n2; do scp -r holdfast-cluster/$n root@10.77.0.1:; done");
+    await must(
+      operator,
+      "holdfast init --refresh; for n in n1 n2; do scp -r holdfast-cluster/$n root@10.77.0.1:; done",
+    );
     await must(n1, "mkdir /srv/holdfast");
     const before = await must(n1, FINGERPRINT);
     const rejected = async (host: Host, command: string, why: RegExp) => {
@@ -109,13 +129,25 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
       assert.deepEqual([code, stdout], [5, ""], stderr);
       assert.match(stderr, new RegExp(`^holdfast: .*${why.source}.* Next: .*\\n$`));
     };
-    await rejected(operator, "holdfast install holdfast-cluster/n1", /10\.77\.0\.1, the address of n1, is not this host's/);
+    await rejected(
+      operator,
+      "holdfast install holdfast-cluster/n1",
+      /10\.77\.0\.1, the address of n1, is not this host's/,
+    );
     await rejected(n1, "holdfast install n2", /is for n2 .* this host is n1/);
     await rejected(n1, "holdfast install n1", /not shared storage/);
     await Promise.all(hosts.map(prepare));
-    const install = 'process.exit(child_process.spawnSync("holdfast", ["install", "n1"], { stdio: "inherit" }).status)';
-    await rejected(n1, `node -e 'net.createServer().listen(445, "10.77.0.1", () => ${install})'`, /445, for SMB, is in use/);
-    assert.match(await must(n1, "holdfast install n1 --dry-run"), /^would create user holdfast[^]*Nothing was changed/);
+    const install =
+      'process.exit(child_process.spawnSync("holdfast", ["install", "n1"], { stdio: "inherit" }).status)';
+    await rejected(
+      n1,
+      `node -e 'net.createServer().listen(445, "10.77.0.1", () => ${install})'`,
+      /445, for SMB, is in use/,
+    );
+    assert.match(
+      await must(n1, "holdfast install n1 --dry-run"),
+      /^would create user holdfast[^]*Nothing was changed/,
+    );
     assert.equal(await must(n1, FINGERPRINT), before);
   });
 
@@ -124,7 +156,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await must(operator, commandsOf("3."));
     await healthy();
     await until("step 4", WITHIN_MS, () => must(operator, commandsOf("4."), `${PASSWORD}\n`));
-    assert.equal(await must(n1, "stat -c %u /proc/$(cat /var/lib/holdfast/pid) /srv/holdfast/demo | uniq"), `${SERVICE_ID}\n`);
+    assert.equal(
+      await must(n1, "stat -c %u /proc/$(cat /var/lib/holdfast/pid) /srv/holdfast/demo | uniq"),
+      `${SERVICE_ID}\n`,
+    );
     assert.match(await must(n1, "holdfast users list"), /anna/);
     await must(n1, "echo '# mine' >>/etc/holdfast/node.yaml");
     const before = await must(n1, FINGERPRINT);
@@ -148,7 +183,9 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await dead.cable("down");
     hosts = hosts.filter((host) => host !== dead);
     await assertNothingLost();
-    await until("the dead host's mount is evicted", WITHIN_MS, async () => (await must(operator, "ceph osd blocklist ls")).includes(`${dead.address}:`));
+    await until("the dead host's mount is evicted", WITHIN_MS, async () =>
+      (await must(operator, "ceph osd blocklist ls")).includes(`${dead.address}:`),
+    );
   });
 
   it("a new host replaces the dead one", async () => {
@@ -158,8 +195,13 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await prepare(n4);
     await must(operator, commandsOf("Adding or replacing").replace("--replace n3", `--replace ${dead.name}`));
     await healthy();
-    const voters = (await items<{ node: string; role: string }>("status")).filter(({ role }) => role !== "learner");
-    assert.deepEqual(voters.map(({ node }) => node), hosts.map(({ name }) => name));
+    const voters = (await items<{ node: string; role: string }>("status")).filter(
+      ({ role }) => role !== "learner",
+    );
+    assert.deepEqual(
+      voters.map(({ node }) => node),
+      hosts.map(({ name }) => name),
+    );
     await assertNothingLost();
   });
 
@@ -167,7 +209,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await must(operator, commandsOf("Shares").replace(ADDRESSES.n1, (hosts[0] as Host).address));
     const dav = `curl -sSf --cacert holdfast-cluster/certs/ca.crt -u 'anna:${PASSWORD}' -X PUT -d new https://${VIRTUAL_IP}/Plans/file`;
     await must(operator, dav);
-    await guest.must(["sh", "-c", `mkdir /plans; ${commandsOf("5.").replace("/demo /mnt", "/plans /plans")}`], { env: { PASSWD: PASSWORD } });
+    await guest.must(
+      ["sh", "-c", `mkdir /plans; ${commandsOf("5.").replace("/demo /mnt", "/plans /plans")}`],
+      { env: { PASSWD: PASSWORD } },
+    );
     assert.equal(await guest.must(["cat", "/plans/file"]), "new");
     await assertNothingLost();
   });
@@ -178,7 +223,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     writeFileSync(buildId, "newer\n");
     const failed = await shell(operator, "holdfast upgrade --run false");
     assert.deepEqual([failed.code, failed.stdout.match(/ -> /g)?.length], [5, 1], failed.stderr);
-    await must(operator, "holdfast upgrade --wait 2m --run 'ssh root@{address} systemctl restart holdfast holdfast-companion'");
+    await must(
+      operator,
+      "holdfast upgrade --wait 2m --run 'ssh root@{address} systemctl restart holdfast holdfast-companion'",
+    );
     await healthy();
     for (const { build } of await items<{ build: string }>("status")) assert.match(build, /\+newer$/);
     await assertNothingLost();
