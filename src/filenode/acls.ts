@@ -11,6 +11,7 @@ import { parentOf } from "../vfs/paths.js";
 import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { readDescriptor } from "../vfs/directory.js";
+import { fileOfStream } from "../wire/paths.js";
 
 /** Stands for a descriptor that cannot be read. */
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
@@ -48,6 +49,9 @@ export class Permissions {
 
   /** A file without a descriptor, such as one that a local program made, has what it would inherit. */
   async descriptorOf({ path, directory }: Entry): Promise<Descriptor> {
+    const file = fileOfStream(path);
+    if (file !== null)
+      return this.descriptorOf({ path: file, directory: !!(await this.vfs.stat(file))?.directory });
     const read = async () => {
       const value = await readDescriptor(this.vfs, path);
       if (value !== null) return storedDescriptor(value);
@@ -153,6 +157,7 @@ export class Permissions {
 
   /** The attribute that fixes the permissions of an entry without a descriptor, before it leaves the directory that they come from. */
   async attributeIfInherited(entry: Entry): Promise<Uint8Array | null> {
+    if (fileOfStream(entry.path) !== null) return null;
     return (await readDescriptor(this.vfs, entry.path)) === null
       ? encodeNtacl(await this.descriptorOf(entry))
       : null;

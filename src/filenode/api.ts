@@ -2,6 +2,7 @@ import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { PathProperties } from "../vfs/metadata.js";
 import type { v1 } from "../wire/index.js";
+import type { ShareFeatures } from "../vfs/api.js";
 
 export type { NodeLease } from "../runtime/api.js";
 
@@ -23,6 +24,7 @@ export interface FileNode {
   /** A session's peer has authenticated again and may be in other groups now. */
   identityChanged(sessionId: number): void;
   aclMode(share: string): AclMode;
+  featuresOf(share: string): ShareFeatures;
   /** Names for SIDs, and SIDs for names. */
   readonly accounts: Accounts;
   /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */

@@ -8,7 +8,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { ReportedSize } from "../vfs/reported-size.js";
-import type { Vfs } from "../vfs/api.js";
+import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/table.js";
 import { DeferredCommands } from "./sessions/deferred.js";
@@ -48,6 +48,8 @@ export interface FileNodeOptions {
   readonly aclMode?: (share: string) => AclMode;
   /** Of the shares that have `sizeBytes`. */
   readonly reportedSizes?: ReadonlyMap<string, ReportedSize>;
+  /** What the `Vfs` of a share was opened with. Default: nothing. */
+  readonly features?: (share: string) => ShareFeatures | undefined;
   /** Default: well-known SIDs alone. */
   readonly accounts?: Accounts;
 }
@@ -145,6 +147,10 @@ export class NodeCore {
   /** The identity of a peer or a session now. */
   identityOf({ principal, identity }: Pick<PeerInfo, "principal" | "identity">): Identity {
     return identity ?? this.options.identify?.(principal) ?? localIdentity("", principal);
+  }
+
+  featuresOf(share: string): ShareFeatures {
+    return this.options.features?.(share) ?? {};
   }
 
   aclMode(share: string): AclMode {

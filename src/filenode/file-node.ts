@@ -15,6 +15,7 @@ import { dropClosed, dropSession } from "./sessions/load-session.js";
 import { sessionMoved } from "./sessions/moves.js";
 import { sessionFrozen } from "./sessions/release.js";
 import { sweep } from "./effects/sweep.js";
+import type { ShareFeatures } from "../vfs/api.js";
 
 export type { FileNodeOptions } from "./core.js";
 
@@ -94,6 +95,10 @@ export class FileNodeImpl implements FileNode {
 
   identityChanged(sessionId: number): void {
     this.core.onIdentityChanged(sessionId);
+  }
+
+  featuresOf(share: string): ShareFeatures {
+    return this.core.featuresOf(share);
   }
 
   aclMode(share: string): AclMode {

@@ -4,14 +4,17 @@
  */
 import type { Identity } from "../auth/identity.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
-import { openDirectory } from "../vfs/directory.js";
-import { clientName, clientPath, parentOf, rejectReservedAlias } from "../vfs/paths.js";
+import { rejectReservedAlias } from "../vfs/paths.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
 import { Permissions } from "./acls.js";
+import { findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
+import { writeProtected } from "../vfs/previous-versions.js";
+import { limits } from "../wire/limits.js";
+import { isInSnapshot, streamsDirectory } from "../wire/paths.js";
 
 /** The right to a share that a call needs. */
 export type Use = "read" | "write";
@@ -43,6 +46,10 @@ export interface Wanted {
   readonly holds?: ((path: string) => Promise<number>) | undefined;
   /** The path may be the share's root. */
   readonly allowsRoot?: boolean;
+  /** The path may name a stream. */
+  readonly allowsStream?: boolean;
+  /** The call only opens a handle, which may have write access even in a snapshot. */
+  readonly opens?: boolean;
 }
 
 /** A path that the caller may use as it wanted. */
@@ -54,6 +61,8 @@ export interface Resolved {
   readonly path: string;
   /** Null: the parent directory has no such name. */
   readonly stat: VfsStat | null;
+  /** The symbolic link that the caller named, if this is its target. */
+  readonly link?: string | undefined;
   /**
    * The share, with the parent directory open: no walk is needed for it or its entries. Another node may rename that directory at
    * any time. So read `core.revision` before resolving, and change nothing until the state has accepted an intent with it.
@@ -79,30 +88,127 @@ export async function resolve(
   beside?: Pick<Resolved, "vfs">,
 ): Promise<Resolved> {
   const share = request.share ?? "";
-  const asked = (wanted.allowsRoot ? clientPath : clientName)(request.path ?? "").join("/");
-  const identity = core.identityOf(caller.session);
-  const root = resolveShare(core, identity, share, wanted.use);
-  const start = beside?.vfs ?? root;
-  await rejectReservedAlias(start, asked);
+  const asked = request.path ?? "";
+  const features = core.featuresOf(share);
+  const { file, stream } = parsePath(
+    asked,
+    wanted.allowsStream ? features : { ...features, streams: false },
+    !!wanted.allowsRoot,
+  );
+  const root = resolveShare(core, core.identityOf(caller.session), share, wanted.use);
+  if ((stream !== null || isInSnapshot(file)) && !(await core.hasLevel(5)))
+    throw notUpgraded(share, "streams or snapshots");
+  if (isInSnapshot(file) && wanted.use === "write" && !wanted.opens) throw writeProtected(asked);
+  const named = { share, asked, file, ignoreCase: !!request.ignoreCase, start: beside?.vfs ?? root };
+  if (stream === null) return resolveFile(core, caller, named, wanted, followsLink(wanted));
+  return resolveStream(
+    core,
+    caller,
+    await resolveFile(core, caller, named, { ...wanted, creates: undefined }, true),
+    stream,
+    wanted,
+  );
+}
+
+interface NamedFile extends Pick<Resolved, "share" | "asked"> {
+  readonly file: string;
+  readonly ignoreCase: boolean;
+  readonly start: Vfs;
+}
+
+async function resolveFile(
+  core: NodeCore,
+  caller: Caller,
+  { share, asked, file, ignoreCase, start }: NamedFile,
+  wanted: Wanted,
+  followsLast: boolean,
+): Promise<Resolved> {
+  const find = ignoreCase ? (path: string) => core.caseIndex.find(start, share, path) : findingExactly(start);
+  await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
-    const { path, stat, parent } = request.ignoreCase
-      ? await core.caseIndex.find(start, share, asked)
-      : await findExact(start, asked);
+    const { path, stat, parent, link }: Followed = await (core.featuresOf(share).followSymlinks
+      ? followLinks(find, file, followsLast)
+      : find(file));
     caller.directories.push(parent);
-    if (stat === null && wanted.creates !== undefined) checkShareRight(core, identity, share, "write");
-    const { vfs, close } = parent;
-    if (core.aclMode(share) === "off")
-      return { share, asked, path, stat, vfs, close, permissions: null, rights: access.all };
-    const permissions = await permissionsOn(core, caller, { share, vfs });
+    if (stat === null && wanted.creates !== undefined) checkMayCreate(core, caller, share, path);
+    const found = { share, asked, path, stat, link, vfs: parent.vfs, close: parent.close };
+    // Deleting or renaming what a link leads to would surprise a client that has named the link.
+    const most = link === undefined ? access.all : access.all & ~access.delete;
+    if (core.aclMode(share) === "off") return { ...found, permissions: null, rights: most };
+    const permissions = await permissionsOn(core, caller, found);
     try {
-      const rights = await authorizeFile(permissions, path, stat, wanted);
-      return { share, asked, path, stat, vfs, close, permissions, rights };
+      return { ...found, permissions, rights: most & (await authorizeFile(permissions, path, stat, wanted)) };
     } catch (error) {
       // It was removed between the stat and the read of its descriptor.
       const isGone = error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND;
       if (!isGone || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+const DATA =
+  access.readData |
+  access.writeData |
+  access.appendData |
+  access.execute |
+  access.maximumAllowed |
+  access.genericAll |
+  access.genericRead |
+  access.genericWrite |
+  access.genericExecute;
+
+/** A call that only deletes, renames or creates a name acts on a symbolic link itself. */
+function followsLink(wanted: Wanted): boolean {
+  return (wanted.access & DATA) !== 0 || (wanted.access !== 0 && (wanted.access & access.delete) === 0);
+}
+
+/** A stream has its file's permissions; adding one takes the right to write that. Its name is always case-insensitive. */
+async function resolveStream(
+  core: NodeCore,
+  caller: Caller,
+  file: Resolved,
+  name: string,
+  wanted: Wanted,
+): Promise<Resolved> {
+  const { share, vfs, permissions } = file;
+  if (file.stat === null)
+    throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${file.path}: no such file`);
+  const directory = streamsDirectory(file.path);
+  const { path, stat, parent } = await core.caseIndex.find(vfs, share, `${directory}/${name}`);
+  parent.close();
+  if (stat === null && wanted.creates !== undefined) {
+    checkMayCreate(core, caller, share, path);
+    await permissions?.check(
+      { path: file.path, directory: file.stat.directory },
+      access.writeData,
+      await wanted.holds?.(file.path),
+    );
+    if (file.stat.readOnly) throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${file.path} is read-only`);
+    if ((await vfs.list(directory, "", limits.streamsPerFileMax - 1)).more)
+      throw new HoldfastError(
+        ErrorCode.LIMIT_EXCEEDED,
+        `${file.path} has ${limits.streamsPerFileMax} named streams`,
+        {
+          next: "delete one",
+        },
+      );
+  }
+  return { ...file, path, stat, link: undefined };
+}
+
+function checkMayCreate(core: NodeCore, caller: Caller, share: string, path: string): void {
+  checkShareRight(core, core.identityOf(caller.session), share, "write");
+  if (isInSnapshot(path)) throw writeProtected(path);
+}
+
+function notUpgraded(share: string, what: string): HoldfastError {
+  return new HoldfastError(
+    ErrorCode.NOT_SUPPORTED,
+    `share ${share} has ${what}, which not every member supports yet`,
+    {
+      next: "upgrade all nodes",
+    },
+  );
 }
 
 /** The caller's permissions on a share. Throws NOT_SUPPORTED unless it has ACLs and all members can apply their commands. */
@@ -116,13 +222,7 @@ export async function permissionsOn(
       next: "set acls: true for it in the configuration of the nodes",
     });
   if (await core.hasLevel(5)) return new Permissions(core.identityOf(caller.session), vfs);
-  throw new HoldfastError(
-    ErrorCode.NOT_SUPPORTED,
-    `share ${share} has ACLs, which not every member supports yet`,
-    {
-      next: "upgrade all nodes",
-    },
-  );
+  throw notUpgraded(share, "ACLs");
 }
 
 /** Where ACLs decide a create, an open or any other call by path (MS-FSA 2.1.5.1.2.1). Returns the caller's rights. */
@@ -141,16 +241,6 @@ async function authorizeFile(
 /** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */
 export function wasAuthorized({ permissions, stat }: Resolved, opened: VfsStat): boolean {
   return permissions === null || stat?.fileId === opened.fileId;
-}
-
-async function findExact(vfs: Vfs, path: string) {
-  const parent = await openDirectory(vfs, parentOf(path));
-  try {
-    return { path, stat: await parent.vfs.stat(path), parent };
-  } catch (error) {
-    parent.close();
-    throw error;
-  }
 }
 
 export function closeDirectories({ directories }: Caller): void {

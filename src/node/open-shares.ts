@@ -6,7 +6,7 @@ import { ShareKeeper } from "../vfs/shares/keeper.js";
 import { mountWith } from "../vfs/shares/mounts.js";
 import { hasExactTimes } from "../vfs/exact-times.js";
 import { sambaAclRefusal } from "../vfs/shares/samba-acls.js";
-import { PosixVfs } from "../vfs/posix-vfs.js";
+import { openShare } from "../vfs/open-share.js";
 import { ThreadBudget, threadsForShares } from "../vfs/thread-budget.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
@@ -49,7 +49,9 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
       path,
       runtime,
       async open() {
-        const vfs = await PosixVfs.open(path, (error) => parts.fatal(shareFailure(name, path, error)));
+        const vfs = await openShare(share, runtime.random, (error) =>
+          parts.fatal(shareFailure(name, path, error)),
+        );
         try {
           await parts.opened?.(name, path);
         } catch (error) {

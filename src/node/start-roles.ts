@@ -252,6 +252,7 @@ async function startFileNode(
       ),
     ),
     accounts: rights.accounts,
+    features: (share) => config.shares.find(({ name }) => name === share),
     aclMode: (share) => aclModeOf(config.shares.find(({ name }) => name === share)),
     identify: (principal) => rights.identityOf(principal),
     get rights() {

@@ -267,7 +267,11 @@ export class PosixVfs implements Vfs {
   async unlisted(path: string): Promise<readonly string[]> {
     const found: string[] = [];
     for await (const entry of await this.entries(path)) {
-      if (servedName(entry) !== null || String(entry.name).startsWith(RESERVED_PREFIX)) continue;
+      if (
+        servedName(entry, this.options.listsLinks) !== null ||
+        String(entry.name).startsWith(RESERVED_PREFIX)
+      )
+        continue;
       const kind = entry.isSymbolicLink()
         ? "the link"
         : isFile(entry)

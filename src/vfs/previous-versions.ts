@@ -12,12 +12,16 @@ import { extendedAttributes } from "./extended-attributes.js";
 import { page } from "./sorted-parts.js";
 import { fileError } from "./posix-errors.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
+import { readDescriptor } from "./directory.js";
 
 /** Opens the share's root in one snapshot. */
 type OpenSnapshot = (root: string) => Promise<Vfs & { close(): Promise<void> }>;
 
 /** Year to minute or second, with at most one character between them, as in scheduled-2026-01-31-23_00_00_UTC. */
 const TIME_IN_NAME = /(?<!\d)(\d{4})\D?(\d\d)\D?(\d\d)\D?(\d\d)\D?(\d\d)(?:\D?(\d\d))?(?!\d)/;
+
+/** A descriptor that cannot be read grants nothing, but to administrators. */
+const UNREADABLE = Uint8Array.of(0);
 
 /** Milliseconds since 1970; NaN if the name holds no time. */
 export function timeInName(name: string): number {
@@ -90,12 +94,15 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
   const routed = routedVfs(vfs, isInSnapshot, route, (directory) =>
     withSnapshots(directory, snapshots, openSnapshot),
   );
-  const stat = async (path: string): Promise<VfsStat | null> => {
-    if (!isInSnapshot(path)) return vfs.stat(path);
+  const stat = async (path: string, options?: Parameters<Vfs["stat"]>[1]): Promise<VfsStat | null> => {
+    if (!isInSnapshot(path)) return vfs.stat(path, options);
     if (path.split("/").length === 2 && (await snapshots.rootOf(path.slice(SNAPSHOTS.length + 1))) === null)
       return null;
     return inSnapshot(path, await (path === SNAPSHOTS ? vfs.stat("") : routed.stat(path)));
   };
+  /** Its files would inherit from the share's root, and what was private then would be open. */
+  const predatesAcls = async (root: string) =>
+    (await readDescriptor(routed, root)) === null && (await readDescriptor(vfs, "")) !== null;
   async function* names(path: string): AsyncGenerator<readonly string[]> {
     if (path === SNAPSHOTS) yield await snapshots.list();
     else yield* routed.names(path);
@@ -104,6 +111,11 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
     ...routed,
     stat,
     names,
+    async descriptor(path) {
+      if (path === SNAPSHOTS) return readDescriptor(vfs, "");
+      if (isInSnapshot(path) && (await predatesAcls(path.split("/", 2).join("/")))) return UNREADABLE;
+      return readDescriptor(routed, path);
+    },
     list: (path, after, limit) =>
       path === SNAPSHOTS ? page(names(path), after, limit) : routed.list(path, after, limit),
     async statAll(path, entries) {

@@ -46,8 +46,8 @@ function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
   };
   return {
     ...routed,
-    async stat(path) {
-      const stat = await orEmpty(path, routed.stat(path), null);
+    async stat(path, options) {
+      const stat = await orEmpty(path, routed.stat(path, options), null);
       const file = fileOfStream(path);
       const ofFile = stat === null || file === null || !isRouted(path) ? null : await vfs.stat(file);
       return stat && ofFile ? asStreamOf(ofFile, stat) : stat;

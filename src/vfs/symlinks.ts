@@ -78,7 +78,7 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     call.catch(async (error: unknown) => ((await linkAt(path)) === null ? Promise.reject(error) : instead()));
   return {
     ...plain,
-    stat: (path) => orLink(path, plain.stat(path), () => statLink(path)),
+    stat: (path, options) => orLink(path, plain.stat(path, options), () => statLink(path)),
     async statAll(path, names) {
       const stats = [...(await plain.statAll(path, names))];
       for (const [i, name] of names.entries()) {

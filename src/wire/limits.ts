@@ -28,6 +28,8 @@ export const limits = {
   nameBytesMax: 255,
   /** Components of a path. Matching them in other letters costs the square of this; MAX_PATH has room for as many. */
   pathDepthMax: 128,
+  /** One response lists them all. */
+  streamsPerFileMax: 256,
   /** Names of clients, principals, nodes, reasons. */
   labelBytesMax: 256,
   /** A client's guid, a create guid, a lease key, a handle id: always exactly this many bytes. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
 import type { FileChannel, NodeLease, ShareRight } from "../../src/filenode/api.js";
-import type { Vfs } from "../../src/vfs/api.js";
+import type { ShareFeatures, Vfs } from "../../src/vfs/api.js";
 import { access } from "../../src/wire/access.js";
 import { createFileNode, type FileNodeImpl } from "../../src/filenode/file-node.js";
 import type { Runtime } from "../../src/runtime/api.js";
@@ -104,6 +104,7 @@ export class World {
     options: {
       faults?: MemoryFaults;
       vfs?: Vfs;
+      features?: ShareFeatures;
       fence?: "copy-on-takeover";
       deferMs?: number;
       coordinator?: CoordinatorClient;
@@ -133,6 +134,7 @@ export class World {
       lease,
       deferMs: options.deferMs ?? 0,
       shares: new Map([["demo", vfs]]),
+      features: () => options.features,
       ...(options.fence ? { fence: options.fence } : {}),
       ...(options.rights ? { rights: ({ name }, share) => options.rights?.(name, share) ?? "write" } : {}),
     });

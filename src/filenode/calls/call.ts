@@ -8,6 +8,8 @@ import { idKey } from "../ids.js";
 import { mayDefer } from "../sessions/sole.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
+import { writeProtected } from "../../vfs/previous-versions.js";
+import { isInSnapshot } from "../../wire/paths.js";
 
 /** One call of a client on an attached session, as the handlers see it. */
 export interface Call extends Caller {
@@ -190,6 +192,7 @@ export async function onHandle<T>(
   operation: () => Promise<T>,
 ): Promise<T> {
   core.admit(call.session);
+  if (rules.modifying && isInSnapshot(handle.path)) throw writeProtected(handle.path);
   // From here on a close of the handle waits for it.
   handle.running.begin();
   call.counted.push(handle.running);

@@ -39,9 +39,14 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
   core.admit(call.session);
   const needed =
     (request.descriptor ? access.readControl : 0) | (request.needsAccess ?? 0) | access.readAttributes;
-  const resolved = await resolve(core, call, request, { use: "read", access: needed, allowsRoot: true });
+  const resolved = await resolve(core, call, request, {
+    use: "read",
+    access: needed,
+    allowsRoot: true,
+    allowsStream: true,
+  });
   const stat = resolved.stat ?? missing(resolved.path);
-  const reply: v1.IStatReply = { info: fileInfo(resolved.path, stat) };
+  const reply: v1.IStatReply = { info: fileInfo(resolved.link ?? resolved.path, stat) };
   if (request.descriptor) reply.descriptor = await descriptorFor(core, call, resolved, stat.directory);
   core.admitReply(call.session);
   return { stat: reply };

@@ -6,6 +6,8 @@ import { permissionsOn, resolve, type Resolved } from "../resolve.js";
 import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { missing } from "./info.js";
+import { fileOfStream, isInSnapshot, streamsDirectory } from "../../wire/paths.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 
 /**
  * One page of a directory, by name. Files may go between readdir and stat: the response says
@@ -14,9 +16,9 @@ import { missing } from "./info.js";
 export async function listCall(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
-    needAccess(handle, access.readData, "list");
+    if (!request.streams) needAccess(handle, access.readData, "list");
     return onHandle(core, call, handle, { modifying: false, recorded: false }, () =>
-      listDirectory(core, call, handle, request),
+      request.streams ? listStreams(core, handle) : listDirectory(core, call, handle, request),
     );
   }
   core.admit(call.session);
@@ -25,6 +27,19 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
   // A directory that appears now has not been authorized.
   if (resolved.permissions !== null && resolved.stat === null) missing(resolved.path);
   return listDirectory(core, call, resolved, request);
+}
+
+/** The named streams of an open file, or of the file that an open stream belongs to. */
+async function listStreams(core: NodeCore, { vfs, share, path }: OpenHandle): Promise<Reply> {
+  const file = fileOfStream(path) ?? path;
+  const isRoot = file === "" || (isInSnapshot(file) && file.split("/").length <= 2);
+  if (isRoot || !core.featuresOf(share).streams) return { list: {} };
+  const directory = streamsDirectory(file);
+  const { names } = await vfs.list(directory, "", limits.streamsPerFileMax);
+  const stats = await vfs.statAll(directory, names);
+  return {
+    list: { entries: stats.flatMap((stat, i) => (stat === null ? [] : [entryInfo(names[i] ?? "", stat)])) },
+  };
 }
 
 async function listDirectory(

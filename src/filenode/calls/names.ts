@@ -5,14 +5,15 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { type Named, resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
-import { baseName, clientName, parentOf } from "../../vfs/paths.js";
+import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectWish, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
+import { fileOfStream } from "../../wire/paths.js";
 
-export const DELETES: Wanted = { use: "write", access: access.delete };
+export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
 
 /** Renames what a handle has open, or what a path names. */
 export function renameCall(core: NodeCore, call: Call, request: v1.IRenameRequest): Promise<Reply> {
@@ -61,6 +62,8 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   const handle = handleOf(call.session, request.handle);
   // A second name takes no right to the file itself.
   resolveShare(core, core.identityOf(call.session), handle.share, "write");
+  if (fileOfStream(handle.path) !== null)
+    throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
   const newName = newNameOf(core, call, request);
   return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
     effectCall(core, call, async (seenRevision) => ({
@@ -105,13 +108,21 @@ function newNameOf(
   call: Call,
   request: { targetPath?: string | null; replace?: boolean | null; ignoreCase?: boolean | null },
 ): (source: Source) => Promise<NewName> {
-  const asked = clientName(request.targetPath ?? "").join("/");
+  const asked = request.targetPath ?? "";
   const replace = request.replace ?? false;
   return async (source) => {
     const named = { share: source.share, path: asked, ignoreCase: request.ignoreCase };
     const creates = source.directory ? "directory" : "file";
-    const wanted = { use: "write", access: replace ? access.delete : 0, creates, replaces: true } as const;
+    const wanted = {
+      use: "write",
+      allowsStream: fileOfStream(source.path) !== null,
+      access: replace ? access.delete : 0,
+      creates,
+      replaces: true,
+    } as const;
     const { vfs, path, stat, permissions } = await resolve(core, call, named, wanted, source);
+    if (fileOfStream(path) !== fileOfStream(source.path))
+      throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path}: a stream stays with its file`);
     // A case variant of its own name is a new name.
     const targetPath = path === source.path ? path.slice(0, -baseName(path).length) + baseName(asked) : path;
     const target = targetPath === path ? stat : await vfs.stat(targetPath);

@@ -22,13 +22,19 @@ import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
 import { closeWhole, holdingTail } from "./tail.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
+import { fileOfStream, isInSnapshot, parentOf, streamsDirectory } from "../../wire/paths.js";
+import { writeProtected } from "../../vfs/previous-versions.js";
+import { parsePath } from "../files/lookup.js";
+import { removeIfThere } from "../../vfs/names.js";
 
 /**
  * Opens a file: one round through the log, two if the file has to be truncated or replaced. The state decides by the
  * open table and by what this node saw at the path; it refuses what was overtaken, then the node looks again.
  */
-export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
+export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
+  const file = core.featuresOf(asked.share ?? "").streams ? fileOfStream(asked.path ?? "") : null;
+  const request = file === null ? asked : await streamRequest(core, call, asked, file);
   if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
   if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
   const recordsAsked = request.ignoreCase && (await core.hasLevel(2));
@@ -45,6 +51,7 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
     const revision = core.revision;
     const resolved = await resolve(core, call, request, { ...wantedBy(request), holds });
     const { vfs, share, path, stat } = resolved;
+    checkChangeable(resolved, request);
     if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
@@ -54,7 +61,7 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
         command.openHandle.askedPath = resolved.asked;
       if (early && command.openHandle) Object.assign(command.openHandle, { early, sole });
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
-      if (resolved.permissions !== null)
+      if (resolved.permissions !== null || resolved.link !== undefined)
         Object.assign(command.openHandle ?? {}, await aclFieldsOf(resolved, request));
       if (stat === null || !CUTS.has(request.disposition ?? 0))
         return await opened(core, call, await executeToEnd(core, call, command, take), resolved, early);
@@ -71,9 +78,72 @@ export async function openCall(core: NodeCore, call: Call, request: v1.IOpenRequ
   }
 }
 
+/** Creating a stream creates its file too (MS-FSA 2.1.5.1.1). Attributes belong to the file. */
+async function streamRequest(
+  core: NodeCore,
+  call: Call,
+  request: v1.IOpenRequest,
+  path: string,
+): Promise<v1.IOpenRequest> {
+  if (request.wantDirectory)
+    throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `${path}: a stream is no directory`);
+  const { share = null, ignoreCase = null, fileAttributes = null, descriptor = null, disposition } = request;
+  const ofStream = { ...request, fileAttributes: 0, sparesMarked: false };
+  if (disposition === v1.Disposition.OPEN || disposition === v1.Disposition.OVERWRITE) return ofStream;
+  // An invalid name must not leave a file behind.
+  parsePath(request.path ?? "", core.featuresOf(share ?? ""), false);
+  const file = { share, path, ignoreCase };
+  if ((await resolve(core, call, file, { use: "read", access: 0 })).stat !== null) return ofStream;
+  const creating = {
+    ...file,
+    fileAttributes,
+    descriptor,
+    disposition: v1.Disposition.OPEN_IF,
+    kind: v1.HandleKind.PLAIN,
+  };
+  const own = ownCall(call);
+  const { open } = await openCall(core, own, { ...creating, desiredAccess: access.readAttributes });
+  await closeCall(core, own, { handle: open?.handle ?? null });
+  // A non-durable handle does not fsync the name that it creates.
+  const created = await resolve(core, call, file, { use: "read", access: 0 });
+  await created.vfs.syncDirectory(parentOf(created.path));
+  return ofStream;
+}
+
+/** A file that is overwritten or superseded loses its named streams (MS-FSA 2.1.5.1.2). The state has seen that none is open. */
+async function removeReplacedStreams(
+  core: NodeCore,
+  record: v1.IHandleRecord,
+  vfs: Resolved["vfs"],
+): Promise<void> {
+  const { createAction, share, path } = record;
+  if (createAction !== v1.CreateAction.OVERWRITTEN && createAction !== v1.CreateAction.SUPERSEDED) return;
+  if (!core.featuresOf(share ?? "").streams || fileOfStream(path ?? "") !== null) return;
+  const directory = streamsDirectory(path ?? "");
+  const { names } = await vfs.list(directory, "", limits.streamsPerFileMax);
+  for (const name of names) await removeIfThere(vfs, `${directory}/${name}`);
+  if (names.length > 0) await vfs.syncDirectory(directory);
+}
+
+/** A step of `call` that leaves no reply under its request id. */
+function ownCall(call: Call): Call {
+  return { ...call, request: null, replay: false };
+}
+
+/** Rejects an open that would change a snapshot, or delete what a symbolic link leads to. */
+function checkChangeable({ path, link }: Resolved, { deleteOnClose, disposition }: v1.IOpenRequest): void {
+  const replaces = CUTS.has(disposition ?? 0) || disposition === v1.Disposition.SUPERSEDE;
+  if (isInSnapshot(path) && (deleteOnClose || replaces)) throw writeProtected(path);
+  if (link !== undefined && deleteOnClose)
+    throw new HoldfastError(
+      ErrorCode.ACCESS_DENIED,
+      `${link} is a symbolic link: delete it without access to the data`,
+    );
+}
+
 function wantedBy(request: v1.IOpenRequest): Wanted {
   const { disposition, wantDirectory } = request;
-  const wanted = { use: useOf(request), access: accessNeeded(request) };
+  const wanted = { use: useOf(request), opens: true, allowsStream: true, access: accessNeeded(request) };
   if (disposition === v1.Disposition.OPEN) return { ...wanted, allowsRoot: true };
   return { ...wanted, creates: wantDirectory ? "directory" : "file" };
 }
@@ -164,6 +234,7 @@ async function opened(
     handle.writeThrough &&= writeThrough;
     handle.respondsEarly = early;
   }
+  if (!result.repeated) await removeReplacedStreams(core, record, vfs);
   const now = await statGranted(core, record, vfs);
   core.admitReply(call.session);
   const reply = openReply(record, open, now);

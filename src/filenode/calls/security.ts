@@ -11,6 +11,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needAccess, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { resolveCall } from "./outcome.js";
+import { fileOfStream } from "../../wire/paths.js";
 
 /** The descriptor in force, as clients get it. */
 export async function descriptorFor(
@@ -23,14 +24,15 @@ export async function descriptorFor(
   return encodeDescriptor(await permissions.descriptorOf({ path: file.path, directory }));
 }
 
-/** What a share's ACLs add to the command of an open. */
+/** What a share's ACLs, or a symbolic link, add to the command of an open. */
 export async function aclFieldsOf(
-  { permissions, path, stat, rights }: Resolved,
+  { permissions, path, stat, rights, link }: Resolved,
   request: v1.IOpenRequest,
 ): Promise<v1.IOpenHandle> {
-  if (permissions === null) return {};
+  if (permissions === null) return link === undefined ? {} : { limitsAccess: true, maximalAccess: rights };
   // With zero the state would take what was asked for.
-  if (stat !== null) return { limitsAccess: true, maximalAccess: rights || access.synchronize };
+  if (stat !== null || fileOfStream(path) !== null)
+    return { limitsAccess: true, maximalAccess: rights || access.synchronize };
   if (request.disposition === v1.Disposition.OPEN || request.disposition === v1.Disposition.OVERWRITE)
     return {};
   const given = request.descriptor?.length ? decodeDescriptor(request.descriptor) : null;
@@ -47,6 +49,10 @@ export async function setSecurity(
   change: v1.ISecurityChange,
 ): Promise<Reply> {
   const permissions = await permissionsOn(core, call, handle);
+  if (fileOfStream(handle.path) !== null)
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${handle.path}: a stream has the ACL of its file`, {
+      next: "change that",
+    });
   const given = decodeDescriptor(change.descriptor ?? new Uint8Array(0));
   const parts = partsGiven(given, change.parts ?? 0);
   if (parts & Part.DACL) needAccess(handle, access.writeDac, "change the ACL of");

@@ -2,6 +2,7 @@ import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import type { ShareChange } from "../api.js";
 import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { fileOfStream } from "../../wire/paths.js";
 
 /** What the effects that change a directory do to the name in it. */
 const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
@@ -67,7 +68,11 @@ export class ShareChanges {
     this.tell(null);
   }
 
-  private tell(change: ShareChange | null): void {
+  private tell(told: ShareChange | null): void {
+    // Whatever happens to a stream modifies its file.
+    const file = fileOfStream(told?.path ?? "");
+    const change =
+      told && file !== null ? { ...told, action: "modified" as const, path: file, target: "" } : told;
     for (const listener of this.listeners) listener(change);
   }
 }

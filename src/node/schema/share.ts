@@ -68,6 +68,25 @@ export const shareSchema = z.strictObject({
     .array(principalEntry)
     .optional()
     .describe("Which of them may write. If unset, all of them; `[]`: none."),
+  streams: z
+    .boolean()
+    .optional()
+    .describe(
+      "Keeps [named streams](streams-and-snapshots.md), and reads the streams and DOS attributes that Samba left. The same on all nodes.",
+    ),
+  snapshots: z
+    .string()
+    .min(1)
+    .optional()
+    .describe(
+      "The directory of the storage's snapshots, for [Previous Versions](streams-and-snapshots.md#previous-versions): `.snap` on CephFS.",
+    ),
+  followSymlinks: z
+    .boolean()
+    .optional()
+    .describe(
+      "Serves [symbolic links](streams-and-snapshots.md#symbolic-links) that stay inside the share. The same on all nodes.",
+    ),
   leases: z
     .enum(["all", "read"])
     .default("all")

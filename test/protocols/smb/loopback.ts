@@ -16,6 +16,7 @@ import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { PASSWORD } from "./client.js";
 import { withSlowCommits } from "./slow-commits.js";
+import type { ShareFeatures, Vfs } from "../../../src/vfs/api.js";
 
 const TICK_MS = 20;
 
@@ -56,6 +57,8 @@ export class LoopbackNodes {
   private incarnation = 0;
   /** How long each commit takes. */
   commitMs = 0;
+  /** In place of the share in memory. */
+  onDisk: { readonly vfs: Vfs; readonly features: ShareFeatures } | null = null;
 
   constructor(
     private readonly share: { readonly continuouslyAvailable: boolean; readonly scaleOut?: boolean },
@@ -100,7 +103,8 @@ export class LoopbackNodes {
       runtime,
       coordinator: withSlowCommits(this.coordinator.client(), realScheduler, () => this.commitMs),
       lease,
-      shares: new Map([["demo", new MemoryVfs(this.files, name)]]),
+      shares: new Map([["demo", this.onDisk?.vfs ?? new MemoryVfs(this.files, name)]]),
+      features: () => this.onDisk?.features,
     });
     await node.start();
     const server = createServer({ noDelay: true });

@@ -75,6 +75,7 @@ import {
   STATUS_EAS_NOT_SUPPORTED,
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_INVALID_PARAMETER,
+  STATUS_NOT_A_DIRECTORY,
   STATUS_NOT_SUPPORTED,
   STATUS_OBJECT_NAME_NOT_FOUND,
   STATUS_PRIVILEGE_NOT_HELD,
@@ -114,7 +115,16 @@ export async function create(request: Request): Promise<Body> {
   // A reconnect ignores the other fields.
   if (contexts.reconnect !== null) return reconnect(request, name, contexts, contexts.reconnect);
   validate(fields, contexts);
-  return openFile(request, fields, await resolvePath(request, name), contexts);
+  const path = await resolvePath(request, name, contexts.all.get(SMB2_CREATE_TIMEWARP_TOKEN));
+  // FILE::$DATA names a file's data, which a directory does not have.
+  if (!name.toUpperCase().endsWith("::$DATA")) return openFile(request, fields, path, contexts);
+  if (fields.CreateOptions & FILE_DIRECTORY_FILE) throw new SmbError(STATUS_NOT_A_DIRECTORY);
+  return openFile(
+    request,
+    { ...fields, CreateOptions: fields.CreateOptions | FILE_NON_DIRECTORY_FILE },
+    path,
+    contexts,
+  );
 }
 
 function validate(fields: CreateFields, contexts: CreateContexts): void {
@@ -136,7 +146,6 @@ function validate(fields: CreateFields, contexts: CreateContexts): void {
   // MS-FSA 2.1.5.1.1
   const makesReadOnly = CreateDisposition === FILE_CREATE && FileAttributes & FILE_ATTRIBUTE_READONLY;
   if (makesReadOnly && CreateOptions & FILE_DELETE_ON_CLOSE) throw new SmbError(STATUS_CANNOT_DELETE);
-  if (contexts.all.has(SMB2_CREATE_TIMEWARP_TOKEN)) throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);
   if (contexts.all.has(SMB2_CREATE_EA_BUFFER)) throw new SmbError(STATUS_EAS_NOT_SUPPORTED);
 }
 

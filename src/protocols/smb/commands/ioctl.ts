@@ -26,7 +26,6 @@ import {
   FSCTL_SRV_ENUMERATE_SNAPSHOTS,
   FSCTL_SRV_REQUEST_RESUME_KEY,
   FSCTL_VALIDATE_NEGOTIATE_INFO,
-  SRV_SNAPSHOT_ARRAY,
 } from "../wire/fsctl.js";
 import { ALL_ONES, HEADER } from "../wire/header.js";
 import { part } from "../wire/layout.js";
@@ -39,6 +38,7 @@ import {
 } from "../wire/status.js";
 import { validateNegotiateInfo } from "./negotiate.js";
 import { readPipe } from "./read.js";
+import { enumerateSnapshots } from "../fsctl/enumerate-snapshots.js";
 
 /** Returns the output buffer. */
 type Control = (
@@ -94,15 +94,6 @@ export async function ioctl(request: Request): Promise<Body> {
     IoctlResponse.write({ CtlCode, FileId, InputOffset: at, OutputOffset: at, OutputCount: output.length }),
     output,
   ];
-}
-
-const SNAPSHOTS_OUTPUT_MIN = 16;
-
-/** MS-SMB2 3.3.5.15.1. There are no previous versions. */
-function enumerateSnapshots(request: Request, fileId: Buffer, _: Buffer, maxOutput: number): Buffer {
-  request.file(fileId);
-  if (maxOutput < SNAPSHOTS_OUTPUT_MIN) throw new SmbError(STATUS_INVALID_PARAMETER);
-  return SRV_SNAPSHOT_ARRAY.write({});
 }
 
 /** MS-SMB2 3.3.5.15.3 */

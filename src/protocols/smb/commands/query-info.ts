@@ -2,7 +2,7 @@ import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { CLUSTER_BYTES, type FileInformation, fileInformation, volumeIdOf } from "../file-information.js";
 import type { Open } from "../model.js";
-import { wirePath } from "../names.js";
+import { clientNameOf, streamInformation } from "../streams.js";
 import type { Body, Request } from "../request.js";
 import { aclModeOf, querySecurity } from "../security.js";
 import { SmbError } from "../wire/errors.js";
@@ -34,7 +34,7 @@ import {
   FILE_PERSISTENT_ACLS,
   FILE_POSITION_INFORMATION,
   FILE_STANDARD_INFORMATION,
-  FILE_STREAM_INFORMATION,
+  FILE_NAMED_STREAMS,
   FILE_SUPPORTS_HARD_LINKS,
   FILE_SUPPORTS_SPARSE_FILES,
   FILE_UNICODE_ON_DISK,
@@ -90,51 +90,55 @@ async function queryFile(request: Request, open: Open, infoClass: number): Promi
   if (typeof query === "number") throw new SmbError(query);
   const info =
     open.pipe === null ? ((await request.call({ stat: { handle: open.handle } })).stat?.info ?? {}) : {};
-  return query({ file: fileInformation(info), info, open });
+  return query({ file: fileInformation(info), info, open, request });
 }
 
 interface Queried {
   readonly file: FileInformation;
   readonly info: v1.IFileInfo;
   readonly open: Open;
+  readonly request: Request;
 }
 
 /** A number is the status with which a class fails. */
-const FILE_QUERIES = byClass<keyof typeof FileInformationClass, number | ((queried: Queried) => Output)>(
-  FileInformationClass,
-  {
-    FileBasicInformation: ({ file }) => ({ data: FILE_BASIC_INFORMATION.write(file) }),
-    FileStandardInformation: (queried) => ({ data: standardInformation(queried) }),
-    FileInternalInformation: ({ file }) => ({ data: FILE_INTERNAL_INFORMATION.write(file) }),
-    FileEaInformation: () => ({ data: FILE_EA_INFORMATION.write({}) }),
-    FileAccessInformation: ({ open }) => ({ data: accessInformation(open) }),
-    FilePositionInformation: ({ open }) => ({ data: positionInformation(open) }),
-    FileModeInformation: () => ({ data: FILE_MODE_INFORMATION.write({}) }),
-    FileAlignmentInformation: () => ({ data: FILE_ALIGNMENT_INFORMATION.write({}) }),
-    FileAllInformation: (queried) => ({ data: allInformation(queried), minLength: 104 }),
-    FileStreamInformation: (queried) => ({ data: streamInformation(queried) }),
-    FileCompressionInformation: ({ file }) => ({
-      data: FILE_COMPRESSION_INFORMATION.write({ CompressedFileSize: file.EndOfFile }),
+const FILE_QUERIES = byClass<
+  keyof typeof FileInformationClass,
+  number | ((queried: Queried) => Output | Promise<Output>)
+>(FileInformationClass, {
+  FileBasicInformation: ({ file }) => ({ data: FILE_BASIC_INFORMATION.write(file) }),
+  FileStandardInformation: (queried) => ({ data: standardInformation(queried) }),
+  FileInternalInformation: ({ file }) => ({ data: FILE_INTERNAL_INFORMATION.write(file) }),
+  FileEaInformation: () => ({ data: FILE_EA_INFORMATION.write({}) }),
+  FileAccessInformation: ({ open }) => ({ data: accessInformation(open) }),
+  FilePositionInformation: ({ open }) => ({ data: positionInformation(open) }),
+  FileModeInformation: () => ({ data: FILE_MODE_INFORMATION.write({}) }),
+  FileAlignmentInformation: () => ({ data: FILE_ALIGNMENT_INFORMATION.write({}) }),
+  FileAllInformation: (queried) => ({ data: allInformation(queried), minLength: 104 }),
+  FileStreamInformation: async ({ request, open, info }) => ({
+    data: await streamInformation(request, open, info),
+    minLength: 32,
+  }),
+  FileCompressionInformation: ({ file }) => ({
+    data: FILE_COMPRESSION_INFORMATION.write({ CompressedFileSize: file.EndOfFile }),
+  }),
+  FileNetworkOpenInformation: ({ file }) => ({ data: FILE_NETWORK_OPEN_INFORMATION.write(file) }),
+  FileAttributeTagInformation: ({ file }) => ({ data: FILE_ATTRIBUTE_TAG_INFORMATION.write(file) }),
+  FileNormalizedNameInformation: ({ info }) => ({
+    data: nameInformation(clientNameOf(info.path ?? "")),
+    minLength: 8,
+  }),
+  FileIdInformation: ({ file, open }) => ({
+    data: FILE_ID_INFORMATION.write({
+      VolumeSerialNumber: volumeIdOf(open.tree.share?.name ?? ""),
+      FileId: file.IndexNumber,
     }),
-    FileNetworkOpenInformation: ({ file }) => ({ data: FILE_NETWORK_OPEN_INFORMATION.write(file) }),
-    FileAttributeTagInformation: ({ file }) => ({ data: FILE_ATTRIBUTE_TAG_INFORMATION.write(file) }),
-    FileNormalizedNameInformation: ({ info }) => ({
-      data: nameInformation(wirePath(info.path ?? "")),
-      minLength: 8,
-    }),
-    FileIdInformation: ({ file, open }) => ({
-      data: FILE_ID_INFORMATION.write({
-        VolumeSerialNumber: volumeIdOf(open.tree.share?.name ?? ""),
-        FileId: file.IndexNumber,
-      }),
-    }),
-    FileFullEaInformation: STATUS_NO_EAS_ON_FILE,
-    FileAlternateNameInformation: STATUS_NOT_SUPPORTED,
-    FileObjectIdInformation: STATUS_NOT_SUPPORTED,
-    FileQuotaInformation: STATUS_NOT_SUPPORTED,
-    FileReparsePointInformation: STATUS_NOT_SUPPORTED,
-  },
-);
+  }),
+  FileFullEaInformation: STATUS_NO_EAS_ON_FILE,
+  FileAlternateNameInformation: STATUS_NOT_SUPPORTED,
+  FileObjectIdInformation: STATUS_NOT_SUPPORTED,
+  FileQuotaInformation: STATUS_NOT_SUPPORTED,
+  FileReparsePointInformation: STATUS_NOT_SUPPORTED,
+});
 
 function standardInformation({ file, info }: Queried): Buffer {
   const DeletePending = info.deletePending ? 1 : 0;
@@ -172,20 +176,8 @@ function allInformation(queried: Queried): Buffer {
     positionInformation(open),
     FILE_MODE_INFORMATION.write({}),
     FILE_ALIGNMENT_INFORMATION.write({}),
-    nameInformation(`\\${wirePath(info.path ?? "")}`),
+    nameInformation(`\\${clientNameOf(info.path ?? "")}`),
   ]);
-}
-
-/** A file has the unnamed stream, a directory none. */
-function streamInformation({ file, info }: Queried): Buffer {
-  if (info.directory) return Buffer.alloc(0);
-  const name = utf16("::$DATA");
-  const entry = {
-    StreamNameLength: name.length,
-    StreamSize: file.EndOfFile,
-    StreamAllocationSize: file.AllocationSize,
-  };
-  return Buffer.concat([FILE_STREAM_INFORMATION.write(entry), name]);
 }
 
 /** MS-SMB2 3.3.5.20.2 */
@@ -249,10 +241,14 @@ function volumeInformation(share: string): Buffer {
 }
 
 function attributeInformation(request: Request): Buffer {
+  const { streams } = request.connection.server.node.featuresOf(request.tree.share?.name ?? "");
   // Some programs work on no other file system.
   const name = utf16("NTFS");
   const head = FILE_FS_ATTRIBUTE_INFORMATION.write({
-    FileSystemAttributes: FILE_SYSTEM_ATTRIBUTES | (aclModeOf(request) === "off" ? 0 : FILE_PERSISTENT_ACLS),
+    FileSystemAttributes:
+      FILE_SYSTEM_ATTRIBUTES |
+      (streams ? FILE_NAMED_STREAMS : 0) |
+      (aclModeOf(request) === "off" ? 0 : FILE_PERSISTENT_ACLS),
     MaximumComponentNameLength: 255,
     FileSystemNameLength: name.length,
   });

@@ -32,6 +32,7 @@ import {
   STATUS_OBJECT_NAME_NOT_FOUND,
 } from "../wire/status.js";
 import { fileTime } from "../wire/times.js";
+import { renamedStream } from "../streams.js";
 
 type Setter = (request: Request, open: Open, data: Buffer) => Promise<unknown>;
 
@@ -145,7 +146,9 @@ async function setPosition(request: Request, open: Open, data: Buffer): Promise<
 async function target(request: Request, open: Open, data: Buffer): Promise<v1.IRenameRequest> {
   const { ReplaceIfExists, FileNameLength } = FILE_RENAME_INFORMATION.read(data);
   const name = part(data, FILE_RENAME_INFORMATION.length, FileNameLength).toString("utf16le");
-  const targetPath = await resolvePath(request, name.replace(/^\\/, ""));
+  const targetPath = name.startsWith(":")
+    ? await renamedStream(request, open, name)
+    : await resolvePath(request, name.replace(/^\\/, ""));
   if (targetPath === "") throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   return { handle: open.handle, targetPath, replace: ReplaceIfExists !== 0, ignoreCase: true };
 }

@@ -155,6 +155,7 @@ export const FILE_CASE_PRESERVED_NAMES = 0x2;
 export const FILE_UNICODE_ON_DISK = 0x4;
 export const FILE_PERSISTENT_ACLS = 0x8;
 export const FILE_SUPPORTS_SPARSE_FILES = 0x40;
+export const FILE_NAMED_STREAMS = 0x00040000;
 export const FILE_SUPPORTS_HARD_LINKS = 0x400000;
 export const FILE_FS_CONTROL_INFORMATION = struct(48, {
   DefaultQuotaThreshold: u64(24),
