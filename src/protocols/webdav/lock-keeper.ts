@@ -1,6 +1,7 @@
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
 import { access } from "../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ClusterView } from "./cluster-view.js";
@@ -160,7 +161,11 @@ export class LockKeeper {
 
   private async lapse(lock: Lock): Promise<void> {
     const files = new Files(this.sessions, { principal: lock.principal, address: "" }, this.runtime);
-    const info = await files.stat(lock.place);
+    // The node does not know a domain user's groups, so an ACL may deny this. The lock has to end all the same.
+    const info = await files.stat(lock.place).catch((error: unknown) => {
+      if (error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED) return null;
+      throw error;
+    });
     if (info !== null && !info.directory) {
       const { principal } = lock;
       const wallMs = this.runtime.clock.wallMs();

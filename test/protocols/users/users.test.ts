@@ -111,10 +111,10 @@ describe("people with passwords", () => {
 
   it("are told to differ between nodes", () => {
     const rows = [
-      { node: "n1", error: null, usersDigest: "aa" },
-      { node: "n2", error: null, usersDigest: "bb" },
-      { node: "n3", error: "gone", usersDigest: "" },
-    ] as StatusRow[];
+      { node: "n1", roles: ["file-node"], error: null, usersDigest: "aa" },
+      { node: "n2", roles: ["file-node"], error: null, usersDigest: "bb" },
+      { node: "n3", roles: ["file-node"], error: "gone", usersDigest: "" },
+    ] as Partial<StatusRow>[] as StatusRow[];
     assert.match(usersDiffer(rows) ?? "", /n1: aa; n2: bb/);
     assert.equal(usersDiffer(rows.slice(1)), null);
     const judges = ["", "cc"].map((rightsDigest, i) => ({ ...rows[0], node: `n${i}`, rightsDigest }));
