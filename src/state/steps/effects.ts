@@ -190,6 +190,13 @@ function needs(attempt: EffectAttempt, rights: number, name: string): Step {
   return refuse(ErrorCode.ACCESS_DENIED, `${where(attempt.effect)}: the handle has no right to ${name}`);
 }
 
+/** From level 5 on the effect may change a security descriptor instead; the file node knows which right that takes. */
+function rightsToSetAttributes(tx: Tx): number {
+  return (
+    Access.writeAttributes | (levelOf(tx.store.cluster.r) >= 5 ? Access.writeDac | Access.writeOwner : 0)
+  );
+}
+
 function actorOf(attempt: EffectAttempt): Actor {
   return { client: attempt.session.client, leaseKey: attempt.handle?.leaseKey ?? "" };
 }
@@ -365,7 +372,7 @@ function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
   const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && levelOf(tx.store.cluster.r) >= 5;
   return needs(
     attempt,
-    Access.writeAttributes | (isSparse ? Access.writeData | Access.appendData : 0),
+    rightsToSetAttributes(tx) | (isSparse ? Access.writeData | Access.appendData : 0),
     "change attributes",
   );
 }

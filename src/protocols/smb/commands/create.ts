@@ -31,6 +31,7 @@ import {
   FILE_CREATE,
   FILE_CREATE_TREE_CONNECTION,
   FILE_CREATED,
+  FILE_DELETE_CHILD,
   FILE_DELETE_ON_CLOSE,
   FILE_DIRECTORY_FILE,
   FILE_EXECUTE,
@@ -305,7 +306,8 @@ function opened(
     gone,
     isReconnected: contexts.reconnect !== null,
     directory: reply.info?.directory ?? false,
-    grantedAccess: reportedAccess(reply.grantedAccess ?? 0, desiredAccess),
+    grantedAccess:
+      reportedAccess(reply.grantedAccess ?? 0, desiredAccess) | deleteChildOf(reply, tree, desiredAccess),
     kind: reply.kind ?? v1.HandleKind.PLAIN,
     leaseKey: granted === null ? "" : Buffer.from(granted.key ?? []).toString("hex"),
     leaseVersion: version,
@@ -383,6 +385,12 @@ function respond(
     CreateContextsLength: list.length,
   });
   return Buffer.concat([head, list]);
+}
+
+/** No handle records FILE_DELETE_CHILD: it counts when a child is opened. On a share with ACLs it is reported as they grant it. */
+function deleteChildOf({ maximalAccess }: v1.IOpenReply, tree: Tree, desired: number): number {
+  const isRequested = desired & (FILE_DELETE_CHILD | MAXIMUM_ALLOWED | GENERIC_ALL);
+  return isRequested && maximalAccess ? maximalAccess & tree.maximalAccess & FILE_DELETE_CHILD : 0;
 }
 
 /** The file node grants FILE_READ_DATA with FILE_EXECUTE. A client that has not requested it must not see it. */

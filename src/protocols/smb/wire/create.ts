@@ -56,6 +56,7 @@ export const FILE_LIST_DIRECTORY = 0x1;
 export const FILE_WRITE_DATA = 0x2;
 export const FILE_APPEND_DATA = 0x4;
 export const FILE_EXECUTE = 0x20;
+export const FILE_DELETE_CHILD = 0x40;
 export const FILE_WRITE_ATTRIBUTES = 0x100;
 export const DELETE = 0x10000;
 export const ACCESS_SYSTEM_SECURITY = 0x1000000;
