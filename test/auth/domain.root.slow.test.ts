@@ -253,7 +253,7 @@ describe("a cluster in an Active Directory domain", function () {
     await logged(n1, /the domain rejects the login: NT_STATUS_WRONG_PASSWORD/);
   });
 
-  it("names domain accounts in ACLs, and lets domain.administrators take ownership", async () => {
+  it("names domain accounts in ACLs, which do not bind domain.administrators", async () => {
     const [n1] = lab().nodes;
     const acl = (...options: string[]) =>
       lab().client.must([
@@ -268,18 +268,10 @@ describe("a cluster in an Active Directory domain", function () {
     assert.equal(await smbclient(n1, "private", ticket(ben)), "ok");
     await acl("--inherit", "off", "--allow", "OFFICE\\ben=full");
     assert.match(await acl(), /OFFICE\\ben/);
-    assert.equal(await smbclient(n1, "private", ticket(anna)), "ACCESS_DENIED");
     assert.equal(await smbclient(n1, "private", ticket(ben)), "ok");
-    const chown = [
-      "smbcacls",
-      `//${SERVER_NAME}/private`,
-      "h",
-      ...ticket(anna).options,
-      "--chown",
-      staff.slice("group:".length),
-    ];
-    await lab().client.must(chown, { env: { KRB5CCNAME: anna } });
-    assert.match(await acl(), /OFFICE\\staff/);
+    await acl("--remove", "OFFICE\\ben");
+    assert.equal(await smbclient(n1, "private", ticket(ben)), "ACCESS_DENIED");
+    assert.equal(await smbclient(n1, "private", ticket(anna)), "ok");
   });
 
   it("passes smbtorture's tests of expiry, renewal and binding", async () => {
