@@ -13,7 +13,6 @@ import { Links, type LinksOwner } from "./links.js";
 import type { ClientSettings } from "./options.js";
 import { Nowhere } from "./race.js";
 import { Backoff, isFatal, refusesOpening, sessionIsGone } from "./retry.js";
-import { Silence } from "./silence.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** The session that stands on a connection: its handles, and what its program hears. */
@@ -372,5 +371,38 @@ export class Connection implements CallBookOwner, LinksOwner {
     const from = this.#state;
     this.#state = nextState(from, event);
     this.events.emit("state", { from, to: this.#state });
+  }
+}
+
+/**
+ * How long a program has waited without any answer. After a change of owner the new one is told, for the record of the
+ * failover: how long it was is known only here.
+ */
+class Silence {
+  #answeredAtMs = Number.NEGATIVE_INFINITY;
+  /** When the pause began that the next answer ends. */
+  #pausedSinceMs: number | null = null;
+
+  /** Since when, given that a call has been waiting since then; null: none waits. */
+  since(waitingSinceMs: number | null): number | null {
+    return waitingSinceMs === null ? null : Math.max(waitingSinceMs, this.#answeredAtMs);
+  }
+
+  /** The next answer ends a pause that began then. */
+  isPause(sinceMs: number | null): void {
+    this.#pausedSinceMs = sinceMs;
+  }
+
+  /** A call goes on here whose handle has left another session: the first answer ends the pause that the move was. */
+  continues(begunAtMs: number): void {
+    if (this.#answeredAtMs < begunAtMs) this.#pausedSinceMs ??= begunAtMs;
+  }
+
+  /** An answer came; gives the length of the pause that it has ended, if there was one. */
+  answered(nowMs: number): number | null {
+    const sinceMs = this.#pausedSinceMs;
+    this.#answeredAtMs = nowMs;
+    this.#pausedSinceMs = null;
+    return sinceMs === null ? null : nowMs - sinceMs;
   }
 }

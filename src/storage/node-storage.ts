@@ -2,22 +2,15 @@ import type { KvStore, Runtime, WriteOp } from "../runtime/api.js";
 import type { ConfState, DurableState, PersistBatch, SnapshotMeta } from "../raft/index.js";
 import { CommitQueue, type WriteDone } from "./commit-queue.js";
 import { invariant } from "./errors.js";
-import {
-  FORMAT_VERSION,
-  checkIdentity,
-  type ExpectedIdentity,
-  type NodeIdentity,
-  type PeerDisk,
-} from "./identity.js";
-import { logKey, logRange, metaKey, stateRange } from "./keys.js";
+import { FORMAT_VERSION, checkIdentity, type ExpectedIdentity, type NodeIdentity, type PeerDisk, refusePeerDisk } from "./identity.js";
+import { logKey, logRange, metaKey, stateRange, stateKey, stateKeyOf } from "./keys.js";
 import { appliedOp, hardStateOp, noteOp, type StateChange, stateOps } from "./ops.js";
-import { PeerDisks } from "./peer-disks.js";
-import { type AppliedPosition, encodeEntry, type Layout } from "./records.js";
+import { type AppliedPosition, encodeEntry, type Layout, unseal } from "./records.js";
 import { leftovers, recover, recoverLog, type Recovered } from "./recovery.js";
 import { SnapshotReceiver, type Receiving } from "./snapshot-receiver.js";
-import { type StateRecord, stateRecords } from "./state-records.js";
 import { StateSnapshot } from "./state-snapshot.js";
 import { Sweeper } from "./sweeper.js";
+import { batchesOf } from "./batches.js";
 
 /** What the storage needs from the world. */
 export type StorageWorld = Pick<Runtime, "clock" | "scheduler" | "random" | "meter">;
@@ -375,5 +368,44 @@ export class NodeStorage {
     for (let stale = due; stale <= this.#lastIndex; stale++)
       ops.push({ type: "del", key: logKey(generation, stale) });
     this.#lastIndex = due - 1;
+  }
+}
+
+/** One record of the state as it lies on disk. */
+export interface StateRecord {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** The state records of a generation in key order, batch by batch, as they are now. Rejects with STORAGE_FAILED for a damaged one. */
+async function* stateRecords(
+  kv: Pick<KvStore, "iterate">,
+  generation: number,
+): AsyncGenerator<StateRecord[]> {
+  const range = { from: stateKey(generation, new Uint8Array()), to: stateRange(generation).to };
+  for await (const pairs of batchesOf(kv, range))
+    yield pairs.map(([key, value]) => ({ key: stateKeyOf(key), value: unseal(stateKeyOf(key), value) }));
+}
+
+/** The disks of all members that this one has met, also of those that are gone. */
+class PeerDisks {
+  constructor(
+    private readonly queue: CommitQueue,
+    private readonly known: Map<number, PeerDisk>,
+  ) {}
+
+  numbers(): number[] {
+    return [...this.known.keys()];
+  }
+
+  /** Why a peer that says it has this disk is to be refused; null when it is welcome. It is then remembered. */
+  admit(said: PeerDisk, unbound: boolean): string | null {
+    const known = this.known.get(said.raftId);
+    const refusal = unbound ? null : refusePeerDisk(known, said);
+    if (refusal !== null) return refusal;
+    if (known?.incarnation === said.incarnation && known.diskId === said.diskId) return null;
+    this.known.set(said.raftId, said);
+    this.queue.submit([noteOp(`peer/${said.raftId}`, said)], false, () => {});
+    return null;
   }
 }

@@ -4,13 +4,13 @@ import { asBuffer } from "../../wire/same-bytes.js";
 import { writeError } from "../engine-store.js";
 import { closedError, refusalOf } from "../errors.js";
 import type { Witness } from "../sync-witness.js";
-import { entriesOf } from "./entries.js";
+import { entriesOf, pairsOf } from "./entries.js";
 import { call } from "./files.js";
-import { journalIterator } from "./journal-iterator.js";
 import type { JournalPlace } from "./journal-reader.js";
 import { frameRecord } from "./record.js";
 import type { Segments } from "./segments.js";
 import type { TablesLink } from "./tables-link.js";
+import { viewIterator } from "../view-iterator.js";
 
 /** How long a batch that need not be synced waits for one that has to be. */
 const UNSYNCED_WAIT_MS = 50;
@@ -192,4 +192,23 @@ export class JournalStore implements KvStore {
 
 function opsOf(jobs: readonly Job[]): readonly WriteOp[] {
   return jobs.length === 1 ? (jobs[0] as Job).ops : jobs.flatMap((job) => job.ops);
+}
+
+/** Reads a view of the tables forward. `opened` resolves once the view is there; `check` throws when nothing can be read. */
+function journalIterator(
+  tables: TablesLink,
+  view: number,
+  opened: Promise<void>,
+  check: () => void,
+): KvIterator {
+  // Without a reader the outcome of opening does not matter.
+  opened.catch(() => undefined);
+  return viewIterator(
+    async (countMax, bytesMax) => {
+      check();
+      await opened;
+      return pairsOf(asBuffer(await tables.next(view, countMax, bytesMax)));
+    },
+    () => opened.then(() => tables.closeView(view)).catch(() => undefined),
+  );
 }

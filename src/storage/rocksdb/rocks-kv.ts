@@ -5,18 +5,10 @@ import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
 import { makeFolder, realFiles } from "../journal/files.js";
-import { rocksIterator } from "./rocks-iterator.js";
-import {
-  closeDatabase,
-  openDatabase,
-  type OpenedDatabase,
-  readKey,
-  type RocksOptions,
-  SYNC_KEY,
-  WITNESSED_KEY,
-} from "./rocks-open.js";
-import type { RocksDatabase } from "./rocks-binding.js";
+import { closeDatabase, openDatabase, type OpenedDatabase, readKey, type RocksOptions, SYNC_KEY, WITNESSED_KEY } from "./rocks-open.js";
+import type { RocksDatabase, RocksIterator } from "./rocks-binding.js";
 import { SyncWitness } from "../sync-witness.js";
+import { viewIterator } from "../view-iterator.js";
 
 /**
  * Opens the database in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a folder that is locked
@@ -110,4 +102,61 @@ function encoded(syncNumber: number): Buffer {
   const value = Buffer.allocUnsafe(8);
   writeU64(value, syncNumber, 0);
   return value;
+}
+
+type Pair = readonly [key: Uint8Array, value: Uint8Array];
+
+/**
+ * A forward view of the database as it was when the iterator was made. `onError` is told when reading fails, and answers what
+ * the reader is told.
+ */
+function rocksIterator(
+  iterator: RocksIterator,
+  onEnd: (ended: EngineIterator) => void,
+  onError: (error: Error) => Error,
+): EngineIterator {
+  let exhausted = false;
+  let failed = false;
+  const view = viewIterator(read, async () => {
+    // After an error the binding would never call back.
+    if (!failed) await new Promise<void>((resolve) => iterator.end(() => resolve()));
+    onEnd(view);
+  });
+  return view;
+
+  async function read(countMax: number, bytesMax: number): Promise<Pair[]> {
+    const pairs: Pair[] = [];
+    let bytes = 0;
+    while (!exhausted && pairs.length < countMax && bytes < bytesMax) {
+      const pair = await nextPair();
+      if (pair === null) {
+        exhausted = true;
+        break;
+      }
+      pairs.push(pair);
+      bytes += pair[0].length + pair[1].length;
+      // The binding has fetched more than it handed out; taking it here saves a tick and a callback an entry.
+      const cache = iterator.cache;
+      while (cache && cache.length > 1 && pairs.length < countMax && bytes < bytesMax) {
+        const key = cache.pop() as Buffer;
+        const value = cache.pop() as Buffer;
+        pairs.push([key, value]);
+        bytes += key.length + value.length;
+      }
+      // Where what was fetched is used up, the next read begins with a fetch, which a thread does while the caller works.
+      if (pairs.length > countMax / 2) break;
+    }
+    return pairs;
+  }
+
+  function nextPair(): Promise<Pair | null> {
+    return new Promise((resolve, reject) => {
+      iterator.next((error, key, value) => {
+        if (error) {
+          failed = true;
+          reject(onError(error));
+        } else resolve(key === undefined || value === undefined ? null : [key, value]);
+      });
+    });
+  }
 }
