@@ -2,7 +2,17 @@ import type { Runtime, Timer } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import { Call, type CallHandle, type CallSpec, type CallTaker, handleGone, outcomeOf, refusal, retryAfter, tooLate } from "./call.js";
+import {
+  Call,
+  type CallHandle,
+  type CallSpec,
+  type CallTaker,
+  handleGone,
+  outcomeOf,
+  refusal,
+  retryAfter,
+  tooLate,
+} from "./call.js";
 import { CallQueue, type QueueOwner } from "./call-queue.js";
 import type { Links } from "./links.js";
 import type { ClientSettings } from "./options.js";

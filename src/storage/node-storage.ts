@@ -2,7 +2,14 @@ import type { KvStore, Runtime, WriteOp } from "../runtime/api.js";
 import type { ConfState, DurableState, PersistBatch, SnapshotMeta } from "../raft/index.js";
 import { CommitQueue, type WriteDone } from "./commit-queue.js";
 import { invariant } from "./errors.js";
-import { FORMAT_VERSION, checkIdentity, type ExpectedIdentity, type NodeIdentity, type PeerDisk, refusePeerDisk } from "./identity.js";
+import {
+  FORMAT_VERSION,
+  checkIdentity,
+  type ExpectedIdentity,
+  type NodeIdentity,
+  type PeerDisk,
+  refusePeerDisk,
+} from "./identity.js";
 import { logKey, logRange, metaKey, stateRange, stateKey, stateKeyOf } from "./keys.js";
 import { appliedOp, hardStateOp, noteOp, type StateChange, stateOps } from "./ops.js";
 import { type AppliedPosition, encodeEntry, type Layout, unseal } from "./records.js";

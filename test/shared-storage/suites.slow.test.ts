@@ -12,7 +12,11 @@ const options = { leaseMs: 10_000, leaseMarginMs: 1_000, electionTicks: 100, pro
 describe("protocol test suites on CephFS", function () {
   this.timeout(WITHIN_MS + 10_000);
   const lab = useLab(
-    { storage: "ceph", shares: [{ name: "demo" }, { name: "office", streams: true, snapshots: ".snap" }], config: () => ({ options }) },
+    {
+      storage: "ceph",
+      shares: [{ name: "demo" }, { name: "office", streams: true, snapshots: ".snap" }],
+      config: () => ({ options }),
+    },
     { litmus: "litmus", smbtorture: "samba-testsuite" },
   );
 
@@ -43,24 +47,43 @@ describe("protocol test suites on CephFS", function () {
     const [n1, n2] = lab().nodes;
     const login = ["-U", `anna%${PASSWORD}`, "-s", sambaConfig(mkdtempSync(join(lab().directory, "samba-")))];
     const run = async (program: string, address: string, ...args: string[]) => {
-      const { stdout, stderr } = await lab().client.run([program, `//${address}/office`, ...login, ...args], { timeoutMs: WITHIN_MS });
+      const { stdout, stderr } = await lab().client.run([program, `//${address}/office`, ...login, ...args], {
+        timeoutMs: WITHIN_MS,
+      });
       return stdout + stderr;
     };
     const [before, after] = [join(lab().directory, "before"), join(lab().directory, "after")];
     writeFileSync(before, "old text");
     writeFileSync(after, "new text");
-    await run("smbclient", n1.address, "-c", `mkdir subdir; put ${before} subdir/hardlink; put ${before} plan; put ${before} plan:notes`);
+    await run(
+      "smbclient",
+      n1.address,
+      "-c",
+      `mkdir subdir; put ${before} subdir/hardlink; put ${before} plan; put ${before} plan:notes`,
+    );
     await n1.host.must(["mkdir", join(lab().mountPoint, "office/.snap/before the upgrade")]);
     await run("smbclient", n1.address, "-c", `put ${after} plan`);
 
     const info = await run("smbclient", n2.address, "-c", "allinfo plan");
     const [token] = /@GMT-[\d.-]+/.exec(info) ?? assert.fail(info);
     assert.match(await run("smbclient", n2.address, "-c", `get ${token}/plan -`), /old text/);
-    const settings = ["progress=no", "twrp_file=plan", "twrp_stream=notes", "twrp_stream_size=8", `twrp_snapshot=${token}`];
-    const said = await run("smbtorture", n2.address, ...settings.map((each) => `--option=torture:${each}`), "smb2.twrp");
+    const settings = [
+      "progress=no",
+      "twrp_file=plan",
+      "twrp_stream=notes",
+      "twrp_stream_size=8",
+      `twrp_snapshot=${token}`,
+    ];
+    const said = await run(
+      "smbtorture",
+      n2.address,
+      ...settings.map((each) => `--option=torture:${each}`),
+      "smb2.twrp",
+    );
     assert.deepEqual(said.match(/^(success|failure|error|skip)(?=: )/gm), Array(4).fill("success"), said);
 
-    const files = (...args: string[]) => lab().client.run([...lab().holdfast, "--endpoints", lab().endpoints.join(), "files", ...args]);
+    const files = (...args: string[]) =>
+      lab().client.run([...lab().holdfast, "--endpoints", lab().endpoints.join(), "files", ...args]);
     const listed = await files("ls", "office:/.holdfast-snapshots");
     assert.ok(listed.stdout.includes(token), listed.stdout + listed.stderr);
     const got = await files("cat", `office:/.holdfast-snapshots/${token}/plan`);

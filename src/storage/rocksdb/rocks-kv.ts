@@ -5,7 +5,15 @@ import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
 import { makeFolder, realFiles } from "../journal/files.js";
-import { closeDatabase, openDatabase, type OpenedDatabase, readKey, type RocksOptions, SYNC_KEY, WITNESSED_KEY } from "./rocks-open.js";
+import {
+  closeDatabase,
+  openDatabase,
+  type OpenedDatabase,
+  readKey,
+  type RocksOptions,
+  SYNC_KEY,
+  WITNESSED_KEY,
+} from "./rocks-open.js";
 import type { RocksDatabase, RocksIterator } from "./rocks-binding.js";
 import { SyncWitness } from "../sync-witness.js";
 import { viewIterator } from "../view-iterator.js";
