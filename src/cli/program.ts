@@ -10,6 +10,7 @@ import { addDisasters } from "./program/disasters.js";
 import { addFiles } from "./program/files.js";
 import { addCommand, HELP_LAYOUT } from "./program/help.js";
 import { addEvents, addExplain, addFailovers } from "./program/history.js";
+import { addImport } from "./program/import.js";
 import { addLists } from "./program/lists.js";
 import { addLock } from "./program/lock.js";
 import { addMembers } from "./program/members.js";
@@ -55,6 +56,7 @@ export function buildProgram(): Command {
   addFiles(program);
   addShares(program);
   addUsers(program);
+  addImport(program);
   addDomain(program);
   addLock(program);
   addSchedule(program);

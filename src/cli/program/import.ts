@@ -1,0 +1,44 @@
+import { type Command, Option } from "commander";
+import type { ImportFilesOptions } from "../import/files.js";
+import type { ImportSambaOptions } from "../import/samba.js";
+import { action } from "./action.js";
+import { addCommand } from "./help.js";
+
+const smbConf = () => new Option("--smb-conf <file>", "Samba's configuration").default("/etc/samba/smb.conf");
+
+/** `import`: taking over from Samba. */
+export function addImport(program: Command): void {
+  const parent = addCommand(program, "import", {
+    group: "Files and users",
+    does: "Import shares, users and ACLs from Samba",
+    globals: "output",
+    notes: "Run as root on the Samba server. Nothing changes without --apply.",
+  });
+  addCommand(parent, "samba", {
+    does: "Print Samba's shares as configuration, and copy its users",
+    examples: ["holdfast import samba", "holdfast import samba --users users --apply"],
+    notes: "A share with a restriction that Holdfast lacks is left out: exit code 3.",
+  })
+    .addOption(smbConf())
+    .option("--users <file>", "the users file to add Samba's users to")
+    .option("--apply", "write the users file")
+    .action(
+      action<[ImportSambaOptions]>(async (context, o) =>
+        (await import("../import/samba.js")).importSamba(context, o),
+      ),
+    );
+  addCommand(parent, "files <share>", {
+    does: "Prepare the files of a Samba share: ACLs and owner",
+    examples: ["holdfast import files office", "holdfast import files office --undo office.acl --apply"],
+    notes: "Stop Samba before --apply.",
+  })
+    .addOption(smbConf())
+    .option("--node-user <name>", "the Unix user that runs the nodes", "holdfast")
+    .option("--undo <file>", "where to record the old owners and modes")
+    .option("--apply", "change the files")
+    .action(
+      action<[string, ImportFilesOptions]>(async (context, share, o) =>
+        (await import("../import/files.js")).importFiles(context, share, o),
+      ),
+    );
+}
