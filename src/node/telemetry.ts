@@ -32,7 +32,7 @@ const HELP: Readonly<Record<string, string>> = {
   lease_left_ms: "Time left on this file node's lease; zero or less if not held",
   event_loop_delay_ms: "Event loop delay",
   event_loop_stalls: "Event loop stalls long enough to suspend failure detection",
-  event_loop_delay_p99_ms: "p99 of the event loop delay in the last seconds",
+  event_loop_delay_p99_ms: "Event loop delay in the last seconds, p99",
   event_loop_delay_max_ms: "Longest delay of the event loop in the last seconds",
   fsync_ms: "Latency of one write batch, including fsync",
   storage_failures: "Writes that failed; the first one stops the node",

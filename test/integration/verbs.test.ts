@@ -237,7 +237,7 @@ describe("an operator's commands on three nodes", function () {
     const [lock] = await items("locks");
     await done("handles", "close", lock?.["handle"] ?? "", "--reason", "test");
     const lost = await next.end;
-    assert.match(lost.stderr, /lock nightly was lost, and sh ended/);
+    assert.match(lost.stderr, /lock nightly was lost, and sh was terminated/);
     assert.equal(lost.code, 4);
   });
 
