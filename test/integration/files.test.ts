@@ -293,7 +293,7 @@ describe("the command line's files", function () {
     const NOTHING =
       /^none: no such file or directory$|^demo:none: does not exist$|there is no directory "none"$/;
     const FILE = /file"?:? (it )?is a file|^file: already exists$/;
-    const FOLDER = /^folder: (it is a directory|already exists)$|^folder is a folder|^demo:folder exists/;
+    const FOLDER = /^folder: (it is a directory|already exists)$|^folder is a directory|^demo:folder exists/;
     type Verb = readonly [verb: string, run: (path: string) => Promise<unknown>, other: string | null];
     /** `other`: a folder where the verb wants a file, or a file where it wants a folder. */
     const finding: readonly Verb[] = [
