@@ -54,7 +54,7 @@ export function absentDomainUser(principal: string): Identity | undefined {
   return { name: principal, sids: [sid, ...IMPLICIT_SIDS], groups: [], groupsUnknown: true };
 }
 
-/** Administrators may take ownership of any file and open it with backup intent. */
+/** Administrators have all rights to every file, whatever its ACL says. */
 export function isAdministrator({ sids }: Identity): boolean {
   return sids.includes(WellKnownSid.BUILTIN_ADMINISTRATORS);
 }

@@ -113,6 +113,10 @@ class SharesAdmin {
       throw invalid(`unknown share action ${JSON.stringify(action)}`, "use add, set or remove");
     if ("path" in given || "name" in given)
       throw invalid("a share keeps its name and path", "remove it, and add it again");
+    // Nodes have opened the share with these.
+    const fixed = ["streams", "snapshots", "followSymlinks"].find((field) => field in given);
+    if (fixed !== undefined)
+      throw invalid(`${fixed} cannot change while the share is served`, `remove the share, and add it with --set ${fixed}=...`);
     return textOf({
       ...(isDefined ? fieldsOf(before) : { ...present, name: null, path: null, adopt: null }),
       ...given,

@@ -78,6 +78,7 @@ describe("shares that change while the nodes run", function () {
     await rejected(/exists already/, "add", "PLANS", "other");
     await rejected(/leases/, "set", "plans", "--set", "leases=some");
     await rejected(/keeps its name and path/, "set", "plans", "--set", "path=/etc");
+    await rejected(/streams cannot change while/, "set", "plans", "--set", "streams=true");
     const change = (settings: string) =>
       askAny({ endpoints: cluster.endpoints.split(","), timeoutMs: WITHIN_MS }, "ChangeShare", {
         name: "plans",

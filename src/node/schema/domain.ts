@@ -23,6 +23,6 @@ export const domainSchema = z
       .array(principalEntry)
       .max(256)
       .optional()
-      .describe("Users and groups, written as in a share's `users`, who may take ownership of any file."),
+      .describe("Users and groups, written as in a share's `users`, who have all rights to every file, whatever its ACL says."),
   })
   .refine(({ keytab, winbind }) => keytab !== undefined || winbind, "keytab, winbind: true, or both");
