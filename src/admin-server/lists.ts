@@ -141,7 +141,7 @@ async function handlePage(
   for (const { id } of sessionsAfter(state, request, token.session)) {
     if (++scanned % SLICE === 0) await pause();
     const after = id === token.session ? Buffer.from(token.handle, "hex").toString("latin1") : "";
-    const room = size - items.length;
+    const remaining = size - items.length;
     let first: Named[] = [];
     /** Ids after this one cannot be on the page. */
     let last: string | null = null;
@@ -152,14 +152,14 @@ async function handlePage(
       if (handle === undefined || !wanted(handle) || !matches(handle, request)) continue;
       first.push([handleId, handle]);
       if (first.length <= 2 * size) continue;
-      first = inOrder(first).slice(0, room + 1);
+      first = inOrder(first).slice(0, remaining + 1);
       last = first.at(-1)?.[0] ?? null;
     }
     first = inOrder(first);
-    for (const [, handle] of first.slice(0, room)) items.push(handle);
-    if (first.length <= room) continue;
+    for (const [, handle] of first.slice(0, remaining)) items.push(handle);
+    if (first.length <= remaining) continue;
     // Within this session, or at its beginning when the page was full before.
-    const at = room === 0 ? "" : `.${Buffer.from(items.at(-1)?.id ?? []).toString("hex")}`;
+    const at = remaining === 0 ? "" : `.${Buffer.from(items.at(-1)?.id ?? []).toString("hex")}`;
     return { items, next: `${id}${at}` };
   }
   if (items.length === 0 && request.filterShare) requireShare(state, request.filterShare);

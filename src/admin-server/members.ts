@@ -59,8 +59,8 @@ export async function moveLeader(
       next: `holdfast members promote ${nameOf(target)}`,
     });
   }
-  const refused = await replica.transferLeadership(target);
-  if (refused !== null) throw notMoved(refused, nameOf(before.leaderId), nameOf(target));
+  const rejected = await replica.transferLeadership(target);
+  if (rejected !== null) throw notMoved(rejected, nameOf(before.leaderId), nameOf(target));
   while (world.nowMs() - began < timeoutMs) {
     const now = replica.leader();
     if (now.leaderId !== 0 && now.leaderId !== before.leaderId) {
@@ -80,8 +80,8 @@ export async function moveLeader(
 }
 
 /** Why the transfer failed. A timeout is not a rejection: the request may still be in flight. */
-function notMoved(refused: v1.IErrorDetail, from: string, to: string): HoldfastError {
-  const error = HoldfastError.fromDetail(refused);
+function notMoved(rejected: v1.IErrorDetail, from: string, to: string): HoldfastError {
+  const error = HoldfastError.fromDetail(rejected);
   if (error.code !== ErrorCode.DEADLINE_EXCEEDED) return error;
   return new HoldfastError(
     ErrorCode.OUTCOME_UNKNOWN,
@@ -158,12 +158,12 @@ export async function changeMembers(
     );
   }
   const wanted = action as MemberChange["action"];
-  const refused = await replica.changeMembers({
+  const rejected = await replica.changeMembers({
     action: wanted,
     member: memberOf(wanted, request.member ?? {}, [...replica.state.members()], used),
     ...(request.ifConfIndex ? { ifConfIndex: Number(request.ifConfIndex) } : {}),
   });
-  if (refused !== null) throw HoldfastError.fromDetail(refused);
+  if (rejected !== null) throw HoldfastError.fromDetail(rejected);
   return listMembers(replica);
 }
 

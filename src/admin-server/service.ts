@@ -8,7 +8,7 @@ import type {
 import { subjectOf } from "../access/subject.js";
 import type { View } from "../access/views.js";
 import { type Transfers, viewOf } from "../coordinator/index.js";
-import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import { levelOf } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
@@ -30,7 +30,7 @@ export interface AdminParts extends SnapshotParts, EventParts {
   readonly transfers: Transfers;
   nodeState(): v1.INodeState;
   /** Opens that this node has rejected because another client has the file. */
-  refusedOpens(): readonly RefusedOpen[];
+  rejectedOpens(): readonly RejectedOpen[];
   /** The ids of all current and former members that this node has met. */
   usedNumbers(): readonly number[];
 }
@@ -67,7 +67,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ListLocks: unary(read((request, view) => listLocks(replica.state, request, view, othersFirst))),
     ListWaits: unary(
       read((_request, view) => {
-        const { waits } = listWaits(replica.state, parts.refusedOpens(), parts.clock.monotonicMs());
+        const { waits } = listWaits(replica.state, parts.rejectedOpens(), parts.clock.monotonicMs());
         return { waits: waits?.filter(view.has) ?? [] };
       }),
     ),
@@ -177,17 +177,17 @@ async function explained(
       wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
     }));
   const summary = reword(view.text(reply.summary));
-  const marked = alone ? `${summary} (From this node's local state, without a quorum.)` : summary;
-  return { ...reply, steps: dated ?? [], summary: marked, clusterTimeMs: Math.round(world.nowMs) };
+  const labelled = alone ? `${summary} (From this node's local state, without a quorum.)` : summary;
+  return { ...reply, steps: dated ?? [], summary: labelled, clusterTimeMs: Math.round(world.nowMs) };
 }
 
 /** A unary handler from an async function; a thrown error is sent with its typed detail. */
 export function unary<Request, Reply>(
   run: (request: Request, call: ServerUnaryCall<Request, Reply>) => Promise<Reply>,
 ) {
-  const answer = async (call: ServerUnaryCall<Request, Reply>): Promise<Reply> => run(call.request, call);
+  const respond = async (call: ServerUnaryCall<Request, Reply>): Promise<Reply> => run(call.request, call);
   return (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>): void => {
-    answer(call).then(
+    respond(call).then(
       (reply) => callback(null, reply),
       (error: unknown) => callback(toServiceError(error)),
     );

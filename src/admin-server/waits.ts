@@ -1,4 +1,4 @@
-import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import type { SessionRecord, StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
 import { reword } from "../wire/reword.js";
@@ -11,7 +11,7 @@ const HOLDERS_SHOWN = 8;
  */
 export function listWaits(
   state: StateView,
-  refused: readonly RefusedOpen[],
+  rejected: readonly RejectedOpen[],
   nowMs: number,
 ): v1.IListWaitsReply {
   const parked = [...state.pending()].map((pending) => {
@@ -24,7 +24,7 @@ export function listWaits(
       holders: holders(state, share, fileId || path || "", sessionId),
     };
   });
-  const asking = refused.map(({ sessionId, share, path, why, firstMs, times }) => ({
+  const asking = rejected.map(({ sessionId, share, path, why, firstMs, times }) => ({
     ...waiter(state, sessionId),
     share,
     path,

@@ -68,7 +68,7 @@ export class AuthenticationError extends Error {
 
 export const NO_BYTES = Buffer.alloc(0);
 
-/** The identity that a login brings along. The node looks that of a local user up. */
+/** The identity that comes with a login. For a local user the node looks it up. */
 export function identityOfLogin(login: Login | null | undefined): Identity | undefined {
   return login?.by === "domain" ? login.identity : undefined;
 }

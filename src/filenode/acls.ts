@@ -13,7 +13,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { readDescriptor } from "../vfs/directory.js";
 import { fileOfStream } from "../wire/paths.js";
 
-/** Stands for a descriptor that cannot be read. */
+/** Substitute for a descriptor that cannot be read. */
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
 
 /** What access-based enumeration requires of an entry. */

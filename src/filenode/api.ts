@@ -7,13 +7,13 @@ import type { ShareFeatures } from "../vfs/api.js";
 export type { NodeLease } from "../runtime/api.js";
 
 /**
- * The interface of the file node. A protocol (`src/protocols`) opens a channel for a
- * client connection, hands it requests in the neutral form of files.proto and gets answers; nothing of a protocol
- * leaks below. Answers may come in any order; `notify` carries what is unasked for.
+ * The interface of the file node. A protocol (`src/protocols`) opens a channel for a client connection, sends
+ * it requests in the neutral form of files.proto and gets responses; nothing of a protocol leaks below.
+ * Responses may come in any order; `notify` carries unsolicited messages.
  */
 export interface FileNode {
   connect(peer: PeerInfo, notify: (response: v1.IFileResponse) => void): FileChannel;
-  /** The live channel that a session is attached to here, if any: for single calls of thin clients. */
+  /** The live channel that a session is attached to here, if any: for unary RPCs. */
   channelOfSession(sessionId: number): FileChannel | undefined;
   /** The shares that this node serves. */
   readonly shareNames: readonly string[];
@@ -30,15 +30,18 @@ export interface FileNode {
   /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */
   rightOf(who: Identity | string, share: string): ShareRight;
   /**
-   * Tells of each session that comes to this node while its client, which makes single calls, does not know that yet: with the
-   * client's identity, and the request by which it would take up session and handles.
+   * Reports each session that moves to this node before its client, which uses unary RPCs, knows that: with
+   * the client's identity, and the request that would resume session and handles.
    */
   onUnattended(listener: (peer: PeerInfo, attach: v1.IAttachRequest) => void): void;
-  /** Tells what changes in the shares, through any protocol and node; null: something was missed. The returned function ends it. */
+  /**
+   * Reports changes in the shares, through any protocol and node; null: some were missed. The returned
+   * function unsubscribes.
+   */
   onChange(listener: (change: ShareChange | null) => void): () => void;
 }
 
-/** Something in a directory is not what it was. */
+/** A change in a directory. */
 export interface ShareChange {
   /** `goes`: of a directory that is to be deleted as soon as it is not open any more. */
   readonly action: "added" | "removed" | "modified" | "renamed" | "goes";
@@ -67,16 +70,16 @@ export interface PeerInfo {
   readonly previousOfPrincipal?: boolean;
   /** Of a client with a password or token: what its session keeps of that, so that it ends when that is revoked. */
   readonly login?: (resumeToken: Uint8Array) => string;
-  /** It has no stream, and hears of the death of its node only with its next call. */
+  /** It has no stream, and notices its node's failure only at its next call. */
   readonly singleCalls?: boolean;
 }
 
 /** One client connection. */
 export interface FileChannel {
-  /** The session that is attached to it, as far as proving one's right to it needs; null before Attach. */
+  /** The attached session, as far as needed to prove a right to it; null before Attach. */
   readonly session: v1.ISessionRecord | null;
   /** Never rejects: errors are in the response. `address`: of this call, where it is not that of the connection. */
   call(request: v1.IFileRequest, address?: string): Promise<v1.IFileResponse>;
-  /** The connection is gone: what waits is cancelled, the session becomes disconnected. */
+  /** The connection is gone: waiting calls are cancelled, the session becomes disconnected. */
   close(): void;
 }

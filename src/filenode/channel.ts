@@ -9,23 +9,26 @@ import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./cal
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
 import { dispatch } from "./calls/dispatch.js";
 import { heardFrom, orphansOf } from "./calls/orphans.js";
-import { endPassing } from "./calls/passing.js";
+import { closeUnlogged } from "./calls/unlogged-read.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
 import { withConfiguredShare } from "./calls/share-names.js";
 import { targetOf } from "./calls/target.js";
 import type { NodeCore } from "./core.js";
 import { connectedSession } from "./sessions/load-session.js";
 import { sameBytes } from "../wire/same-bytes.js";
-import type { OwnedSession, PassingRead, SessionChannel } from "./sessions/sessions.js";
+import type { OwnedSession, UnloggedHandle, SessionChannel } from "./sessions/sessions.js";
 
 const LEAVING_MS = 100;
 
 /** One client connection. It serves one session; a session has one channel or several, all of them equal. */
 export class Channel implements SessionChannel {
   private owned: OwnedSession | null = null;
-  /** What the log has connected for this channel: said to be away again if the channel ends before it is attached. */
+  /**
+   * What the log has connected for this channel: reported as disconnected if the channel ends before it is
+   * attached.
+   */
   private taken: { readonly session: OwnedSession; readonly connection: number } | null = null;
-  readonly passing = new Map<string, PassingRead>();
+  readonly unloggedReads = new Map<string, UnloggedHandle>();
   private readonly calls = new BusyMap<number, Call>();
   private closed = false;
 
@@ -44,22 +47,22 @@ export class Channel implements SessionChannel {
     const request = withConfiguredShare(this.core, asked);
     const { audit } = this.core.options.runtime;
     const { protocol, principal: user } = this.peer;
-    if (audit === undefined || protocol === undefined) return this.answer(request);
+    if (audit === undefined || protocol === undefined) return this.respond(request);
     const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
-    return this.answer(request).then((response) => {
+    return this.respond(request).then((response) => {
       if (target !== null) auditCall(audit, { protocol, user, address }, target, request, response);
       return response;
     });
   }
 
-  private async answer(request: v1.IFileRequest): Promise<v1.IFileResponse> {
+  private async respond(request: v1.IFileRequest): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {
       return copyOf(await this.run(request, id), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
-      if (this.owned !== null) this.core.refusedOpens.note(this.owned.id, request, error);
+      if (this.owned !== null) this.core.rejectedOpens.note(this.owned.id, request, error);
       return { id, error };
     } finally {
       responded?.();
@@ -70,14 +73,14 @@ export class Channel implements SessionChannel {
     if (this.closed) return;
     this.closed = true;
     this.onClosed(this);
-    endPassing(this.passing);
-    if (this.owned === null) this.letGo();
-    // With another channel left nothing happens to the session: what ran here ends, and its answers are asked for again there.
+    closeUnlogged(this.unloggedReads);
+    if (this.owned === null) this.disconnectTaken();
+    // With another channel left the session is unaffected: calls here end, and the client replays them there.
     else if (this.owned.channels.delete(this)) this.disconnect(this.owned, this.owned.record.connection ?? 0);
   }
 
   // The log has the session as connected. Left so, its handles would block other clients until this node ends.
-  private letGo(): void {
+  private disconnectTaken(): void {
     if (this.taken !== null) this.disconnect(this.taken.session, this.taken.connection);
   }
 
@@ -85,10 +88,10 @@ export class Channel implements SessionChannel {
     if (session.channels.size === 0) void this.sayAway(session, connection);
   }
 
-  // Said only once nothing of the session runs here: then its client may go elsewhere. Best effort: a node that dies says
-  // nothing either, and the state ends up the same (semantics.md A3).
+  // Reported only after the session's calls have drained: then its client may go elsewhere. Best effort: a
+  // node that crashes reports nothing either, and the state ends up the same (semantics.md A3).
   private async sayAway(session: OwnedSession, connection: number): Promise<void> {
-    // A node that leaves is about to give all its sessions away, which brings them back sooner than this would.
+    // A stopping node is about to transfer all its sessions, which is quicker than this.
     if (this.core.leaving) await sleep(this.core.options.runtime.scheduler, LEAVING_MS);
     await session.running.drained();
     if (session.gone || session.channels.size > 0) return;
@@ -118,8 +121,8 @@ export class Channel implements SessionChannel {
     return this.runCall(session, request, id);
   }
 
-  // With a session it asks for that one: a client that hears "alive" from a node which has lost it would never look for it,
-  // and it would expire in the cluster with everything that its client believes to hold.
+  // With a session it checks that session: a client that hears "alive" from a node which has lost it would
+  // never reconnect, and the session would expire with all its handles and locks.
   private ping(): Reply {
     if (this.owned === null) checkTakesSessions(this.core);
     else this.core.admit(this.owned);
@@ -135,7 +138,7 @@ export class Channel implements SessionChannel {
     const { session, reconnected } = await this.sessionOf(request);
     if (this.taken !== null) connectedSession(this.core, session.id, this.taken.connection);
     if (this.closed) {
-      this.letGo();
+      this.disconnectTaken();
       throw new HoldfastError(ErrorCode.CANCELLED, "the connection is gone");
     }
     if (!request.bind) session.channels.clear();
@@ -201,9 +204,9 @@ export class Channel implements SessionChannel {
     try {
       const running = dispatch(this.core, call, request);
       const reply = call.deadlineMs === undefined ? await running : await this.before(call, running);
-      // A reconnect is a part of coming back, not what the client came back for.
-      if (!request.reconnect) this.core.pauses.answered(session.id);
-      this.core.refusedOpens.served(session.id, request);
+      // A reconnect is part of the failover, not the client's first real call.
+      if (!request.reconnect) this.core.pauses.noteResponse(session.id);
+      this.core.rejectedOpens.served(session.id, request);
       return reply;
     } finally {
       if (this.calls.get(id) === call) this.calls.delete(id);
@@ -219,7 +222,7 @@ export class Channel implements SessionChannel {
       request: context?.request ?? null,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,
-      mayBeOnRecord: context?.replay ?? false,
+      mayBeCommitted: context?.replay ?? false,
       deadlineMs: deadline === 0 ? undefined : this.core.options.runtime.clock.monotonicMs() + deadline,
       parkedId: 0,
       wasApart: false,
@@ -232,7 +235,7 @@ export class Channel implements SessionChannel {
     return call;
   }
 
-  // At the deadline the client gets an answer; what was begun ends by itself and its reply is kept for a repeat.
+  // At the deadline the client gets a response; the work continues, and its result is cached for a replay.
   private async before(call: Call, running: Promise<Reply>): Promise<Reply> {
     const { clock, scheduler } = this.core.options.runtime;
     const leftMs = Math.max(0, (call.deadlineMs ?? 0) - clock.monotonicMs());

@@ -18,13 +18,13 @@ import { OpenFiles } from "./files/open-file.js";
 import { filenodeLimits } from "./options.js";
 import { PageCache } from "./files/page-cache.js";
 import { Pauses } from "./sessions/pauses.js";
-import { RefusedOpens } from "./files/refused-opens.js";
+import { RejectedOpens } from "./files/rejected-opens.js";
 import { PendingCalls } from "./sessions/pending-calls.js";
 import type { OpenHandle, OwnedSession } from "./sessions/sessions.js";
 import { ShareChanges } from "./files/share-changes.js";
 import { Staging } from "./files/staging.js";
 
-/** What a file node stands on. */
+/** The dependencies of a file node. */
 export interface FileNodeOptions {
   /** The node's name. */
   readonly node: string;
@@ -40,7 +40,7 @@ export interface FileNodeOptions {
   readonly fence?: "none" | "copy-on-takeover";
   /** How long a deferred command waits for another to share its entry. Default 0: it is sent at once. */
   readonly deferMs?: number;
-  /** Who may do what with a share; without it everybody may write. Read at each use. */
+  /** Share permissions; absent: all users may write. Read at each use. */
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
   readonly identify?: (principal: string) => Identity;
@@ -54,10 +54,10 @@ export interface FileNodeOptions {
   readonly accounts?: Accounts;
 }
 
-/** Between two looks whether the kernel is done with what was begun. */
-const GIVE_UP_LOOK_MS = 5;
+/** How often to poll whether the calls in the kernel have returned. */
+const DRAIN_POLL_MS = 5;
 
-/** The tables of a file node, and what holds for everything that it does. */
+/** The tables of a file node, and the checks that all its calls share. */
 export class NodeCore {
   readonly options: FileNodeOptions;
   /** Also `options.coordinator`, so that no command overtakes a deferred one. */
@@ -67,15 +67,15 @@ export class NodeCore {
   readonly files = new OpenFiles<OpenHandle>();
   readonly effects = new EffectRuns();
   readonly pending = new PendingCalls();
-  /** Set by the way in for clients of single calls, see `FileNode`. */
+  /** Set by the protocol that serves unary RPCs, see `FileNode`. */
   onUnattended: (peer: PeerInfo, attach: v1.IAttachRequest) => void = () => {};
   /** Set by what revokes permissions, see `FileNode.identityChanged`. */
   onIdentityChanged: (sessionId: number) => void = () => {};
   readonly accounts: Accounts;
-  /** Some session's client is away now, or it has another owner. */
+  /** Some session has become disconnected, or has another owner. */
   readonly sessionLet = new Signal();
   readonly pauses: Pauses;
-  readonly refusedOpens: RefusedOpens;
+  readonly rejectedOpens: RejectedOpens;
   readonly listings: Listings;
   readonly caseIndex: CaseIndex;
   readonly changes = new ShareChanges();
@@ -88,11 +88,13 @@ export class NodeCore {
   readonly descriptors = new Set<OpenHandle>();
   /** Resolves when the sweep that was asked for last has ended. */
   swept: Promise<void> = Promise.resolve();
-  /** It takes no new sessions. */
+  /** It accepts no new sessions. */
   stopping = false;
-  /** It takes no calls either: its sessions are about to get other owners. */
+  /** It accepts no calls either: its sessions are about to be transferred. */
   leaving = false;
-  /** What this node is known to have applied, at least: goes with what it saw of a file (semantics.md C4). */
+  /**
+   * A lower bound of this node's applied revision: sent with each observation of a file (semantics.md C4).
+   */
   revision = 0;
   private givenUp = false;
   private level = 1;
@@ -103,7 +105,7 @@ export class NodeCore {
     this.deferred = coordinator;
     this.options = { ...options, coordinator };
     this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
-    this.refusedOpens = new RefusedOpens(runtime.clock);
+    this.rejectedOpens = new RejectedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
     this.listings = new Listings(runtime);
     this.caseIndex = new CaseIndex(runtime, coordinator);
@@ -113,7 +115,7 @@ export class NodeCore {
     return this.options.node;
   }
 
-  /** True for what the log says of this very process. */
+  /** True if the log means this incarnation. */
   owns({ owner, ownerIncarnation }: Owned): boolean {
     return owner === this.node && ownerIncarnation === this.options.lease.incarnation;
   }
@@ -139,7 +141,7 @@ export class NodeCore {
     return gate;
   }
 
-  /** Writes and syncs that are in the kernel, of all shares. */
+  /** Writes and fsyncs that are in the kernel, of all shares. */
   get writesInKernel(): number {
     return [...this.writeGates.values()].reduce((sum, gate) => sum + gate.busy, 0);
   }
@@ -162,7 +164,7 @@ export class NodeCore {
     return rights?.(typeof who === "string" ? this.identityOf({ principal: who }) : who, share) ?? "write";
   }
 
-  /** True once every member can apply what came with a cluster level; it never becomes false again. */
+  /** True once every member supports a cluster version; it never becomes false again. */
   async hasLevel(level: number): Promise<boolean> {
     if (this.level >= level) return true;
     const { cluster } = await this.options.coordinator.query({ stale: true, cluster: {} });
@@ -183,15 +185,15 @@ export class NodeCore {
   }
 
   /**
-   * Nothing begins from here on, also not what has waited for something and wakes up now. Resolves when nothing that had
-   * begun is in the kernel any more: only then may another node be told to go on with what this one owned.
+   * Stops all new work, including calls that wake from a wait. Resolves when no call is in the kernel any
+   * more: only then may another node take over this one's sessions.
    */
   async giveUp(): Promise<void> {
     this.givenUp = true;
     const { running } = this.effects;
     while (running.size > 0 || this.writesInKernel > 0) {
       await Promise.allSettled([...running.values()].map(({ end }) => end));
-      await sleep(this.options.runtime.scheduler, GIVE_UP_LOOK_MS);
+      await sleep(this.options.runtime.scheduler, DRAIN_POLL_MS);
     }
   }
 
@@ -210,20 +212,22 @@ export class NodeCore {
       });
   }
 
-  /** The same question before an answer leaves. */
+  /** The same check before a response is sent. */
   admitReply(session: OwnedSession | null): void {
     this.admit(session);
   }
 
   /**
-   * Executes a command; throws what the state answered as an error. What the node's tables are to know of any other answer
-   * is told to them by `take`, or a later event might be there first.
+   * Executes a command; throws if the state returns an error. `take` applies any other result to the node's
+   * tables, so that no later event overtakes it.
    */
   execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult> {
     return this.applied((taken) => this.options.coordinator.execute(command, deadlineMs, taken), take);
   }
 
-  /** The same for a command that the response does not wait for. The caller has asked `deferred.hasRoom`. */
+  /**
+   * The same for a command that the response does not wait for. The caller has asked `deferred.hasCapacity`.
+   */
   defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
     return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
   }
@@ -232,9 +236,9 @@ export class NodeCore {
     send: (take: Take) => Promise<v1.ICommandResult>,
     take?: Take,
   ): Promise<v1.ICommandResult> {
-    const result = await send((answer) => {
-      this.noteRevision(answer.revision);
-      if (!answer.error) take?.(answer);
+    const result = await send((response) => {
+      this.noteRevision(response.revision);
+      if (!response.error) take?.(response);
     });
     if (result.error) throw HoldfastError.fromDetail(result.error);
     return result;

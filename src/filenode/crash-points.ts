@@ -1,7 +1,8 @@
 /**
- * Named places at which a test lets this process die by SIGKILL, to see what the next owner makes of it (semantics.md
- * C4). Nothing happens unless HOLDFAST_CRASH_AT names the point, as `name` or `name:n` for its n-th passing. They stand in the
- * code, unlike planted bugs, because a test walks through all of them: as patches they would be a second copy of every effect.
+ * Named points at which a test kills this process with SIGKILL, to check the next owner's recovery
+ * (semantics.md C4). Nothing happens unless HOLDFAST_CRASH_AT names the point, as `name` or `name:n` for its
+ * n-th hit. Unlike planted bugs they are in the code, because a test visits all of them: as patches they
+ * would be a second copy of every effect.
  */
 
 /** Every point there is, in the order in which an operation passes them. */
@@ -59,7 +60,7 @@ export const crashPoints = [
   "write.synced",
 ] as const;
 
-/** The name of a place where a process may be told to die. */
+/** The name of a crash point. */
 export type CrashPoint = (typeof crashPoints)[number];
 
 const armed = parse(process.env["HOLDFAST_CRASH_AT"]);
@@ -77,7 +78,7 @@ export function setCrashHook(next: ((name: CrashPoint) => void) | null): void {
   hook = next;
 }
 
-/** Dies here if this point is armed and has been passed often enough. */
+/** Crashes here if this point is armed and has been hit often enough. */
 export function crashPoint(name: CrashPoint): void {
   hook?.(name);
   if (armed === null || armed.name !== name) return;

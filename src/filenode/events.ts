@@ -13,7 +13,7 @@ import { sessionFrozen } from "./sessions/release.js";
 import type { OpenHandle } from "./sessions/sessions.js";
 import { sweep } from "./effects/sweep.js";
 
-/** How long an effect that no call here waits for is left to a repeat of its call. */
+/** How long an effect that no call here waits for is left to a replay of its call. */
 const ABANDONED_MS = 1000;
 
 type OnEvent = (core: NodeCore, event: v1.IEvent) => void;
@@ -60,7 +60,7 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.handleExpired]: handleClosed,
 };
 
-/** Takes in what the state tells this node, in order. */
+/** Applies the state's events for this node, in order. */
 export function onEvent(core: NodeCore, event: v1.IEvent): void {
   core.noteRevision(event.revision);
   ON[event.kind as EventKind]?.(core, event);
@@ -80,7 +80,8 @@ function pendingDone(core: NodeCore, event: v1.IEvent): void {
   if (core.pending.done(pendingId ?? 0, result ?? {})) return;
   const effect = effectToPerform(result);
   if (effect === null) return;
-  // Its call died with a former owner or connection. Others wait behind it, so it is not left to a repeat that may never come.
+  // Its call was lost with a former owner or connection. Other calls wait behind it, so it is not left to a
+  // replay that may never come.
   core.options.runtime.scheduler.after(ABANDONED_MS, () => void endEffect(core, effect));
 }
 
@@ -124,7 +125,7 @@ function sessionEnded(core: NodeCore, event: v1.IEvent): void {
   });
 }
 
-// Effects that were under way when their session ended have no call any more, but still block their names.
+// Effects that were in flight when their session ended have no call any more, but still block their names.
 async function endOrphans(core: NodeCore, sessionId: number): Promise<void> {
   const owned = { node: core.node, incarnation: core.options.lease.incarnation };
   const { effects } = await core.options.coordinator.query({ stale: true, owned });

@@ -20,13 +20,13 @@ import type { ShareFeatures } from "../vfs/api.js";
 export type { FileNodeOptions } from "./core.js";
 
 const UNFINISHED_RETRY_MS = 500;
-/** After a load, until effects that no call has taken up count as abandoned. */
-const MISSED_LOOK_MS = 1000;
+/** Delay after a load before effects that no call has claimed count as abandoned. */
+const MISSED_EFFECTS_DELAY_MS = 1000;
 const LOAD_RETRY_MS = 200;
 
 /**
- * A file node behind one door: access protocols open channels, the coordinator holds the state, the shares hold the
- * data. Runs unchanged on real files and in the simulation.
+ * The file node: protocols open channels, the coordinator holds the state, the shares hold the data. Runs
+ * unchanged on real files and in the simulation.
  */
 export class FileNodeImpl implements FileNode {
   readonly core: NodeCore;
@@ -40,8 +40,8 @@ export class FileNodeImpl implements FileNode {
   }
 
   /**
-   * Begins to follow the state and loads what this incarnation owns; to be called once the node is registered. Called
-   * again after a new registration it lets go of everything and starts over.
+   * Begins to follow the state and loads what this incarnation owns; to be called once the node is
+   * registered. Called again after a new registration it drops everything and starts over.
    */
   async start(): Promise<void> {
     const { core } = this;
@@ -121,14 +121,17 @@ export class FileNodeImpl implements FileNode {
     this.core.onUnattended = listener;
   }
 
-  /** Takes no new sessions, and gives clients a moment to connect to where theirs will be. They are served as before. */
+  /**
+   * Accepts no new sessions, and gives clients time to connect to their next owners. They are served as
+   * before.
+   */
   prepareStop(nextOwner: NextOwner): Promise<void> {
     return prepareLeaving(this.core, nextOwner);
   }
 
   /**
-   * Begins nothing any more, ends what runs. True when nothing of it is in the kernel: only then may what this node owned be
-   * given away at once.
+   * Stops new work and drains calls in flight. True when none is in the kernel: only then may this node's
+   * sessions be transferred at once.
    */
   endCalls(): Promise<boolean> {
     for (const channel of this.channels)
@@ -136,12 +139,15 @@ export class FileNodeImpl implements FileNode {
     return endCalls(this.core);
   }
 
-  /** Clients go to the next owners of their sessions, which it resolves with: to be called as these are given away. */
+  /**
+   * Redirects clients to the next owners of their sessions, and resolves with those: to be called during the
+   * transfer.
+   */
   sendAway(nextOwner: NextOwner): Promise<number[]> {
     return sendAway(this.core, nextOwner);
   }
 
-  /** Lets go of its clients. Those whose sessions have moved by then know where to. */
+  /** Disconnects its clients. Those whose sessions have moved by then are told the new owner. */
   close(): void {
     this.endWatch();
     this.endLost();
@@ -168,25 +174,25 @@ export class FileNodeImpl implements FileNode {
   private async load(): Promise<void> {
     const { core } = this;
     const before = [...core.sessions.values()];
-    const answer = await this.owned();
-    if (answer.error) throw HoldfastError.fromDetail(answer.error);
-    core.noteRevision(answer.revision);
+    const result = await this.owned();
+    if (result.error) throw HoldfastError.fromDetail(result.error);
+    core.noteRevision(result.revision);
     const owned = new Set<number>();
-    for (const record of answer.sessions ?? []) {
+    for (const record of result.sessions ?? []) {
       owned.add(record.id ?? 0);
       sessionMoved(core, record);
-      // The event that says so may be among those that were skipped; unheard, the move waits until it is given up.
+      // Its event may have been skipped; without it, the transfer would wait until it times out.
       sessionFrozen(core, record);
     }
     for (const session of before)
       if (owned.has(session.id)) await dropClosed(core, session);
       else dropSession(core, session);
     const missed = new Set<number>();
-    for (const effect of answer.effects ?? [])
+    for (const effect of result.effects ?? [])
       if (!core.sessions.has(effect.sessionId ?? 0)) void endEffect(core, effect);
       else missed.add(effect.id ?? 0);
-    if (missed.size > 0) void this.lookAgain(missed);
-    for (const pending of answer.pending ?? []) void prepare(core, questionOf(pending));
+    if (missed.size > 0) void this.resolveMissed(missed);
+    for (const pending of result.pending ?? []) void prepare(core, questionOf(pending));
     sweep(core);
   }
 
@@ -195,13 +201,13 @@ export class FileNodeImpl implements FileNode {
     return coordinator.query({ owned: { node: this.core.node, incarnation: lease.incarnation } });
   }
 
-  // A snapshot may have skipped the answer that announced an effect, or the event that asks for it. Such an effect blocks its
-  // names and no call works on it. Effects that a call does work on have ended by then.
-  private async lookAgain(missed: ReadonlySet<number>): Promise<void> {
-    await sleep(this.core.options.runtime.scheduler, MISSED_LOOK_MS);
-    const answer = await this.owned();
-    if (answer.error && !this.core.stopping) return this.lookAgain(missed);
-    for (const effect of answer.effects ?? [])
+  // A snapshot may have skipped the result of an effect's intent, or the event that asks for it. Such an
+  // effect blocks its names and no call works on it. Effects that a call does work on have ended by then.
+  private async resolveMissed(missed: ReadonlySet<number>): Promise<void> {
+    await sleep(this.core.options.runtime.scheduler, MISSED_EFFECTS_DELAY_MS);
+    const result = await this.owned();
+    if (result.error && !this.core.stopping) return this.resolveMissed(missed);
+    for (const effect of result.effects ?? [])
       if (missed.has(effect.id ?? 0)) void endEffect(this.core, effect);
   }
 

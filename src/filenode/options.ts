@@ -1,22 +1,25 @@
 /** Limits of one file node, each with its reason. */
 export const filenodeLimits = {
-  /** Writes and syncs on one share that are in the kernel at once: what a lease cannot recall any more (guarantees.md). */
+  /**
+   * Writes and fsyncs on one share that are in the kernel at once: what a lease cannot recall any more
+   * (guarantees.md).
+   */
   writesInKernelMax: 4,
   /** One that storage holds for so long no longer counts among them: files that hang must not stop writes to others. */
   writeOverdueMs: 1000,
-  /** Small writes that follow each other in a file are one of these, up to so many bytes: a copy costs less than a thread. */
+  /** Contiguous small writes are coalesced up to this many bytes: a copy costs less than a thread. */
   joinedWriteBytesMax: 256 * 1024,
-  /** Bytes of writes that wait at one node before further ones are refused with OVERLOADED. */
+  /** Bytes of writes that wait at one node before further ones are rejected with OVERLOADED. */
   queuedWriteBytesMax: 64 * 1024 * 1024,
-  /** Writes of one handle that one sync may cover. */
+  /** Writes of one handle that one fsync may cover. */
   writesPerSyncMax: 32,
   /** Descriptors kept open between calls; a million idle handles need none. */
   openFilesMax: 4096,
-  /** Calls of one client connection under way at once. */
+  /** Calls of one client connection in flight at once. */
   callsPerChannelMax: 1024,
   /** Channels of one session: what a client may hold of sockets here. */
   channelsPerSessionMax: 32,
-  /** Looks at the file system again when the open table says that an observation was overtaken. */
+  /** Retries when the state rejects an observation of the file system as stale. */
   observationTriesMax: 8,
   /** Commands that wait to be committed after their response. All of them may share one entry with another command. */
   deferredMax: 128,
@@ -24,7 +27,7 @@ export const filenodeLimits = {
   deferredPerSessionMax: 16,
   /** A session with this many handles gets no more sole ones: renaming a directory recalls all that are below it. */
   soleHandlesMax: 256,
-  /** How long a new stream waits for what the session's older stream still has under way. */
+  /** How long a new stream waits for the calls in flight on the session's older stream. */
   drainMs: 2000,
 } as const;
 

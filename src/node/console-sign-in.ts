@@ -95,7 +95,7 @@ export class SignIn implements Entry {
   }
 
   private noteRefusal({ socket }: IncomingMessage, user: string, reason: string): void {
-    this.users.refusals.note({ protocol: "console", address: socket.remoteAddress ?? "", user, reason });
+    this.users.rejections.note({ protocol: "console", address: socket.remoteAddress ?? "", user, reason });
   }
 }
 

@@ -79,7 +79,7 @@ export async function startConsole(
   return async () => {
     http.close();
     listeners.close();
-    listeners.cut();
+    listeners.destroyConnections();
     await server.close();
   };
 }

@@ -248,7 +248,7 @@ async function assemble(
     nodeState: () => nodeState(view),
     storage,
     usedNumbers: () => storage.metPeers(),
-    refusedOpens: () => roles.refusedOpens(),
+    rejectedOpens: () => roles.rejectedOpens(),
   };
   const handlers = {
     ...adminHandlers(admin),

@@ -5,7 +5,7 @@ import type { FileIdRegister } from "../vfs/shares/file-ids.js";
 import { ShareKeeper } from "../vfs/shares/keeper.js";
 import { mountWith } from "../vfs/shares/mounts.js";
 import { hasExactTimes } from "../vfs/exact-times.js";
-import { sambaAclRefusal } from "../vfs/shares/samba-acls.js";
+import { sambaAclRejection } from "../vfs/shares/samba-acls.js";
 import { openShare } from "../vfs/open-share.js";
 import { ThreadBudget, threadsForShares } from "../vfs/thread-budget.js";
 import type { Replica } from "../replica/api.js";
@@ -36,7 +36,7 @@ interface ShareParts {
 /** Makes the keepers of a node's shares; each checks its share once it is started. */
 export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
   const { config, runtime, replica } = parts;
-  const othersLetGo = () => sleep(runtime.scheduler, LET_GO_MS);
+  const waitForFormerNodes = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
   const budget = new ThreadBudget(threadsForShares(process.env["UV_THREADPOOL_SIZE"]));
   return (share) => {
@@ -73,14 +73,14 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
           return current().adopt;
         },
         newId,
-        othersLetGo,
+        waitForFormerNodes,
       }),
       fileIds: register,
       budget,
       get acceptIncoherent() {
         return current().acceptIncoherent ?? false;
       },
-      contentRefusal: () => sambaAclRefusal(path, current()),
+      contentRejection: () => sambaAclRejection(path, current()),
     });
   };
 }

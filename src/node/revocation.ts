@@ -16,7 +16,7 @@ export interface RevocationParts {
   readonly runtime: Runtime;
   readonly replica: Pick<Replica, "state" | "propose" | "onEvents" | "onResync">;
   readonly core: NodeCore;
-  readonly users: Pick<Users, "honoursSealed" | "onChange">;
+  readonly users: Pick<Users, "isLoginRecordValid" | "onChange">;
   readonly rights: Pick<Rights, "rightOf" | "onChange">;
 }
 
@@ -102,7 +102,7 @@ export class Revocation {
     const { runtime, core, users, rights } = this.parts;
     const owned = core.sessions.get(id);
     const seal = login || owned?.login;
-    if (seal && !users.honoursSealed(seal, resumeToken)) {
+    if (seal && !users.isLoginRecordValid(seal, resumeToken)) {
       // One that another has replaced is not served, and has only handles that wait for their client.
       if (owned === undefined || replacedBy !== 0) return this.close(id, () => true, "its login was revoked");
       await endRevoked(core, owned);

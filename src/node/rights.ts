@@ -4,7 +4,7 @@ import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
 import type { ShareRight } from "../filenode/api.js";
-import { LOOK_EVERY_MS, Settling } from "../auth/users/settled.js";
+import { POLL_INTERVAL_MS, Settling } from "../auth/users/settled.js";
 import type { Replica } from "../replica/api.js";
 import type { Log, Scheduler } from "../runtime/api.js";
 import { Subscribers } from "../runtime/subscribers.js";
@@ -146,7 +146,7 @@ export class Rights {
 
   /** Follows the file until the returned function is called. */
   watch(scheduler: Scheduler): () => void {
-    return this.sources === null ? () => {} : every(scheduler, LOOK_EVERY_MS, () => this.look(false));
+    return this.sources === null ? () => {} : every(scheduler, POLL_INTERVAL_MS, () => this.look(false));
   }
 
   /** Reads the file now, also where it seems unchanged. Never rejects. */

@@ -7,7 +7,7 @@ import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
 import { isWithin } from "../runtime/is-within.js";
 import { levelOf } from "../state/index.js";
-import { sambaAclRefusal } from "../vfs/shares/samba-acls.js";
+import { sambaAclRejection } from "../vfs/shares/samba-acls.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { shareKey } from "../wire/share-key.js";
@@ -116,7 +116,10 @@ class SharesAdmin {
     // Nodes have opened the share with these.
     const fixed = ["streams", "snapshots", "followSymlinks"].find((field) => field in given);
     if (fixed !== undefined)
-      throw invalid(`${fixed} cannot change while the share is served`, `remove the share, and add it with --set ${fixed}=...`);
+      throw invalid(
+        `${fixed} cannot change while the share is served`,
+        `remove the share, and add it with --set ${fixed}=...`,
+      );
     return textOf({
       ...(isDefined ? fieldsOf(before) : { ...present, name: null, path: null, adopt: null }),
       ...given,
@@ -187,7 +190,7 @@ class SharesAdmin {
   private async checkAcls(share: Share): Promise<void> {
     const before = this.parts.rights.catalog.shares.find(({ name }) => name === share.name);
     if (before && before.acls === share.acls && before.acceptSambaAcls === share.acceptSambaAcls) return;
-    const why = await sambaAclRefusal(share.path, share);
+    const why = await sambaAclRejection(share.path, share);
     if (why !== "") throw notNow(`share ${share.name}: ${why}`, "give that setting with --set FIELD=true");
   }
 

@@ -12,7 +12,7 @@ import {
 import { DEFER_MS } from "../filenode/options.js";
 import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
-import type { RefusedOpen } from "../filenode/files/refused-opens.js";
+import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
 import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
@@ -77,7 +77,7 @@ export interface Roles {
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
   /** Clients that were refused a file since others have it. */
-  refusedOpens(): readonly RefusedOpen[];
+  rejectedOpens(): readonly RejectedOpen[];
   /** Finishes what runs and gives the sessions away. */
   stop(): Promise<void>;
   /** After that: hangs up on the other coordinators, once clients are served where their sessions went. */
@@ -142,7 +142,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       shareDoubts: fenceProblems,
       shareStates: () => [],
       needsAddress: () => false,
-      refusedOpens: () => [],
+      rejectedOpens: () => [],
       stop: async () => {
         transfers.stop();
         coordinator.stop();
@@ -302,7 +302,7 @@ async function startFileNode(
     ],
     shareStates: () => shareStates(served.all, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
-    refusedOpens: () => fileNode.core.refusedOpens.list(),
+    rejectedOpens: () => fileNode.core.rejectedOpens.list(),
     async stop() {
       stopped = true;
       // First what can be done while everybody is served.

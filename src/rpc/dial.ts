@@ -4,7 +4,7 @@ import { realClock } from "../runtime/clock.js";
 import { dialTcp, type TcpTarget, type TwoWayCall, type TwoWayMethod } from "./tcp-dial.js";
 import type { HostAddress } from "../runtime/host-address.js";
 
-/** What answers nothing within this time is gone, or has moved. */
+/** A peer that does not respond within this time has failed or moved. */
 export const CONNECT_MS = 1_000;
 
 /** A connection is probed after the first, and given up after the second: a host may fail without a FIN. */

@@ -12,10 +12,13 @@ export class Listeners {
   private readonly servers: Server[] = [];
   private readonly sockets = new Set<Socket>();
 
-  /** `what` they are for, in the message when an address cannot be had. */
+  /** `what` they are for, for the error message if an address cannot be bound. */
   constructor(private readonly what: string) {}
 
-  /** Answers the port. Rejects with NodeExitError when it is taken, or when this host has none of the addresses. */
+  /**
+   * Returns the port. Rejects with NodeExitError when it is taken, or when this host has none of the
+   * addresses.
+   */
   listen(address: string, onConnection: (socket: Socket) => void): Promise<number> {
     return this.open(address, onConnection).catch((error: NodeJS.ErrnoException) => {
       throw addressError(this.what, address, error);
@@ -41,7 +44,7 @@ export class Listeners {
         missing = error;
         continue;
       }
-      // A caller that could not be let in tries again.
+      // A caller that was not accepted retries.
       server.on("error", () => undefined);
       this.servers.push(server);
       ({ port } = server.address() as AddressInfo);
@@ -50,13 +53,13 @@ export class Listeners {
     return port;
   }
 
-  /** No new connections; those that stand go on. */
+  /** Accepts no new connections; existing ones continue. */
   close(): void {
     for (const server of this.servers) server.close();
   }
 
-  /** Ends what connections are left. */
-  cut(): void {
+  /** Destroys the remaining connections. */
+  destroyConnections(): void {
     for (const socket of this.sockets) socket.destroy();
   }
 }

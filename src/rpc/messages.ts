@@ -8,7 +8,7 @@ import { frameMemory } from "../wire/piece.js";
 /** Before each message: its kind in one byte (for gRPC, 1 means compressed), and its length in four. */
 const HEAD_BYTES = 5;
 
-/** A response may be larger than a request, by what stands around the data that a request asked for. */
+/** A response may be larger than a request, by the envelope around the data that a request asked for. */
 export const RESPONSE_BYTES_MAX = limits.messageBytesMax + 65_536;
 
 /** Takes messages out of the bytes of a stream, however those were segmented. */

@@ -27,7 +27,7 @@ export interface TwoWayMethod<Out> {
 
 /** Where a stream goes, and how long it waits. */
 export interface TcpTarget {
-  /** As people wrote it: certificates are held against it. */
+  /** As configured: certificates are verified against it. */
   readonly address: string;
   /** One of its IP addresses, where the caller has looked them up. */
   readonly dialled?: string;
@@ -35,7 +35,7 @@ export interface TcpTarget {
   readonly connectMs: number;
   /** Absent: the caller notices by itself when a node is silent. */
   readonly silence?: { readonly keepaliveMs: number; readonly timeoutMs: number };
-  /** Gives the dial up. */
+  /** Aborts the dial. */
   readonly signal: AbortSignal;
 }
 
@@ -43,8 +43,9 @@ export interface TcpTarget {
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 
 /**
- * Opens a call over the raw TCP transport. Null: the peer does not offer it (`transport: grpc`, an older node, a gRPC proxy), and is to be called by
- * gRPC. Throws NOT_READY where no connection is taken, DEADLINE_EXCEEDED where nothing answers.
+ * Opens a call over the raw TCP transport. Null: the peer does not offer it (`transport: grpc`, an older
+ * node, a gRPC proxy), and is to be called by gRPC. Throws NOT_READY if the connection fails,
+ * DEADLINE_EXCEEDED if the peer does not respond.
  */
 export function dialTcp<Out>(target: TcpTarget, method: TwoWayMethod<Out>): Promise<TwoWayCall<Out> | null> {
   const { address, security, signal } = target;

@@ -61,7 +61,7 @@ export class TcpStream {
   send(bytes: Buffer, kind: number = KIND.message): boolean {
     const { socket } = this;
     if (!socket.writable) return false;
-    // One message leaves at once; those on its heels leave together, in one system call.
+    // One message is sent at once; those right after it are coalesced into one system call.
     if (socket.writableCorked === 0 && performance.now() - this.sentMs < BURST_MS) {
       socket.cork();
       process.nextTick(() => socket.uncork());

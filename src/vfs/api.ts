@@ -10,7 +10,10 @@ export interface VfsStat {
   readonly createdMs: number;
   readonly createdTicks: number;
   readonly readOnly: boolean;
-  /** Those of Windows' attributes that mean nothing to the storage: hidden 2, system 4, sparse 0x200, and of a folder read-only 1. Absent: none. */
+  /**
+   * The DOS attributes that the storage has no equivalent for: hidden 2, system 4, sparse 0x200, and for a
+   * directory read-only 1. Absent: none.
+   */
   readonly marks?: number;
   /** The archive attribute of this file was cleared, and it has not changed since. */
   readonly archived?: boolean;
@@ -31,7 +34,7 @@ export interface ShareFeatures {
   readonly followSymlinks?: boolean | undefined;
 }
 
-/** Room where a share lies, in bytes. */
+/** Size and free space of a share's storage, in bytes. */
 export interface VfsSpace {
   readonly totalBytes: number;
   readonly freeBytes: number;
@@ -53,7 +56,10 @@ export interface ByteRange {
 
 /** The holes of an open file. */
 export interface SparseFile {
-  /** The range reads as zeros and the size stays. Durable with the next sync. NOT_SUPPORTED where the storage cannot. */
+  /**
+   * The range reads as zeros and the size stays. Durable with the next fsync. NOT_SUPPORTED where the storage
+   * cannot.
+   */
   punchHole(range: ByteRange): Promise<void>;
   /** The first `limit` parts of a range inside the file that may hold data. */
   dataRanges(within: ByteRange, limit: number): Promise<ByteRange[]>;
@@ -68,7 +74,7 @@ export interface VfsFile {
   read(offset: number, length: number): Promise<Uint8Array>;
   write(offset: number, data: Uint8Array): Promise<void>;
   truncate(size: number): Promise<void>;
-  /** Durable with the next sync. */
+  /** Durable with the next fsync. */
   setAttributes(attributes: FileAttributes): Promise<void>;
   /** Data is on stable storage when it resolves. */
   sync(): Promise<void>;
@@ -94,14 +100,14 @@ export interface OpenOptions {
  * Real files in production, memory with injected faults in the simulation.
  */
 export interface Vfs {
-  /** Null when nothing stands there. Never follows a symlink out of the share. */
+  /** Null if it does not exist. Never follows a symlink out of the share. */
   stat(path: string, options?: StatOptions): Promise<VfsStat | null>;
   open(path: string, options: OpenOptions): Promise<VfsFile>;
   /** Creates `path` exclusively; fails with OBJECT_NAME_COLLISION. Durable only after `syncDirectory`. */
   create(path: string): Promise<VfsFile>;
   /** Hard link; fails with OBJECT_NAME_COLLISION when the target exists. */
   link(from: string, to: string): Promise<void>;
-  /** Atomic; replaces what stands at `to`. */
+  /** Atomic; replaces what is at `to`. */
   rename(from: string, to: string): Promise<void>;
   /** A rename that never replaces. False: it was not done, for any reason, such as storage that has no such call. */
   renameNew?(from: string, to: string): Promise<boolean>;
@@ -109,17 +115,23 @@ export interface Vfs {
   /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
   makeDirectory(path: string, mode?: number): Promise<void>;
   removeDirectory(path: string): Promise<void>;
-  /** The names behind `after`, sorted, at most `limit`. */
+  /** The names after `after`, sorted, at most `limit`. */
   list(
     path: string,
     after: string,
     limit: number,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }>;
-  /** All names of a folder in parts, in no order, without those that Holdfast keeps for itself. No part is large. */
+  /**
+   * All names of a directory in parts, in no order, without those that Holdfast keeps for itself. No part is
+   * large.
+   */
   names(path: string): AsyncIterable<readonly string[]>;
-  /** For people: the first few things in a folder that `names` leaves out since a share does not serve them. */
+  /**
+   * For error messages: the first few entries of a directory that `names` omits because a share does not
+   * serve them.
+   */
   unlisted(path: string): Promise<readonly string[]>;
-  /** What stands under names of one folder, in their order; null: nothing any more, or nothing that a share serves. */
+  /** The stats of names in one directory, in their order; null: gone, or not served. */
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]>;
   /** The names in the directory are on stable storage when it resolves. */
   syncDirectory(path: string): Promise<void>;
@@ -127,9 +139,12 @@ export interface Vfs {
   setAttributes(path: string, attributes: VfsAttributes): Promise<void>;
   /** The file's security descriptor, as Samba's NTACL attribute has it; null: none. Absent: the storage cannot keep them. */
   descriptor?(path: string): Promise<Uint8Array | null>;
-  /** Gives `path` the owner, group, mode and ACL of what stands at `from`; false when it cannot have them all. */
+  /** Gives `path` the owner, group, mode and ACL of what is at `from`; false when it cannot have them all. */
   adopt(path: string, from: string): Promise<boolean>;
-  /** A new file at `to` (COLLISION when something stands there) with the same content: shared blocks where the file system can. */
+  /**
+   * A new file at `to` (COLLISION if it exists) with the same content: shared blocks where the file system
+   * can.
+   */
   copy(from: string, to: string): Promise<void>;
   space(): Promise<VfsSpace>;
   /** Fails with OBJECT_PATH_NOT_FOUND. Optional: call it through `openDirectory` of directory.ts. */
@@ -166,9 +181,9 @@ export interface VfsAttributes extends FileAttributes {
   readonly descriptor?: Uint8Array;
   /** As in `VfsStat`; kept where the storage can. */
   readonly marks?: number;
-  /** Kept where marks are. A new `modifiedMs` without it counts as a change of the file. */
+  /** Stored with the DOS attributes. A new `modifiedMs` without it counts as a change of the file. */
   readonly archived?: boolean;
-  /** Kept where marks are. */
+  /** Stored with the DOS attributes. */
   readonly createdMs?: number;
   readonly createdTicks?: number;
 }

@@ -8,7 +8,7 @@ import type { Claim, ThreadBudget } from "./thread-budget.js";
 const BY_NAME_MAX = 2;
 const ON_DESCRIPTORS_MAX = 4;
 
-/** What a bounded share stands on. */
+/** The dependencies of a bounded share. */
 export interface Bounds {
   readonly share: string;
   readonly budget: ThreadBudget;

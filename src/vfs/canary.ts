@@ -1,8 +1,8 @@
 import type { Runtime, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Vfs } from "./api.js";
-import { ABSENT, ensureEffectsFolder } from "./names.js";
-import { EFFECTS_FOLDER } from "./paths.js";
+import { ABSENT, ensureEffectsDirectory } from "./names.js";
+import { EFFECTS_DIRECTORY } from "./paths.js";
 
 /** How often the share is written to. */
 const EVERY_MS = 500;
@@ -10,29 +10,29 @@ const EVERY_MS = 500;
 const UNUSED_EVERY_MS = 3000;
 /** When a write has been due for so long, the other nodes are asked how the share does there. */
 const STALLED_MS = 500;
-/** When a write has been due for so long, the share does not answer. */
+/** When a write has been due for so long, the share is unresponsive. */
 const LATE_MS_MAX = 1000;
 /**
- * Timely writes in a row after which another node is told that the share answers here. After a stall that all nodes shared,
- * the others have the time between the first and the last to recover too.
+ * Timely writes in a row after which another node is told that the share responds here. After a stall that
+ * all nodes shared, the others have the time between the first and the last to recover too.
  */
 const PROOF_WRITES = 3;
 /** A node whose share stalls asks with each heartbeat. After a pause this long, a question is about a new stall. */
 const ASKED_MS = 2000;
 
-/** Writes and syncs this node's own small file on a share. */
+/** Writes and fsyncs this node's own small file on a share. */
 export async function testWrite(vfs: Vfs, node: string, count: number): Promise<void> {
-  const path = `${EFFECTS_FOLDER}/canary-${node}`;
+  const path = `${EFFECTS_DIRECTORY}/canary-${node}`;
   const file = await vfs.open(path, { write: true }).catch(async (error: unknown) => {
     if (!(error instanceof HoldfastError && ABSENT.has(error.code))) throw error;
-    await ensureEffectsFolder(vfs);
+    await ensureEffectsDirectory(vfs);
     return vfs.create(path);
   });
   try {
     await file.write(0, new TextEncoder().encode(`${count}`.padStart(12)));
     await file.sync();
   } catch (error) {
-    // A full disk still answers. Writers get the error themselves.
+    // A full disk still responds. Writers get the error themselves.
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DISK_FULL) throw error;
   } finally {
     await file.close();
@@ -46,8 +46,8 @@ export async function testWrite(vfs: Vfs, node: string, count: number): Promise<
 export class Canary {
   /** Why the latest write failed; empty if it did not. */
   failure = "";
-  private answeredMs = -Infinity;
-  /** When the last round ended well. */
+  private respondedMs = -Infinity;
+  /** When the last round succeeded. */
   private wellMs: number;
   /** The first and the latest question of another node whose share stalls, and the timely writes begun since the first. */
   private readonly asked = { firstMs: -Infinity, lastMs: -Infinity, timely: 0 };
@@ -74,7 +74,7 @@ export class Canary {
     this.timer?.cancel();
   }
 
-  /** False when the share has not answered for too long. */
+  /** False when the share has not responded for too long. */
   get healthy(): boolean {
     return this.overdueMs <= LATE_MS_MAX;
   }
@@ -84,7 +84,7 @@ export class Canary {
     return this.overdueMs > STALLED_MS;
   }
 
-  /** For a node whose own mount stalls: whether the share has been answering here since it began to ask. */
+  /** For a node whose own mount stalls: whether the share has been responding here since it began to ask. */
   proves(): boolean {
     const { asked } = this;
     const nowMs = this.runtime.clock.monotonicMs();
@@ -103,26 +103,26 @@ export class Canary {
     const beganMs = clock.monotonicMs();
     try {
       if (
-        beganMs - this.answeredMs >= UNUSED_EVERY_MS ||
+        beganMs - this.respondedMs >= UNUSED_EVERY_MS ||
         beganMs - asked.lastMs <= ASKED_MS ||
         this.inUse()
       ) {
         await testWrite(this.vfs, this.node, ++this.count);
-        this.answeredMs = clock.monotonicMs();
-        const isTimely = beganMs >= asked.firstMs && this.answeredMs - beganMs <= LATE_MS_MAX;
+        this.respondedMs = clock.monotonicMs();
+        const isTimely = beganMs >= asked.firstMs && this.respondedMs - beganMs <= LATE_MS_MAX;
         asked.timely = isTimely ? asked.timely + 1 : 0;
       }
       this.wellMs = clock.monotonicMs();
       this.failure = "";
     } catch (thrown) {
       const { code, message } = HoldfastError.from(thrown);
-      // The part that looks for the share says why it is absent.
+      // The share's keeper reports why it is absent.
       const isNews = code !== ErrorCode.SHARE_UNAVAILABLE && message !== this.failure;
       this.runtime.log[isNews ? "warn" : "debug"](
         { share: this.share, error: message },
         "a test write to the share failed",
       );
-      this.answeredMs = -Infinity;
+      this.respondedMs = -Infinity;
       asked.timely = 0;
       this.failure = message;
     }

@@ -96,9 +96,9 @@ export function interceptFile(
 export type Gate = <T>(run: () => Promise<T>) => Promise<T>;
 
 /**
- * A share in which every change goes through a gate of its own, right before it goes to the kernel. An effect is several operations
- * one after the other, and its process may be stopped between two of them for longer than its lease: what comes after would fall on
- * what the next owner has done meanwhile.
+ * A share in which every change goes through a gate of its own, right before it goes to the kernel. An effect
+ * is several operations one after the other, and its process may be stopped between two of them for longer
+ * than its lease: what comes after would overwrite what the next owner has done meanwhile.
  */
 export function guardedVfs(vfs: Vfs, change: Gate, sync: Gate): Vfs {
   return interceptVfs(vfs, async ({ kind, isOpen }, run) => {

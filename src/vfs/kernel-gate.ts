@@ -7,8 +7,9 @@ export interface Overdue {
 }
 
 /**
- * Lets few operations into the kernel at a time. What waits here can still be rejected when the node lease goes; what is
- * inside cannot be recalled. With `overdue`, operations on files that hang do not keep those on other files out for good.
+ * Lets few operations into the kernel at a time. What waits here can still be rejected when the node lease
+ * expires; what is inside cannot be recalled. With `overdue`, operations on files that hang do not keep those
+ * on other files out permanently.
  */
 export class KernelGate {
   private inside = 0;

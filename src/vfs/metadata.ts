@@ -28,15 +28,15 @@ import { setAttribute } from "./ownership.js";
 import { clientName, clientPath, parentOf } from "./paths.js";
 import { floorOf, toVfsStat } from "./posix-stat.js";
 
-/** What Windows keeps with a file and the storage does not, as hidden and a time of creation that was set. */
+/** DOS attributes and a creation time that was set: what Windows stores with a file and POSIX does not. */
 export interface DosInfo {
   /** As in `VfsStat`. */
   readonly marks: number;
   /** In units of 100 ns since 1970; null: the file was made when the storage says. */
   readonly created: bigint | null;
   /**
-   * The `versionOf` the file when its archive attribute was cleared. So every write sets that again at no cost, a local
-   * program's too. Programs below cluster level 4 cannot read a value that has it.
+   * The `versionOf` the file when its archive attribute was cleared. So every write sets that again at no
+   * cost, a local program's too. Programs below cluster version 4 cannot read a value that has it.
    */
   readonly archived: bigint | null;
 }
@@ -54,7 +54,10 @@ const TICKS_PER_MS = 10_000n;
 
 /** DOS attributes in an extended attribute, which the file takes along and every node sees. They are never cached: any node may set them. */
 export interface InodeMetadata {
-  /** Of what stands there itself, no link followed. For listings, which one file must not spoil: none where they cannot be read. */
+  /**
+   * Of the entry itself, without following a link. For listings, which one file must not fail: none if they
+   * cannot be read.
+   */
   read(path: string): DosInfo;
   /** The same; throws where the storage fails. */
   readLater(path: string): Promise<DosInfo>;

@@ -1,21 +1,21 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { EFFECTS_FOLDER } from "./paths.js";
+import { EFFECTS_DIRECTORY } from "./paths.js";
 
 /** Names that are removed at a time. */
 const AT_ONCE = 16;
 
 /** The temporary name of an effect: it tells which effect the file belongs to. `part` tells several of one effect apart. */
 export function effectName(effectId: number, part = ""): string {
-  return `${EFFECTS_FOLDER}/e${effectId}${part}`;
+  return `${EFFECTS_DIRECTORY}/e${effectId}${part}`;
 }
 
 /** Content that a session has staged under 16 bytes of its choice. */
 export function stagedName(sessionId: number, staged: Uint8Array): string {
-  return `${EFFECTS_FOLDER}/put-${sessionId}-${Buffer.from(staged).toString("hex")}`;
+  return `${EFFECTS_DIRECTORY}/put-${sessionId}-${Buffer.from(staged).toString("hex")}`;
 }
 
-/** The session that has staged what lies under a name in the work directory, or null. */
+/** The session that staged this name in the work directory, or null. */
 export function sessionOfStaged(name: string): number | null {
   const match = /^put-(\d+)-/.exec(name);
   return match === null ? null : Number(match[1]);
@@ -28,10 +28,10 @@ export function effectOfName(name: string): number | null {
 }
 
 /** Makes the directory for temporary names, once; a second node may be doing the same. */
-export async function ensureEffectsFolder(vfs: Vfs): Promise<void> {
-  const stat = await vfs.stat(EFFECTS_FOLDER);
+export async function ensureEffectsDirectory(vfs: Vfs): Promise<void> {
+  const stat = await vfs.stat(EFFECTS_DIRECTORY);
   if (stat !== null) return;
-  await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory(EFFECTS_FOLDER, 0o700));
+  await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory(EFFECTS_DIRECTORY, 0o700));
   await vfs.syncDirectory("");
 }
 
@@ -46,7 +46,7 @@ export async function unless(code: ErrorCode, operation: Promise<unknown>): Prom
   }
 }
 
-/** Takes a name away if it is there; a directory of temporary names that was never made holds none. */
+/** Removes a name if it exists, also where the directory of temporary names was never created. */
 export async function removeIfThere(vfs: Vfs, path: string): Promise<void> {
   try {
     await vfs.unlink(path);
@@ -66,38 +66,39 @@ export async function statIfThere(vfs: Vfs, path: string): Promise<VfsStat | nul
   }
 }
 
-/** What is said of a name that is not there, or whose directory is not. */
+/** The errors for a name that does not exist, or whose directory does not. */
 export const ABSENT: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OBJECT_NAME_NOT_FOUND,
   ErrorCode.OBJECT_PATH_NOT_FOUND,
 ]);
 
 /** Removes a directory that no client sees, with all that is in it, if it is there. Several nodes may do it at once. */
-export async function removeFolder(vfs: Vfs, path: string): Promise<void> {
+export async function removeDirectoryTree(vfs: Vfs, path: string): Promise<void> {
   if ((await vfs.stat(path)) === null) return;
   const held: string[] = [];
   for await (const names of vfs.names(path)) held.push(...names);
   for (let i = 0; i < held.length; i += AT_ONCE)
     await Promise.all(held.slice(i, i + AT_ONCE).map((name) => removeTemporary(vfs, `${path}/${name}`)));
-  await removeEmptyFolder(vfs, path);
+  await removeEmptyDirectory(vfs, path);
 }
 
 /** Removes a directory in which clients see nothing. A workspace in it goes with it. */
-export async function removeEmptyFolder(vfs: Vfs, path: string): Promise<void> {
+export async function removeEmptyDirectory(vfs: Vfs, path: string): Promise<void> {
   try {
     await vfs.removeDirectory(path);
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
-    const workspace = `${path}/${EFFECTS_FOLDER}`;
+    const workspace = `${path}/${EFFECTS_DIRECTORY}`;
     if ((await vfs.stat(workspace)) === null || (await vfs.list(path, "", 1)).names.length > 0) throw error;
-    await removeFolder(vfs, workspace);
+    await removeDirectoryTree(vfs, workspace);
     await vfs.removeDirectory(path);
   }
 }
 
-/** Removes what lies under a temporary name, if anything does. */
+/** Removes a temporary name with its content, if it exists. */
 export async function removeTemporary(vfs: Vfs, path: string): Promise<void> {
-  if (!(await unless(ErrorCode.FILE_IS_A_DIRECTORY, removeIfThere(vfs, path)))) await removeFolder(vfs, path);
+  if (!(await unless(ErrorCode.FILE_IS_A_DIRECTORY, removeIfThere(vfs, path))))
+    await removeDirectoryTree(vfs, path);
 }
 
 /**
@@ -107,7 +108,8 @@ export async function removeTemporary(vfs: Vfs, path: string): Promise<void> {
 export const OPEN_FILE_REPLACED = ErrorCode.OBJECT_NAME_NOT_FOUND;
 
 /**
- * What stands at `path`, which must be the file that the intent named, if it named one. `replaced`: the code that tells of another one.
+ * The stat of `path`, which must be the file that the intent named, if it named one. `replaced`: the code
+ * that tells of another one.
  */
 export async function expectIdentity(
   vfs: Vfs,

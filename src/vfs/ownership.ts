@@ -35,8 +35,8 @@ export async function checkDirectory(name: string, stats: BigIntStats, write: bo
 }
 
 /**
- * A client that made a file read-only may write to it through the handle that made it; others were rejected by the state. The
- * kernel looks at the mode at each open, so for that moment the owner may write.
+ * A client that made a file read-only may write to it through the handle that made it; others were rejected
+ * by the state. The kernel checks the mode at each open, so for that moment the owner may write.
  */
 export async function openWritable(name: string, flags: number, before: BigIntStats): Promise<number> {
   try {
@@ -179,13 +179,13 @@ async function tryChown(name: string, uid: number, gid: number): Promise<boolean
 }
 
 /** ENOSPC is what ext4 says when the attributes of one file outgrow their block. */
-const REFUSALS: ReadonlySet<string> = new Set(["EPERM", "EACCES", "EINVAL", "E2BIG", "ERANGE", "ENOSPC"]);
+const REJECTIONS: ReadonlySet<string> = new Set(["EPERM", "EACCES", "EINVAL", "E2BIG", "ERANGE", "ENOSPC"]);
 
 async function orNotSupported<T>(attribute: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {
-    if (!REFUSALS.has(errnoOf(error)) && !isUnsupported(error)) throw error;
+    if (!REJECTIONS.has(errnoOf(error)) && !isUnsupported(error)) throw error;
     throw new HoldfastError(
       ErrorCode.NOT_SUPPORTED,
       `the file has extended attributes, and the node cannot copy ${attribute}: ${errnoOf(error)}`,

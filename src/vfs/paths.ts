@@ -9,7 +9,7 @@ export { baseName, parentOf } from "../wire/paths.js";
 export const RESERVED_PREFIX = ".holdfast";
 
 /** The directory below a share's root in which effects in flight keep their temporary names (semantics.md C4). */
-export const EFFECTS_FOLDER = ".holdfast";
+export const EFFECTS_DIRECTORY = ".holdfast";
 
 const LOOKS_RESERVED = /^\.h.{7}$/iu;
 const LONE_SURROGATE = /\p{Surrogate}/u;
@@ -85,8 +85,8 @@ export async function rejectReservedAlias(vfs: Pick<Vfs, "stat">, path: string):
       });
       return stat?.fileId;
     };
-    const own = await idOf(EFFECTS_FOLDER);
+    const own = await idOf(EFFECTS_DIRECTORY);
     if (own !== undefined && own === (await idOf(part)))
-      throw invalid(path, `has a case variant of "${EFFECTS_FOLDER}", which Holdfast reserves`);
+      throw invalid(path, `has a case variant of "${EFFECTS_DIRECTORY}", which Holdfast reserves`);
   }
 }

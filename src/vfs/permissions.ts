@@ -3,7 +3,7 @@ import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { EFFECTS_FOLDER, parentOf } from "./paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "./paths.js";
 
 /** A stat of real storage. `foreign`: the node does not own it, so the mode alone does not say what the node may do. */
 export interface OwnedStat extends VfsStat {
@@ -70,7 +70,7 @@ export async function checkSyncable(vfs: Vfs, { kind, path, targetPath }: v1.IEf
   if (!CHANGES_NAMES.has(kind ?? 0)) return;
   const changed = kind === v1.EffectKind.EFFECT_LINK ? [targetPath] : [path, targetPath];
   for (const directory of new Set(changed.map((name) => parentOf(name ?? ""))))
-    if (directory !== "" && directory !== EFFECTS_FOLDER && !(await opens(vfs, directory, false)))
+    if (directory !== "" && directory !== EFFECTS_DIRECTORY && !(await opens(vfs, directory, false)))
       throw new HoldfastError(
         ErrorCode.ACCESS_DENIED,
         `${directory}: the node's user may not read this directory, so it cannot fsync a change there`,

@@ -16,7 +16,7 @@ export function openFd(path: string, flags: number, mode = 0o644): Promise<numbe
   });
 }
 
-/** Closes; an error is of no use to anybody at that point, since all data that counts was fsynced before. */
+/** Closes; an error is of no use at that point, since all data that counts was fsynced before. */
 export function closeFd(fd: number): Promise<void> {
   return new Promise((resolve) => {
     close(fd, () => resolve());

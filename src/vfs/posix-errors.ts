@@ -27,7 +27,7 @@ const CODES: Record<string, ErrorCode> = {
   EINVAL: ErrorCode.INVALID_PARAMETER,
 };
 
-/** What the system says when the caller has the wrong name, in the words of this program. */
+/** The file status for each errno that a wrong name causes. */
 const WORDS: Record<string, string> = {
   ENOENT: "no such file or directory",
   EEXIST: "already exists",
@@ -37,8 +37,8 @@ const WORDS: Record<string, string> = {
 };
 
 /**
- * The way to the storage is broken, which says nothing about the file: a FUSE server has ended (ECONNABORTED, then ENOTCONN),
- * Ceph has evicted the mount (ESHUTDOWN), a soft mount has given up.
+ * The connection to the storage is broken, which says nothing about the file: a FUSE server has ended
+ * (ECONNABORTED, then ENOTCONN), Ceph has evicted the mount (ESHUTDOWN), a soft mount has given up.
  */
 const DISCONNECTED: ReadonlySet<string> = new Set([
   "ENOTCONN",
@@ -66,7 +66,7 @@ const OF_THE_FILE: ReadonlySet<string> = new Set([
   "ENFILE",
 ]);
 
-/** Whether a file status stems from a broken way to the storage. */
+/** Whether a file status stems from a broken connection to the storage. */
 export function isDisconnected(error: HoldfastError): boolean {
   return DISCONNECTED.has(errnoOf(error.cause));
 }

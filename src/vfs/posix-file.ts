@@ -23,7 +23,9 @@ export class SyncGuard {
     if (this.failure !== null) throw this.failure;
   }
 
-  /** Takes note of a failed sync and answers the error to throw. A full disk may be emptied, an I/O error may not. */
+  /**
+   * Records a failed fsync and returns the error to throw. A full disk is recoverable, an I/O error is not.
+   */
   failed(errno: string, error: HoldfastError): HoldfastError {
     if (errno !== "EIO" || this.failure !== null) return error;
     this.failure = new HoldfastError(

@@ -22,7 +22,7 @@ import type {
   VfsSpace,
   VfsStat,
 } from "./api.js";
-import { EFFECTS_FOLDER, RESERVED_PREFIX } from "./paths.js";
+import { EFFECTS_DIRECTORY, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
 import { copyContent } from "./direct-io.js";
@@ -37,9 +37,9 @@ import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
 import { nsOf, toVfsStat } from "./posix-stat.js";
-import { checkKind, linkRefused, PosixWalk } from "./posix-walk.js";
+import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
-import { refuseSnapshots, snapshotName } from "./snapshots.js";
+import { rejectSnapshots, snapshotName } from "./snapshots.js";
 import { StatThread } from "./stat-thread.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -69,7 +69,10 @@ export class PosixVfs implements Vfs {
     private readonly openInodes = new Map<bigint, number>(),
   ) {}
 
-  /** `onFailure` hears of the first failed sync, after which nothing is written any more. `mountOf` is for tests. */
+  /**
+   * `onFailure` hears of the first failed fsync, after which nothing is written any more. `mountOf` is for
+   * tests.
+   */
   static async open(
     root: string,
     onFailure: (error: HoldfastError) => void = () => {},
@@ -182,7 +185,7 @@ export class PosixVfs implements Vfs {
 
   async makeDirectory(path: string, mode = 0o777): Promise<void> {
     this.guard.check();
-    await this.at(path, `mkdir ${path}`, (name) => mkdir(name, path === EFFECTS_FOLDER ? 0o700 : mode));
+    await this.at(path, `mkdir ${path}`, (name) => mkdir(name, path === EFFECTS_DIRECTORY ? 0o700 : mode));
   }
 
   removeDirectory(path: string): Promise<void> {
@@ -340,7 +343,7 @@ export class PosixVfs implements Vfs {
 
   async openDirectory(path: string): Promise<OpenDirectory> {
     const what = placeOf(path);
-    refuseSnapshots(this.snapshots, path, what);
+    rejectSnapshots(this.snapshots, path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
     return {
       vfs: new PosixVfs(
@@ -362,7 +365,7 @@ export class PosixVfs implements Vfs {
     return this.walk.place();
   }
 
-  /** Gives the root's descriptor back. Files that are still open stay usable. */
+  /** Closes the root's descriptor. Files that are still open stay usable. */
   async close(): Promise<void> {
     await this.stats.close();
     await this.walk.close();
@@ -389,18 +392,18 @@ export class PosixVfs implements Vfs {
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    refuseSnapshots(this.snapshots, path, what);
+    rejectSnapshots(this.snapshots, path, what);
     return this.walk.inDirectory(path, what, use);
   }
 
   /** For the layers above: runs `use` with a name by which system calls reach the entry. A link at its end is not resolved. */
   async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    refuseSnapshots(this.snapshots, path, what);
+    rejectSnapshots(this.snapshots, path, what);
     return this.walk.inParent(path, what, async (name) => {
       try {
         return await use(name);
       } catch (error) {
-        if (errnoOf(error) === "ELOOP") throw linkRefused(what, path);
+        if (errnoOf(error) === "ELOOP") throw linkRejected(what, path);
         throw fileError(error, what);
       }
     });

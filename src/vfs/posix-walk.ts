@@ -1,7 +1,7 @@
 import { type BigIntStats, closeSync, constants } from "node:fs";
 import { lstat, readFile, statfs } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { EFFECTS_FOLDER } from "./paths.js";
+import { EFFECTS_DIRECTORY } from "./paths.js";
 import { type DirectIo, directIo } from "./direct-io.js";
 import { isIncoherent, LOCAL_TYPES } from "./local-storage.js";
 import { type LinuxCalls, linuxCalls } from "./linux-calls.js";
@@ -122,7 +122,7 @@ export class PosixWalk {
     };
   }
 
-  /** Which directory this is, on which mount: two walks that answer the same stand on the same ground. */
+  /** Which directory this is, on which mount: equal for two walks with the same root. */
   async place(): Promise<{ readonly directory: string; readonly mountId: string }> {
     const stats = await lstat(`/proc/self/fd/${this.share.root.fd}/.`, { bigint: true });
     const info = await readFile(`/proc/self/fdinfo/${this.share.root.fd}`, "utf8").catch(() => "");
@@ -141,7 +141,7 @@ export class PosixWalk {
   }
 
   private async at<T>(path: string, what: string, use: (directory: string) => Promise<T>): Promise<T> {
-    if (path === EFFECTS_FOLDER) return this.inOwn(what, use);
+    if (path === EFFECTS_DIRECTORY) return this.inOwn(what, use);
     const descriptor = await this.descend(path, what);
     try {
       return await use(`/proc/self/fd/${descriptor.fd}`);
@@ -150,9 +150,9 @@ export class PosixWalk {
     }
   }
 
-  private async inOwn<T>(what: string, use: (folder: string) => Promise<T>): Promise<T> {
+  private async inOwn<T>(what: string, use: (ownDirectory: string) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
-      const opened = (this.share.own ??= this.descend(EFFECTS_FOLDER, what).then(({ fd }) => fd));
+      const opened = (this.share.own ??= this.descend(EFFECTS_DIRECTORY, what).then(({ fd }) => fd));
       const forget = () => {
         if (this.share.own === opened) this.share.own = null;
       };
@@ -218,7 +218,7 @@ export class PosixWalk {
     const errno = errnoOf(error);
     if (errno === "ENOTDIR") {
       const stats = await lstat(name, { bigint: true }).catch(() => null);
-      if (stats?.isSymbolicLink()) return linkRefused(what, component);
+      if (stats?.isSymbolicLink()) return linkRejected(what, component);
     }
     if (errno === "ENOENT" || errno === "ENOTDIR")
       return new HoldfastError(
@@ -230,7 +230,7 @@ export class PosixWalk {
 }
 
 /** Symbolic links are rejected, wherever they lead: an alias would also pass by the open table, which goes by path. */
-export function linkRefused(what: string, component: string): HoldfastError {
+export function linkRejected(what: string, component: string): HoldfastError {
   return new HoldfastError(
     ErrorCode.ACCESS_DENIED,
     `${what}: "${component}" is a symbolic link, which is not followed inside a share`,
@@ -239,7 +239,7 @@ export function linkRefused(what: string, component: string): HoldfastError {
 
 /** Throws unless the thing is a regular file or a directory of the share's own file system. */
 export function checkKind(stats: BigIntStats, device: bigint, what: string): void {
-  if (stats.isSymbolicLink()) throw linkRefused(what, "it");
+  if (stats.isSymbolicLink()) throw linkRejected(what, "it");
   if (!stats.isFile() && !stats.isDirectory())
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,

@@ -9,7 +9,7 @@ export function snapshotName(mount: Mount | null): string | null {
 }
 
 /** Snapshots hold deleted files, and a mkdir or rmdir there takes or destroys one. */
-export function refuseSnapshots(name: string | null, path: string, what: string): void {
+export function rejectSnapshots(name: string | null, path: string, what: string): void {
   if (name === null || !path.includes(name) || !path.split("/").includes(name)) return;
   throw new HoldfastError(
     ErrorCode.ACCESS_DENIED,

@@ -14,7 +14,7 @@ export class SortedParts {
     this.count += names.length;
   }
 
-  /** The next names behind `after`, in order, at most `limit`. */
+  /** The next names after `after`, in order, at most `limit`. */
   page(after: string, limit: number): { readonly names: readonly string[]; readonly more: boolean } {
     const heads = this.parts
       .map((part): Head => ({ part, at: firstBehind(part, after) }))
@@ -69,7 +69,7 @@ function firstBehind(part: readonly string[], after: string): number {
   return low;
 }
 
-/** The first names behind `after`, sorted, at most `limit`: no more of them are kept than may be asked for. */
+/** The first names after `after`, sorted, at most `limit`: no more of them are kept than may be asked for. */
 export async function page(
   found: AsyncIterable<readonly string[]> | Iterable<readonly string[]>,
   after: string,

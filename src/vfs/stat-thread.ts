@@ -12,8 +12,8 @@ export interface StatQuestion {
   readonly readsSamba: boolean;
 }
 
-/** What stands there, in the order of the question. */
-export interface StatAnswer {
+/** The stats, in the order of the request. */
+export interface StatResponse {
   readonly stats: readonly (VfsStat | null)[];
 }
 
@@ -36,7 +36,7 @@ export class StatThread {
       async () => {
         const [worker = this.start()] = this.idle;
         this.idle.delete(worker);
-        const stats = await answerOf(worker, { directory, names, device, readsSamba });
+        const stats = await responseOf(worker, { directory, names, device, readsSamba });
         this.idle.add(worker);
         return stats;
       },
@@ -54,12 +54,12 @@ export class StatThread {
   }
 }
 
-function answerOf(worker: Worker, question: StatQuestion): Promise<readonly (VfsStat | null)[]> {
+function responseOf(worker: Worker, question: StatQuestion): Promise<readonly (VfsStat | null)[]> {
   return new Promise((resolve, reject) => {
     const ended = (why: unknown) =>
       reject(new HoldfastError(ErrorCode.NOT_READY, `the stat thread ended: ${String(why)}`));
     worker.once("error", ended).once("exit", ended);
-    worker.once("message", ({ stats }: StatAnswer) => {
+    worker.once("message", ({ stats }: StatResponse) => {
       worker.off("error", ended).off("exit", ended).unref();
       resolve(stats);
     });

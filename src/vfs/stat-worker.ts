@@ -1,13 +1,14 @@
 /**
- * The other thread of `StatThread`. It calls the kernel without going through the event loop, which costs a third of what
- * the same calls cost there, and holds up no other call, however long the share takes to answer.
+ * The other thread of `StatThread`. It calls the kernel without going through the event loop, which costs a
+ * third of what the same calls cost there, and holds up no other call, however long the share takes to
+ * respond.
  */
 import { lstatSync } from "node:fs";
 import { parentPort } from "node:worker_threads";
 import type { VfsStat } from "./api.js";
 import { inodeMetadata, withDosInfo } from "./metadata.js";
 import { toVfsStat } from "./posix-stat.js";
-import type { StatAnswer, StatQuestion } from "./stat-thread.js";
+import type { StatResponse, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void statAll(question));
 
@@ -17,7 +18,7 @@ async function statAll({ directory, names, device, readsSamba }: StatQuestion): 
     const stat = statOf(`${directory}/${name}`, device);
     return stat && marks ? withDosInfo(stat, marks.read(`${directory}/${name}`)) : stat;
   });
-  parentPort?.postMessage({ stats } satisfies StatAnswer);
+  parentPort?.postMessage({ stats } satisfies StatResponse);
 }
 
 function statOf(name: string, device: bigint): VfsStat | null {

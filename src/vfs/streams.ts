@@ -1,6 +1,7 @@
 /**
- * Named streams. The stream `FILE/.holdfast-streams/NAME` is the ordinary file `.holdfast-streams/XX/ID/NAME` at the share's root.
- * ID stands in an extended attribute of FILE (metadata.ts), so a rename moves nothing, and hard links share their streams.
+ * Named streams. The stream `FILE/.holdfast-streams/NAME` is the ordinary file `.holdfast-streams/XX/ID/NAME`
+ * at the share's root. ID is in an extended attribute of FILE (metadata.ts), so a rename moves nothing, and
+ * hard links share their streams.
  */
 import type { Random } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
@@ -8,7 +9,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { fileOfStream, parentOf, STREAMS } from "../wire/paths.js";
 import type { Vfs, VfsStat } from "./api.js";
 import { type StreamsAttribute, streamsAttribute, type StreamsLink } from "./metadata.js";
-import { ABSENT, removeFolder, statIfThere, unless } from "./names.js";
+import { ABSENT, removeDirectoryTree, statIfThere, unless } from "./names.js";
 import { isClientName } from "./paths.js";
 import type { PosixVfs } from "./posix-vfs.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
@@ -17,7 +18,7 @@ const ID_BYTES = 16;
 /** Stands for the id of a file without streams: nothing is stored there. */
 const NO_ID = "none";
 
-/** `posix` is the share that `vfs` stands on. Without `random` it is read-only, and no id is assigned. */
+/** `posix` is the share under `vfs`. Without `random` it is read-only, and no id is assigned. */
 export async function withStreams(vfs: Vfs, posix: PosixVfs, random: Random | null): Promise<Vfs> {
   const attribute = await streamsAttribute();
   if (attribute === null)
@@ -157,7 +158,7 @@ class StreamStore {
 
   /** The file is gone, so a failure here only wastes space. */
   async remove(id: string): Promise<void> {
-    await removeFolder(this.posix, directoryOf(id)).catch(() => undefined);
+    await removeDirectoryTree(this.posix, directoryOf(id)).catch(() => undefined);
   }
 
   private link(path: string): Promise<StreamsLink | null> {

@@ -10,7 +10,7 @@ const AT_ONCE_MAX = 128;
 
 const gate = new KernelGate(AT_ONCE_MAX);
 
-/** Calls it on a thread of the pool, and answers what it returns. */
+/** Calls it on a thread of the pool, and resolves with its result. */
 export function callLater(call: SystemFunction, ...args: unknown[]): Promise<number> {
   return gate.run(
     () => {},

@@ -48,7 +48,7 @@ export class ThreadBudget {
     const group = this.group(claim.group);
     const lane = group.lanes.get(claim.lane) ?? { claim, running: 0, waiting: [] };
     group.lanes.set(claim.lane, lane);
-    const waits = lane.running >= claim.laneMax || !this.hasRoom(group);
+    const waits = lane.running >= claim.laneMax || !this.hasCapacity(group);
     if (waits)
       await new Promise<void>((resolve) => {
         lane.waiting.push(resolve);
@@ -70,7 +70,7 @@ export class ThreadBudget {
     return group;
   }
 
-  private hasRoom(group: Group): boolean {
+  private hasCapacity(group: Group): boolean {
     return group.running < TAKEN_PER_FREE * (this.threads - this.running);
   }
 
@@ -83,7 +83,7 @@ export class ThreadBudget {
   private admitWaiting(): void {
     for (const group of this.groups.values())
       for (const lane of group.ready) {
-        if (!this.hasRoom(group)) break;
+        if (!this.hasCapacity(group)) break;
         this.count(group, lane, 1);
         lane.waiting.shift()?.();
         // To the end of the line.

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { sambaAclRefusal } from "../../src/vfs/shares/samba-acls.js";
+import { sambaAclRejection } from "../../src/vfs/shares/samba-acls.js";
 import { type ExtendedAttributes, extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { access } from "../../src/wire/access.js";
 import { Attribute } from "../../src/wire/attributes.js";
@@ -253,9 +253,9 @@ describe("a share whose files belong to other users, served by an unprivileged n
     const top = directory();
     const inner = directory(0o755, `${top}/anna`);
     await attributes.set(at(file(inner)), NT_ACL, Buffer.from("acl"));
-    assert.equal(await sambaAclRefusal(at(top)), "");
+    assert.equal(await sambaAclRejection(at(top)), "");
     await attributes.set(at(inner), NT_ACL, Buffer.from("acl"));
-    assert.match(await sambaAclRefusal(at(top)), /^"anna" has a Windows ACL.*acceptSambaAcls: true/);
-    assert.match(await sambaAclRefusal(at(inner)), /^its root has/);
+    assert.match(await sambaAclRejection(at(top)), /^"anna" has a Windows ACL.*acceptSambaAcls: true/);
+    assert.match(await sambaAclRejection(at(inner)), /^its root has/);
   });
 });

@@ -42,7 +42,7 @@ describe("the new owner's figures of a move", () => {
     await pass(20);
     pauses.clientBack(SESSION, now(), 28_000);
     await pass(5);
-    pauses.answered(7);
+    pauses.noteResponse(7);
     pauses.reported(7, 33_000);
     assert.deepEqual(await first(), {
       sessionId: 7,
@@ -59,7 +59,7 @@ describe("the new owner's figures of a move", () => {
     await pass(40);
     pauses.clientBack(SESSION, now(), 15_000);
     await pass(8);
-    pauses.answered(7);
+    pauses.noteResponse(7);
     pauses.reported(7, 23_000);
     const { leadUs, reclaimUs } = (await first()) ?? {};
     assert.deepEqual([leadUs, reclaimUs], [1, 23_000], "25 ms of the 48 since the move were no pause");
@@ -71,7 +71,7 @@ describe("the new owner's figures of a move", () => {
     await pass(20);
     pauses.clientBack(SESSION, now(), 0);
     await pass(5);
-    pauses.answered(7);
+    pauses.noteResponse(7);
     const { leadUs, reclaimUs, clientGapUs } = (await first()) ?? {};
     assert.deepEqual([leadUs, reclaimUs, clientGapUs], [0, 25_000, 0]);
   });
@@ -89,7 +89,7 @@ describe("the pause of a client that is back", () => {
     attached?.();
     const written = pauses.begin(7, { write: {} });
     await pass(36_000);
-    pauses.answered(7);
+    pauses.noteResponse(7);
     written?.();
     assert.equal((await first())?.reclaimUs, 66_000_000);
   });
@@ -110,11 +110,11 @@ describe("the pause of a client that is back", () => {
     pauses.takeover(1);
     await pass(100);
     pauses.clientBack(SESSION, now(), 0);
-    pauses.answered(7);
+    pauses.noteResponse(7);
     const reconnected = pauses.begin(7, { reconnect: {} });
     await pass(5_000);
     reconnected?.();
-    pauses.answered(7);
+    pauses.noteResponse(7);
     assert.equal((await first())?.reclaimUs, 5_100_000);
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ChannelSequence } from "../../src/filenode/sessions/channel-sequence.js";
 import { digestOf } from "../../src/filenode/effects/append.js";
-import { ensureEffectsFolder, stagedName } from "../../src/vfs/names.js";
+import { ensureEffectsDirectory, stagedName } from "../../src/vfs/names.js";
 import { performEffect, resolveEffect } from "../../src/filenode/effects/index.js";
 import { MemoryShare } from "../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
@@ -196,7 +196,7 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
     };
     const plain = new MemoryVfs(share, "n1");
     const vfs = new MemoryVfs(share, "n1", look);
-    await ensureEffectsFolder(plain);
+    await ensureEffectsDirectory(plain);
     for (const [path, text] of [
       ["f", "old"],
       [stagedName(3, staged), "new content"],

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Belonging } from "../../src/vfs/shares/belonging.js";
 import { ShareKeeper } from "../../src/vfs/shares/keeper.js";
-import { sambaAclRefusal } from "../../src/vfs/shares/samba-acls.js";
+import { sambaAclRejection } from "../../src/vfs/shares/samba-acls.js";
 import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { ThreadBudget } from "../../src/vfs/thread-budget.js";
@@ -54,7 +54,7 @@ describe("a share that carries Samba's ACLs", () => {
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
       acceptIncoherent: false,
-      contentRefusal: () => sambaAclRefusal(path),
+      contentRejection: () => sambaAclRejection(path),
     });
     await keeper.start();
     keeper.stop();

@@ -11,7 +11,7 @@ export class LeaderLog {
   private known = "";
 
   constructor(private readonly replica: Replica) {
-    replica.onRoleChange(() => this.look());
+    replica.onRoleChange(() => this.observe());
   }
 
   /** An operator requested a leadership transfer at this node. */
@@ -38,13 +38,13 @@ export class LeaderLog {
     };
   }
 
-  private look(): void {
+  private observe(): void {
     const { leaderId, term, isLeader } = this.replica.leader();
     const key = `${leaderId} ${term}`;
     if (key === this.known) return;
     this.known = key;
     const why = isLeader ? `: ${this.replica.status().lastElectionCause}` : "";
-    // The name is scanned up when it is shown: before the first entries are applied no member has one.
+    // The name is looked up when it is shown: before the first entries are applied no member has one.
     this.note(() =>
       leaderId === 0
         ? `no leader is known to this node in term ${term}`

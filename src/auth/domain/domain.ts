@@ -8,7 +8,7 @@ import type { Account, Accounts } from "../accounts.js";
 import { IMPLICIT_SIDS, PrincipalList } from "../identity.js";
 import { AuthenticationError, type DomainLogin, type Established, type Mechanism } from "../mechanism.js";
 import type { NtlmResponse, PassThrough, TargetNames } from "../ntlm.js";
-import { LOOK_EVERY_MS } from "../users/settled.js";
+import { POLL_INTERVAL_MS } from "../users/settled.js";
 import {
   type AcceptedTicket,
   type Gssapi,
@@ -182,7 +182,7 @@ export class Domain implements Accounts {
       note(problem);
     };
     await check();
-    this.stops.push(every(this.runtime.scheduler, LOOK_EVERY_MS, check));
+    this.stops.push(every(this.runtime.scheduler, POLL_INTERVAL_MS, check));
   }
 
   private async watchWinbind(): Promise<void> {

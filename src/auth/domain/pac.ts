@@ -11,7 +11,7 @@ export interface DomainUser {
   readonly sids: readonly string[];
 }
 
-/** Windows logs nobody on who has more than 1,024. */
+/** Windows rejects the logon of a user who has more than 1,024. */
 export const SIDS_MAX = 2_048;
 const NAME_LENGTH_MAX = 1_024;
 

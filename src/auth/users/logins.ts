@@ -35,17 +35,17 @@ export function loginsOf(user: User): LoggedIn[] {
  * What a session keeps of its login: `source:name:MAC`. Lists and events show sessions, but never their resume tokens, and without
  * the token the MAC is of no use for guessing passwords.
  */
-export function sealLogin(login: LoggedIn, resumeToken: Uint8Array): string {
+export function loginRecord(login: LoggedIn, resumeToken: Uint8Array): string {
   const mac = createHmac("sha256", resumeToken).update(`${login.credential} ${login.principal}`);
   return `${login.inCluster ? "cluster" : "file"}:${plainName(login.name)}:${mac.digest("base64url").slice(0, 22)}`;
 }
 
-/** The parts of what `sealLogin` made. */
-export function parseSeal(seal: string): {
+/** The parts of a login record. */
+export function parseLoginRecord(record: string): {
   readonly ofFile: boolean;
   readonly name: string;
   readonly mac: string;
 } {
-  const [source, name = "", mac = ""] = seal.split(":");
+  const [source, name = "", mac = ""] = record.split(":");
   return { ofFile: source === "file", name, mac };
 }

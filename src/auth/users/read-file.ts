@@ -13,7 +13,7 @@ export interface ReadUsers {
   /** Tells whether two nodes have the same file; tells nothing of what is in it. */
   readonly digest: string;
   /** Changes with the file. */
-  readonly mark: string;
+  readonly version: string;
   /** Some lines are not UTF-8, and were read as Latin-1. */
   readonly latin1: boolean;
 }
@@ -21,12 +21,15 @@ export interface ReadUsers {
 /** Mode bits: write for the group, read and write for others. Read for the group is an operator's choice, as for /etc/shadow. */
 export const OPEN_TO_OTHERS = 0o026;
 
-/** Reads a users file; undefined when its mark is still `mark`. Throws HoldfastError with what to do next. */
-export async function readUsersFile(file: string, mark = ""): Promise<ReadUsers | undefined> {
+/**
+ * Reads a users file; undefined when its version is still `version`. Throws HoldfastError with what to do
+ * next.
+ */
+export async function readUsersFile(file: string, version = ""): Promise<ReadUsers | undefined> {
   const handle = await open(file, "r").catch((error: unknown) => unreadable(file, error));
   try {
     const stat = await handle.stat();
-    if (markOf(stat) === mark) return undefined;
+    if (fileVersionOf(stat) === version) return undefined;
     checkStat(file, stat);
     return parsed(file, stat, await handle.readFile());
   } finally {
@@ -62,7 +65,7 @@ function unreadable(file: string, thrown: unknown): never {
   );
 }
 
-function markOf(stat: Stats): string {
+function fileVersionOf(stat: Stats): string {
   return `${stat.ino}:${stat.size}:${stat.mtimeMs}:${stat.mode}`;
 }
 
@@ -79,7 +82,12 @@ function checkStat(file: string, stat: Stats): void {
 
 function parsed(file: string, stat: Stats, bytes: Buffer): ReadUsers {
   const text = usersText(bytes);
-  return { users: usersOf(file, text), digest: digestOf(text), mark: markOf(stat), latin1: !isUtf8(bytes) };
+  return {
+    users: usersOf(file, text),
+    digest: digestOf(text),
+    version: fileVersionOf(stat),
+    latin1: !isUtf8(bytes),
+  };
 }
 
 function usersOf(file: string, text: string): Map<string, User> {

@@ -1,5 +1,5 @@
 /** How often files with users, permissions or keys are polled. */
-export const LOOK_EVERY_MS = 1_000;
+export const POLL_INTERVAL_MS = 1_000;
 
 /**
  * Debounces a changed file. One that `cp` or an editor writes in place is empty or truncated for a moment, and applying that
@@ -8,10 +8,10 @@ export const LOOK_EVERY_MS = 1_000;
 export class Settling {
   private seen = "";
 
-  /** True if the previous poll saw the same mark. */
-  isAtRest(mark: string): boolean {
-    const same = mark === this.seen;
-    this.seen = mark;
+  /** True if the previous poll saw the same version. */
+  isAtRest(version: string): boolean {
+    const same = version === this.seen;
+    this.seen = version;
     return same;
   }
 }

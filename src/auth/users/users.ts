@@ -5,18 +5,18 @@ import { Subscribers } from "../../runtime/subscribers.js";
 import { every } from "../../runtime/wait.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { GuessGuard } from "./guess-guard.js";
-import { byPassword, byToken, type LoggedIn, loginsOf, parseSeal, sealLogin } from "./logins.js";
+import { byPassword, byToken, type LoggedIn, loginsOf, parseLoginRecord, loginRecord } from "./logins.js";
 import { isPassword, parseHash, tokenDigest } from "./passwords.js";
 import { type ReadUsers, readUsersFile } from "./read-file.js";
 import { membershipOf, NO_RECORDS, userOf, type UserRecords } from "./records.js";
-import { RefusalLog } from "./refusal-log.js";
-import { LOOK_EVERY_MS, Settling } from "./settled.js";
+import { RejectionLog } from "./rejection-log.js";
+import { POLL_INTERVAL_MS, Settling } from "./settled.js";
 import { type Membership, plainName, type User } from "./users-file.js";
 
 export type { LoggedIn } from "./logins.js";
 export type { User } from "./users-file.js";
 
-const NO_FILE: ReadUsers = { users: new Map(), digest: "", mark: "", latin1: false };
+const NO_FILE: ReadUsers = { users: new Map(), digest: "", version: "", latin1: false };
 /** WebDAV sends the password with each request, and hashing it each time would cost too much. */
 const CACHE_MS = 5 * 60_000;
 const CACHED_MAX = 10_000;
@@ -30,7 +30,7 @@ const DUMMY_HASH = parseHash(`$scrypt$ln=14,r=8,p=1$${"A".repeat(22)}$${"A".repe
 export class Users {
   /** One for all protocols, so that guessing passwords through several of them gives no more tries. */
   readonly guard: GuessGuard;
-  readonly refusals: RefusalLog;
+  readonly rejections: RejectionLog;
   private readonly key: Uint8Array;
   private readonly cache = new Map<
     string,
@@ -51,9 +51,10 @@ export class Users {
     private read: ReadUsers,
   ) {
     this.guard = new GuessGuard(runtime);
-    this.refusals = new RefusalLog(runtime);
+    this.rejections = new RejectionLog(runtime);
     this.key = runtime.random.bytes(32);
-    this.close = file === undefined ? () => {} : every(runtime.scheduler, LOOK_EVERY_MS, () => this.poll());
+    this.close =
+      file === undefined ? () => {} : every(runtime.scheduler, POLL_INTERVAL_MS, () => this.poll());
   }
 
   /** Reads the file, if there is one, and again whenever it changes. Throws HoldfastError when it cannot be used. */
@@ -116,11 +117,11 @@ export class Users {
   }
 
   /** The same for the login in a session record. A node without a file cannot tell what became of a file's user. */
-  honoursSealed(seal: string, resumeToken: Uint8Array): boolean {
-    const { ofFile, name, mac } = parseSeal(seal);
+  isLoginRecordValid(recorded: string, resumeToken: Uint8Array): boolean {
+    const { ofFile, name, mac } = parseLoginRecord(recorded);
     const user = this.find(name);
     if (user === null) return ofFile && this.file === undefined;
-    return loginsOf(user).some((login) => parseSeal(sealLogin(login, resumeToken)).mac === mac);
+    return loginsOf(user).some((login) => parseLoginRecord(loginRecord(login, resumeToken)).mac === mac);
   }
 
   /** Verifies a password, or a token in its place. Call it through the `guard`. */
@@ -183,9 +184,9 @@ export class Users {
     if (this.file === undefined) return;
     const { log } = this.runtime;
     try {
-      const fresh = await readUsersFile(this.file, force ? "" : this.read.mark);
+      const fresh = await readUsersFile(this.file, force ? "" : this.read.version);
       if (fresh !== undefined) {
-        if (!force && !this.settling.isAtRest(fresh.mark)) return;
+        if (!force && !this.settling.isAtRest(fresh.version)) return;
         this.read = fresh;
         this.changed();
         log.info({ users: fresh.users.size }, "the users file was read again");

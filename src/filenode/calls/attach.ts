@@ -74,7 +74,9 @@ async function replacing(core: NodeCore, openSession: v1.IOpenSession): Promise<
   }
 }
 
-/** Until the owner of a session that is to be replaced is asked again: it may not have heard. */
+/**
+ * Delay before the owner of a session that is being replaced is asked again: it may have missed the request.
+ */
 const ASK_AGAIN_MS = 200;
 
 /** Throws unless this node could take a session now: what a ping before attach asks. */
@@ -84,8 +86,8 @@ export function checkTakesSessions(core: NodeCore): void {
 }
 
 /**
- * A further channel of a session that is connected here (semantics.md H 26). It takes the same proof as
- * resuming, under the principal of the session. None of it is state, so nothing is logged.
+ * Session binding: a further channel of a session that is connected here (semantics.md H 26). It needs the
+ * same proof as a resume, and the session's principal. It changes no replicated state, so nothing is logged.
  */
 export async function bindChannel(
   core: NodeCore,
@@ -100,7 +102,7 @@ export async function bindChannel(
     throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `session ${id} has no channel at ${core.node}`, {
       next: "resume the session on this stream",
     });
-  // Complete, token and all: it was answered to the client that is connected here.
+  // Complete, with its token: it was the response to the client that is connected here.
   if (!isClientOf(session.record, peer, context))
     throw new HoldfastError(ErrorCode.ACCESS_DENIED, `session ${id} belongs to another principal or client`);
   core.admit(session);
@@ -121,10 +123,10 @@ export function isClientOf(record: v1.ISessionRecord, peer: PeerInfo, context: v
   );
 }
 
-/** Says where a session is that this node does not serve. */
+/** Redirects to the owner of a session that this node does not serve. */
 async function notHere(core: NodeCore, id: number): Promise<never> {
-  const answer = await core.options.coordinator.query({ stale: true, sessionId: id });
-  const record = answer.sessions?.[0];
+  const response = await core.options.coordinator.query({ stale: true, sessionId: id });
+  const record = response.sessions?.[0];
   if (record === undefined)
     throw new HoldfastError(ErrorCode.UNKNOWN_SESSION, `session ${id} is unknown, expired or closed`, {
       next: "open a new session",
@@ -137,8 +139,8 @@ async function notHere(core: NodeCore, id: number): Promise<never> {
 
 /** What a client needs to know of its session. */
 export async function sessionInfo(core: NodeCore, session: OwnedSession): Promise<v1.ISessionInfo> {
-  const answer = await core.options.coordinator.query({ stale: true, nodes: {} });
-  const nodes = (answer.nodes ?? [])
+  const response = await core.options.coordinator.query({ stale: true, nodes: {} });
+  const nodes = (response.nodes ?? [])
     .filter((node) => node.status === v1.NodeStatus.NODE_UP && !node.foreign)
     .map((node) => ({
       node: node.name ?? "",

@@ -8,7 +8,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 
 type Client = Pick<AuditEntry, "protocol" | "user" | "address">;
 
-const REFUSALS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED]);
+const REJECTIONS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED]);
 
 /** Handles whose first write is in the log. */
 const written = new WeakSet<OpenHandle>();
@@ -43,7 +43,7 @@ export function auditCall(
 
 function resultOf(error: v1.IErrorDetail | null | undefined): AuditEntry["result"] {
   if (!error) return "ok";
-  if (REFUSALS.has(error.code ?? 0)) return "refused";
+  if (REJECTIONS.has(error.code ?? 0)) return "refused";
   return error.code === ErrorCode.OUTCOME_UNKNOWN ? "unknown" : "failed";
 }
 
@@ -77,7 +77,7 @@ function infoAction({ deleteOnClose, endOfFile, security }: v1.ISetInfoRequest):
 function pathsOf({ path = "" }: Target, request: v1.IFileRequest, response: v1.IFileResponse): string[] {
   const names = request.fetch?.names ?? request.stage?.files?.map(({ name }) => name ?? "") ?? [];
   if (names.length > 0 && !response.error) return names.map((name) => `${path}/${name}`);
-  // As it is spelled on the storage.
+  // In the case that the storage has.
   return [response.open?.info?.path || path];
 }
 

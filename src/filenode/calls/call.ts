@@ -13,28 +13,34 @@ import { isInSnapshot } from "../../wire/paths.js";
 
 /** One call of a client on an attached session, as the handlers see it. */
 export interface Call extends Caller {
-  /** The channel by which it came. Not one of the session's any more: its client has gone on without it. */
+  /**
+   * The channel that it came on. If that is no longer one of the session's, its client has moved on without
+   * it.
+   */
   readonly channel: SessionChannel;
-  /** Names a mutating call for ever; null: the client does not want its reply kept. */
+  /** Identifies a mutating call permanently; null: its response is not cached. */
   readonly request: v1.IRequestId | null;
   readonly channelSequence: number;
-  /** It may meet what an earlier run of it did: said by the client, or found out when the outcome was on record. */
+  /** It may be a replay: the client says so, or its outcome was found committed. */
   replay: boolean;
-  /** A command of it has gone to the log before, in this run or one that its client knows of. */
-  mayBeOnRecord: boolean;
+  /** One of its commands has been proposed before, in this run or one that its client knows of. */
+  mayBeCommitted: boolean;
   /** On the monotonic clock; undefined: none. */
   readonly deadlineMs: number | undefined;
   /** Of the parked command that this call waits for; zero: it does not wait. */
   parkedId: number;
-  /** It has not counted as running for a while: a close that came meanwhile does not wait for it. */
+  /** It has not counted as in flight for a while: a close that came meanwhile does not wait for it. */
   wasApart: boolean;
-  /** The client has asked for its end. */
+  /** The client has cancelled it. */
   cancelled: boolean;
-  /** Its end was not asked for, but its client does not wait for it any more. */
+  /** It was not cancelled, but its client no longer waits for it. */
   callerGone: boolean;
   /** Told when the call is parked. */
   onParked?: () => void;
-  /** Counters in which this call stands as running: not while it is parked, for then nothing of it runs at this node. */
+  /**
+   * Counters that count this call as in flight: not while it is parked, since nothing of it runs at this node
+   * then.
+   */
   readonly counted: Running[];
 }
 
@@ -49,7 +55,7 @@ export function position(value: number | null | undefined, what: string): number
   return Number(wide);
 }
 
-/** Throws NOT_SUPPORTED while some member does not know yet what came with a cluster level. */
+/** Throws NOT_SUPPORTED until all members support a cluster version. */
 export async function needLevel(core: NodeCore, level: number, what: string): Promise<void> {
   if (await core.hasLevel(level)) return;
   throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `not every member of the cluster knows ${what} yet`, {
@@ -57,7 +63,7 @@ export async function needLevel(core: NodeCore, level: number, what: string): Pr
   });
 }
 
-/** The handle that both halves of the name mean; FILE_CLOSED otherwise (semantics.md A1). */
+/** The handle with this persistent and volatile id; FILE_CLOSED otherwise (semantics.md A1). */
 export function handleOf(session: OwnedSession, id: v1.IHandleId | null | undefined): OpenHandle {
   const handle = findHandle(session, id);
   if (handle !== undefined && handle.closing === 0) return handle;
@@ -95,8 +101,8 @@ export function needAccess(handle: OpenHandle, bits: number, what: string): void
 }
 
 /**
- * A call waits: meanwhile it does not count as running, or what waits for the end of all that runs, this call itself
- * among them, might wait for ever. What it does afterwards it has to ask for again (`stillWanted`).
+ * A waiting call does not count as in flight, or a drain that it waits for would deadlock. Afterwards it has
+ * to check that it may continue (`stillWanted`).
  */
 export async function apart<T>(call: Call, wait: () => Promise<T>): Promise<T> {
   call.wasApart = true;
@@ -110,15 +116,18 @@ export async function apart<T>(call: Call, wait: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Throws UNKNOWN_SESSION once the session's client has begun to end it: nothing may land after others have its files. */
-export function refuseWhileEnding(session: OwnedSession): void {
+/**
+ * Throws UNKNOWN_SESSION once the client has begun to end the session: no write may land after other clients
+ * have its files.
+ */
+export function rejectWhileEnding(session: OwnedSession): void {
   if (session.ending === 0) return;
   throw new HoldfastError(ErrorCode.UNKNOWN_SESSION, `session ${session.id} is being ended by its client`);
 }
 
 /**
- * Executes a command and, if the state parks it, waits for the event that ends it. When events were lost it asks again:
- * the request id makes that harmless. `take` gets the final answer in its place among the events.
+ * Executes a command and, if the state parks it, waits for the event that ends it. After lost events it
+ * retries, which the request id makes idempotent. `take` gets the final result in order with the events.
  */
 export async function executeToEnd(
   core: NodeCore,
@@ -128,9 +137,9 @@ export async function executeToEnd(
 ): Promise<v1.ICommandResult> {
   for (;;) {
     const parked: { end?: Promise<v1.ICommandResult | null> } = {};
-    const result = await executeOnce(core, call, command, (answer) => {
-      const pendingId = parkedId(answer);
-      if (pendingId === 0) return take(answer);
+    const result = await executeOnce(core, call, command, (response) => {
+      const pendingId = parkedId(response);
+      if (pendingId === 0) return take(response);
       call.parkedId = pendingId;
       parked.end = core.pending.wait(pendingId, call.session.id, take);
     });
@@ -153,8 +162,8 @@ function parkedId(result: v1.ICommandResult): number {
 }
 
 /**
- * Ends a parked call: it answers CANCELLED, unless its event came first. With `callerGone` it was not asked for: the same
- * request may come again, and is a new try then.
+ * Cancels a parked call: it responds CANCELLED, unless its event came first. With `callerGone` the client did
+ * not cancel it: the same request may come again, as a new attempt.
  */
 export async function cancelParked(core: NodeCore, call: Call, callerGone = false): Promise<void> {
   const pendingId = call.parkedId;
@@ -167,7 +176,7 @@ export async function cancelParked(core: NodeCore, call: Call, callerGone = fals
       ...(callerGone && (await core.hasLevel(2)) ? { callerGone } : {}),
     },
   });
-  // Refused means that it ended meanwhile; its event says how.
+  // A rejection means that it ended meanwhile; its event says how.
   if (result.error) return;
   core.pending.done(pendingId, { error: { code: ErrorCode.CANCELLED, message: "cancelled by the client" } });
 }
@@ -181,8 +190,8 @@ export interface OperationRules {
 }
 
 /**
- * Runs an operation on a handle under the rules that hold for all of them: channel sequence, first use, lease and
- * ownership before it starts and before its answer.
+ * Runs an operation on a handle under the rules that hold for all of them: channel sequence, first use, lease
+ * and ownership before it starts and before its response.
  */
 export async function onHandle<T>(
   core: NodeCore,
@@ -275,15 +284,15 @@ function useCommand({ session, record, sequence }: OpenHandle): v1.ICommand {
   };
 }
 
-/** Pause before a call that stays open on a full disk is asked for once more. */
+/** Delay before a call that a full disk left undecided is retried. */
 const OPEN_RETRY_MS = 250;
 const NONE = new Uint8Array(0);
 
 /**
- * Executes a command that may not find free space. A leader whose disk is full rejects it before the log, without checking what
- * is committed. Of a call that was sent before, that says nothing: told DISK_FULL, its client would believe that it
- * holds no lock, and hold one for ever; and its next lock, under the same number of its bucket, would be taken for the
- * repeat of this one and be answered with a lock that is not held. So the record is asked (semantics.md B6).
+ * Executes a command that may hit a full disk. A leader whose disk is full rejects it before the log, without
+ * checking what is committed. That is no outcome for a replay: told DISK_FULL, its client would believe that
+ * it holds no lock, and hold one forever; and its next lock, with the same lock sequence, would be taken for
+ * a replay and reported as granted. So the committed state is queried (semantics.md B6).
  */
 export async function executeOnce(
   core: NodeCore,
@@ -291,8 +300,8 @@ export async function executeOnce(
   command: v1.ICommand,
   take: Take,
 ): Promise<v1.ICommandResult> {
-  const asked = call.mayBeOnRecord;
-  call.mayBeOnRecord = true;
+  const asked = call.mayBeCommitted;
+  call.mayBeCommitted = true;
   try {
     return await core.execute(command, call.deadlineMs, take);
   } catch (thrown) {
@@ -306,8 +315,8 @@ export async function executeOnce(
 }
 
 /**
- * Uses the request id up for something that has no effect and needs no free space: true when it has never been used, and now
- * never will be, whatever copies of the call are still on their way. False: the call is committed.
+ * Consumes the request id with a no-op that needs no free space. True if it was unused: no copy of the call
+ * that is still in flight can use it now. False: the call is committed.
  */
 async function useUp(core: NodeCore, call: Call): Promise<boolean> {
   const cancelPending = { fence: call.session.fence(), request: call.request, pendingId: 0 };
@@ -318,17 +327,17 @@ async function useUp(core: NodeCore, call: Call): Promise<boolean> {
 }
 
 /**
- * The stored response, where it says what the state would answer to the repeat. Not so for a call that is in flight,
- * for one that was set back to run again, and for an open: its repeat resumes the handle where the connection is another
- * one (semantics.md B2, B6), and a handle taken in without that would not protect its file. These stay open until
- * there is free space.
+ * The cached response, where it equals the state's response to the replay. Not so for a call that is in
+ * flight, one that was reset to run again, or an open: on another connection its replay resumes the handle
+ * (semantics.md B2, B6), which would otherwise not protect its file. These stay undecided until there is free
+ * space.
  */
 async function stored(core: NodeCore, call: Call, full: HoldfastError): Promise<v1.ICommandResult> {
   const { request, session, deadlineMs } = call;
   const slotQuery = { sessionId: session.id, slot: request?.slot ?? 0 };
-  const answer = await core.options.coordinator.query({ slot: slotQuery }, deadlineMs);
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  const slot = answer.slots?.[0];
+  const response = await core.options.coordinator.query({ slot: slotQuery }, deadlineMs);
+  if (response.error) throw HoldfastError.fromDetail(response.error);
+  const slot = response.slots?.[0];
   const ended = slot?.sequence === request?.sequence && slot?.underWay !== true;
   const bytes = ended ? (slot?.result ?? NONE) : NONE;
   const result: v1.ICommandResult = v1.CommandResult.decode(bytes);

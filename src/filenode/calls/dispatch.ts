@@ -3,8 +3,8 @@ import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
-import { refuseWhileFrozen } from "../sessions/release.js";
-import { apart, type Call, refuseWhileEnding, type Reply } from "./call.js";
+import { rejectWhileFrozen } from "../sessions/release.js";
+import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
 import { setInfoCall, spaceCall, statCall } from "./info.js";
 import { fetchCall } from "./fetch.js";
 import { flushCall, readCall, writeCall } from "./io.js";
@@ -13,17 +13,17 @@ import { ackLeaseCall, lockCall } from "./lock.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { removeTreeCall } from "./remove-tree.js";
 import { closeCall, openCall, reconnectCall } from "./open.js";
-import { callInPassing, openInPassing } from "./passing.js";
+import { callUnlogged, openUnlogged } from "./unlogged-read.js";
 import { putCall, stageCall } from "./put.js";
 import { resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 import { lookupCall, recordedIfDenied } from "./security.js";
 import { rangesCall, zeroCall } from "./sparse.js";
 
-/** Hands a request to what serves it. The most frequent kinds come first. */
+/** Dispatches a request to its handler. The most frequent kinds come first. */
 export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
-  refuseWhileFrozen(core, call.session);
-  if (!request.closeSession) refuseWhileEnding(call.session);
+  rejectWhileFrozen(core, call.session);
+  if (!request.closeSession) rejectWhileEnding(call.session);
   call.session.running.begin();
   call.counted.push(call.session.running);
   try {
@@ -35,11 +35,11 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
 }
 
 function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
-  const passing = callInPassing(core, call, request);
-  if (passing !== null) return passing;
+  const unlogged = callUnlogged(core, call, request);
+  if (unlogged !== null) return unlogged;
   if (request.write) return writeCall(core, call, request.write);
   if (request.read) return readCall(core, call, request.read);
-  if (request.open?.inPassing) return openInPassing(core, call, request.open);
+  if (request.open?.inPassing) return openUnlogged(core, call, request.open);
   if (request.open) return openCall(core, call, request.open);
   if (request.close) return closeCall(core, call, request.close);
   if (request.lock) return lockCall(core, call, request.lock);
@@ -67,13 +67,13 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request has no body that this node knows");
 }
 
-// Its handles close with it; deletes that this sets off come as events.
+// Its handles close with it; deletes that this triggers come as events.
 async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   const { session } = call;
   core.admit(session);
   session.ending += 1;
   try {
-    // What runs would land when others have the files already.
+    // I/O in flight would land after other clients have the files.
     await apart(call, () => session.running.drained());
     await core.execute({ closeSession: { fence: session.fence(), request: call.request } }, call.deadlineMs);
   } finally {

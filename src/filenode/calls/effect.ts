@@ -8,8 +8,8 @@ import { effectReply } from "../effects/outcome.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
 
-/** What a call wants to do outside the state. */
-export interface EffectWish {
+/** The file system operation that a call requests. */
+export interface EffectRequest {
   readonly kind: v1.EffectKind;
   readonly handle?: OpenHandle;
   /** From `resolve()`, with the directories open. It needs `seenRevision`. */
@@ -32,29 +32,29 @@ export interface EffectWish {
   readonly attributes?: number;
   /** See `EffectRecord.descriptor`. */
   readonly descriptor?: Uint8Array | null | undefined;
-  /** Of a call by path: the client's lease of the directory, which does not end by it. */
+  /** Of a call by path: the client's directory lease, which this call does not break. */
   readonly parentKey?: Uint8Array | null;
-  /** The paths in the client's letters, where they may stand there in others. */
+  /** The paths in the client's case, where the share may have case variants. */
   readonly asked?: { readonly path?: string; readonly targetPath?: string };
-  /** Waited for between announcement and effect. */
+  /** Awaited between the intent and the effect. */
   readonly beforePerform?: () => Promise<void>;
-  /** What this node had applied before it looked at the names; zero: names do not matter. */
+  /** The revision that this node had applied before it resolved the names; zero: names do not matter. */
   readonly seenRevision?: number;
 }
 
 /**
- * Announces an effect, performs it, records its outcome with the reply, and answers it; a repeat gets the recorded reply
- * (semantics.md C4). `look` makes the wish; it is asked again when names have changed since it looked.
+ * Commits an effect's intent, performs it, commits its outcome and responds; a replay gets the cached
+ * response (semantics.md C4). `prepare` builds the request, and runs again if names have changed since.
  */
 export function effectCall(
   core: NodeCore,
   call: Call,
-  look: (seenRevision: number) => Promise<EffectWish>,
+  prepare: (seenRevision: number) => Promise<EffectRequest>,
 ): Promise<Reply> {
-  return untilNotOvertaken(core, call, async () => effectOnce(core, call, await look(core.revision)));
+  return untilNotOvertaken(core, call, async () => effectOnce(core, call, await prepare(core.revision)));
 }
 
-/** Runs a look at the share and the announcement of what was made of it, again as long as another call was quicker. */
+/** Inspects the share and proposes the intent, and retries while a concurrent call wins the race. */
 export async function untilNotOvertaken(
   core: NodeCore,
   call: Call,
@@ -65,15 +65,15 @@ export async function untilNotOvertaken(
       return await once();
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
-      // Its outcome is on record: what the next look finds is its own work, and only the state can tell that.
+      // Its outcome is committed: the next attempt finds its own result, and only the state can tell that.
       if (error.code === ErrorCode.NO_CHANGE) call.replay = true;
     }
   }
 }
 
 /**
- * True for the state's answer to an observation that a change of names has overtaken, and to an outcome that another node
- * has recorded first: in both cases the same call, asked again, gets what is right now.
+ * True if the state rejected an observation made stale by a namespace change, or an outcome that another node
+ * committed first. In both cases a retry of the call gets the current result.
  */
 export function overtaken(error: unknown): error is HoldfastError {
   return (
@@ -82,25 +82,32 @@ export function overtaken(error: unknown): error is HoldfastError {
   );
 }
 
-/** Announces, performs and answers one wish. */
-export async function effectOnce(core: NodeCore, call: Call, wish: EffectWish): Promise<Reply> {
+/** One attempt: commits the intent, performs the effect and responds. */
+export async function effectOnce(core: NodeCore, call: Call, requested: EffectRequest): Promise<Reply> {
   const beginEffect: v1.IBeginEffect = {
     fence: call.session.fence(),
     request: call.request,
     channelSequence: call.channelSequence,
-    effect: effectRecord(call, wish),
-    ...(wish.early && (await core.hasLevel(5)) ? { early: true } : {}),
-    ...(wish.asked && (await core.hasLevel(2))
-      ? { askedPath: wish.asked.path ?? "", askedTargetPath: wish.asked.targetPath ?? "" }
+    effect: effectRecord(call, requested),
+    ...(requested.early && (await core.hasLevel(5)) ? { early: true } : {}),
+    ...(requested.asked && (await core.hasLevel(2))
+      ? { askedPath: requested.asked.path ?? "", askedTargetPath: requested.asked.targetPath ?? "" }
       : {}),
   };
-  const result = await executeToEnd(core, call, { beginEffect }, (answer) => noteHandle(wish, answer));
+  const result = await executeToEnd(core, call, { beginEffect }, (response) =>
+    noteHandle(requested, response),
+  );
   const effect = result.effect ?? {};
   if (effect.status === v1.EffectResult.Status.PERFORM && effect.effect) {
-    await wish.beforePerform?.();
-    const take = (answer: v1.ICommandResult) => noteHandle(wish, answer);
-    const performance = { data: wish.data, take, vfs: wish.vfs, acknowledge: () => noteRenamed(wish) };
-    const finished = await (wish.early && !result.repeated ? performEarly : perform)(
+    await requested.beforePerform?.();
+    const take = (response: v1.ICommandResult) => noteHandle(requested, response);
+    const performance = {
+      data: requested.data,
+      take,
+      vfs: requested.vfs,
+      acknowledge: () => noteRenamed(requested),
+    };
+    const finished = await (requested.early && !result.repeated ? performEarly : perform)(
       core,
       effect.effect,
       call.session,
@@ -116,54 +123,56 @@ function storedReply(outcome: Uint8Array | null | undefined): Reply | null {
 }
 
 // The outcome may have changed what the handle stands for: its path after a rename.
-function noteHandle({ handle }: EffectWish, { effect }: v1.ICommandResult): void {
+function noteHandle({ handle }: EffectRequest, { effect }: v1.ICommandResult): void {
   const record = effect?.handle;
   if (!record || !handle || record.volatileId !== handle.record.volatileId) return;
-  // A repeat is answered with what was once so.
+  // A replay gets the original response, which may be stale.
   if ((record.changedRevision ?? 0) >= (handle.record.changedRevision ?? 0)) handle.record = record;
 }
 
-function noteRenamed({ handle, targetPath }: EffectWish): void {
+function noteRenamed({ handle, targetPath }: EffectRequest): void {
   if (handle && targetPath) handle.record = { ...handle.record, path: targetPath };
 }
 
-function effectRecord(call: Call, wish: EffectWish): v1.IEffectRecord {
+function effectRecord(call: Call, requested: EffectRequest): v1.IEffectRecord {
   return {
-    kind: wish.kind,
+    kind: requested.kind,
     sessionId: call.session.id,
-    handleId: wish.handle?.record.id ?? null,
-    share: wish.share,
-    path: wish.path,
-    targetPath: wish.targetPath ?? "",
-    fileId: wish.fileId ?? "",
-    targetFileId: wish.targetFileId ?? "",
-    sizeBefore: wish.sizeBefore ?? 0,
-    offset: wish.offset ?? 0,
-    length: wish.length ?? 0,
-    dataDigest: wish.dataDigest ?? null,
-    replace: wish.replace ?? false,
-    directory: wish.directory ?? false,
-    description: wish.description ?? null,
-    attributes: wish.attributes ?? null,
-    descriptor: wish.descriptor ?? null,
-    parentKey: wish.parentKey ?? null,
-    begunRevision: wish.seenRevision ?? 0,
-    requestDigest: requestDigest(wish),
+    handleId: requested.handle?.record.id ?? null,
+    share: requested.share,
+    path: requested.path,
+    targetPath: requested.targetPath ?? "",
+    fileId: requested.fileId ?? "",
+    targetFileId: requested.targetFileId ?? "",
+    sizeBefore: requested.sizeBefore ?? 0,
+    offset: requested.offset ?? 0,
+    length: requested.length ?? 0,
+    dataDigest: requested.dataDigest ?? null,
+    replace: requested.replace ?? false,
+    directory: requested.directory ?? false,
+    description: requested.description ?? null,
+    attributes: requested.attributes ?? null,
+    descriptor: requested.descriptor ?? null,
+    parentKey: requested.parentKey ?? null,
+    begunRevision: requested.seenRevision ?? 0,
+    requestDigest: requestDigest(requested),
   };
 }
 
-/** Of what the client asked, not of what the node saw: a repeat may find another world and must still be the same call. */
-function requestDigest(wish: EffectWish): Uint8Array {
+/**
+ * Of what the client asked, not of what the node saw: a replay may find a changed share and must still match.
+ */
+function requestDigest(requested: EffectRequest): Uint8Array {
   const hash = createHash("sha256");
   const part = (value: string | Uint8Array) => hash.update(`${value.length}:`).update(value);
-  part(String(wish.kind));
-  part(wish.handle?.key ?? "");
-  if (wish.handle === undefined) part(wish.path);
-  part(wish.share);
-  part(wish.targetPath ?? "");
-  part(String(wish.kind === v1.EffectKind.EFFECT_TRUNCATE ? wish.length : 0));
-  part(wish.dataDigest ?? "");
-  part(`${wish.replace ?? false}`);
-  part(wish.description ?? "");
+  part(String(requested.kind));
+  part(requested.handle?.key ?? "");
+  if (requested.handle === undefined) part(requested.path);
+  part(requested.share);
+  part(requested.targetPath ?? "");
+  part(String(requested.kind === v1.EffectKind.EFFECT_TRUNCATE ? requested.length : 0));
+  part(requested.dataDigest ?? "");
+  part(`${requested.replace ?? false}`);
+  part(requested.description ?? "");
   return hash.digest().subarray(0, 16);
 }

@@ -14,8 +14,8 @@ import { mayReadUnlogged } from "./unlogged.js";
 const OPEN_AT_ONCE = 16;
 
 /**
- * A small file as a whole, or many of one directory. Nothing of it goes through the log, so a file is given only if an open that
- * shares nothing would be granted.
+ * Reads a whole small file, or many of one directory. It is unlogged, so a file is returned only if an
+ * exclusive open would be granted.
  */
 export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRequest): Promise<Reply> {
   core.admit(call.session);
@@ -38,7 +38,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   return { fetched };
 }
 
-/** A client that does not get a file here, for whatever reason, asks for it alone and hears why. */
+/** A client that does not get a file here requests it alone, and then gets the error. */
 async function fetchMany(
   names: readonly string[],
   fetch: (name: string, bytesMax: number) => Promise<v1.IFetchReply>,

@@ -20,7 +20,7 @@ import {
 } from "./call.js";
 import { effectCall } from "./effect.js";
 import { setSparse } from "./sparse.js";
-import { closeWhole, holdingTail } from "./tail.js";
+import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
@@ -30,7 +30,7 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     const rules = { modifying: request.modifying ?? false, recorded: false };
     return onHandle(core, call, handle, rules, async () => {
       const info = fileInfo(handle.path, await mustStat(handle.vfs, handle.path));
-      info.deletePending = await isMarked(core, handle);
+      info.deletePending = await isDeletePending(core, handle);
       if (!request.descriptor) return { stat: { info } };
       needAccess(handle, access.readControl, "read the ACL of");
       return { stat: { info, descriptor: await descriptorFor(core, call, handle, info.directory ?? false) } };
@@ -52,14 +52,17 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
   return { stat: reply };
 }
 
-/** Any handle of the file may bear the mark, at any node. */
-async function isMarked(core: NodeCore, { share, path, session, mayDelete }: OpenHandle): Promise<boolean> {
+/** Any handle of the file, at any node, may have set delete pending. */
+async function isDeletePending(
+  core: NodeCore,
+  { share, path, session, mayDelete }: OpenHandle,
+): Promise<boolean> {
   if (mayDelete) await core.deferred.committed(session.id);
   const { handles } = await core.options.coordinator.query({ stale: true, file: { share, path } });
   return (handles ?? []).some((other) => other.path === path && other.deleteOnCloseSet);
 }
 
-/** How much room there is where a share lies. */
+/** The size and free space of a share's storage. */
 export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRequest): Promise<Reply> {
   core.admit(call.session);
   const share = request.share ?? "";
@@ -69,7 +72,7 @@ export async function spaceCall(core: NodeCore, call: Call, request: v1.ISpaceRe
   return { space };
 }
 
-/** Refuses what is no time. */
+/** Rejects an invalid time. */
 export function checkTime(time: v1.IFileTime | null | undefined): void {
   position(time?.ms, "time");
   position(time?.beforeEpochMs, "time before 1970");
@@ -87,7 +90,7 @@ export function missing(path: string): never {
   throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
 }
 
-/** Sets the delete mark, the end of the file, attributes or the modification time. */
+/** Sets delete pending, the end of the file, attributes or the modification time. */
 export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, { modifying: true, recorded: true }, () => {
@@ -102,11 +105,16 @@ export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequ
   });
 }
 
-async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, mark: boolean): Promise<Reply> {
+async function setDisposition(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  pending: boolean,
+): Promise<Reply> {
   needAccess(handle, access.delete, "delete");
   const revision = core.revision;
   const stat = await handle.vfs.stat(handle.path);
-  if (mark && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
+  if (pending && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
   const isEmpty = async () =>
     !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
@@ -115,15 +123,15 @@ async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, ma
     setDisposition: {
       ...target,
       request: call.request,
-      delete: mark,
+      delete: pending,
       observed: observed(stat, revision),
       directoryEmpty,
     },
   };
-  handle.mayDelete ||= mark;
+  handle.mayDelete ||= pending;
   // The state cannot reject it. Its request id keeps a late copy from undoing what follows.
   if (
-    mark &&
+    pending &&
     directoryEmpty &&
     !stat?.readOnly &&
     call.request?.sequence &&
@@ -133,9 +141,9 @@ async function setDisposition(core: NodeCore, call: Call, handle: OpenHandle, ma
     core.defer(call.session, command).catch(() => {});
     return { done: {} };
   }
-  // It may have to wait until others have given up their leases: until then nothing is marked.
+  // It may have to wait for lease breaks: until then delete pending is not set.
   await executeToEnd(core, call, command);
-  if (!mark || !call.wasApart || (await isEmpty())) return { done: {} };
+  if (!pending || !call.wasApart || (await isEmpty())) return { done: {} };
   // A file was made in it during the wait. The delete would fail at the close, of which no client hears.
   await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);
   throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${handle.share}:${handle.path} is not empty`);
@@ -145,10 +153,10 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
   needAccess(handle, access.writeData, "set the end of");
   const length = position(endOfFile, "end of file");
   const fileId = handle.record.fileId ?? "";
-  return holdingTail(core, call, handle.share, fileId, (file, hold) =>
+  return withWriteBarrier(core, call, handle.share, fileId, (file, hold) =>
     effectCall(core, call, async (seenRevision) => {
-      await closeWhole(file, hold);
-      file.tail.narrow(hold, length);
+      await blockAllWrites(file, hold);
+      file.barrier.narrow(hold, length);
       return {
         kind: v1.EffectKind.EFFECT_TRUNCATE,
         handle,
@@ -158,7 +166,7 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
         sizeBefore: (await mustStat(handle.vfs, handle.path)).size,
         length,
         seenRevision,
-        // Writes that were let go while it was parked are cut now, and only once.
+        // Writes that were admitted while it was parked are truncated now, and only once.
         beforePerform: () => file.writesEnded(length),
       };
     }),

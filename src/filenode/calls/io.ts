@@ -7,7 +7,7 @@ import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import { conflictingLock } from "../files/range-locks.js";
-import type { TailHold } from "../files/file-tail.js";
+import type { BarrierHold } from "../files/write-barrier.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import {
@@ -20,10 +20,10 @@ import {
   type Reply,
   executeToEnd,
 } from "./call.js";
-import { type EffectWish, effectCall } from "./effect.js";
-import { closeWhole, holdingTail, stillWanted, untilTailOpen } from "./tail.js";
+import { type EffectRequest, effectCall } from "./effect.js";
+import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } from "./barrier.js";
 
-/** Reads; past the end there is nothing, which is no error. */
+/** Reads; beyond end of file the result is empty, which is no error. */
 export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   needAccess(handle, access.readData | access.execute, "read");
@@ -39,7 +39,7 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
   });
 }
 
-/** Writes at an offset. Repeatable as it is, since the channel sequence keeps late originals out (semantics.md B5). */
+/** Writes at an offset. Idempotent, since the channel sequence keeps late originals out (semantics.md B5). */
 export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   const data = request.data ?? new Uint8Array(0);
@@ -61,7 +61,10 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
   });
 }
 
-/** Changes a range of a file once locks, leases and the file's tail allow it. `heldBytes`: the memory that it holds while it waits. */
+/**
+ * Changes a range of a file once locks, leases and the write barrier allow it. `heldBytes`: the memory that
+ * it holds while it waits.
+ */
 export async function asWrite(
   core: NodeCore,
   call: Call,
@@ -73,16 +76,17 @@ export async function asWrite(
   const end = offset + length;
   checkLocks(handle, offset, length, true);
   const { openFile: file } = handle;
-  // Until nothing stands in its way. All this comes before the write counts as running: closing the file's tail waits for
-  // running writes, and a lease holder may have to write there before it can give up the lease. The two would deadlock.
+  // Until nothing blocks it. All this precedes counting the write as in flight: raising a write barrier waits
+  // for writes in flight, and a lease holder may have to write there before it acknowledges a break. The two
+  // would deadlock.
   for (let allowed = false; ; ) {
     if (file.leasesPossible(handle.record.leaseKey)) {
       await breakLeases(core, call, handle);
       allowed = false;
-    } else if (file.tail.against(end, allowed) === null) break;
-    else allowed = await queued(core, heldBytes, () => untilTailOpen(core, call, handle, end));
+    } else if (file.barrier.against(end, allowed) === null) break;
+    else allowed = await queued(core, heldBytes, () => untilBarrierLifted(core, call, handle, end));
   }
-  // A client that went on without it has repeated it: it would land over what came after that.
+  // Its client has moved on and replayed it: it would overwrite later writes.
   stillWanted(core, call, handle);
   const used = firstUse(core, handle);
   used.catch(() => undefined);
@@ -165,14 +169,16 @@ function checkLocks(handle: OpenHandle, offset: number, length: number, write: b
   );
 }
 
-// An append is not repeatable: its offset is given out in the log, and its outcome kept (semantics.md B5).
+// An append is not idempotent: the log assigns its offset, and keeps its outcome (semantics.md B5).
 function appendCall(core: NodeCore, call: Call, handle: OpenHandle, data: Uint8Array): Promise<Reply> {
   needAccess(handle, access.writeData | access.appendData, "append to");
   return onHandle(core, call, handle, { modifying: true, recorded: true }, () => {
     const turn = handle.openFile.appends.then(() =>
       queued(core, data.length, () =>
-        holdingTail(core, call, handle.share, handle.record.fileId ?? "", (file, hold) =>
-          effectCall(core, call, (seenRevision) => appendWish(core, handle, data, seenRevision, file, hold)),
+        withWriteBarrier(core, call, handle.share, handle.record.fileId ?? "", (file, hold) =>
+          effectCall(core, call, (seenRevision) =>
+            appendEffect(core, handle, data, seenRevision, file, hold),
+          ),
         ),
       ),
     );
@@ -181,17 +187,17 @@ function appendCall(core: NodeCore, call: Call, handle: OpenHandle, data: Uint8A
   });
 }
 
-async function appendWish(
+async function appendEffect(
   core: NodeCore,
   handle: OpenHandle,
   data: Uint8Array,
   seenRevision: number,
   file: OpenFile,
-  hold: TailHold,
-): Promise<EffectWish> {
-  await closeWhole(file, hold);
+  hold: BarrierHold,
+): Promise<EffectRequest> {
+  await blockAllWrites(file, hold);
   const { size } = await (await descriptor(core, handle)).stat();
-  file.tail.narrow(hold, size);
+  file.barrier.narrow(hold, size);
   checkLocks(handle, size, data.length, true);
   return {
     kind: v1.EffectKind.EFFECT_APPEND,

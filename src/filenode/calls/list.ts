@@ -10,8 +10,8 @@ import { fileOfStream, isInSnapshot, streamsDirectory } from "../../wire/paths.j
 import type { OpenHandle } from "../sessions/sessions.js";
 
 /**
- * One page of a directory, by name. Files may go between readdir and stat: the response says
- * how far the names were taken, so that a page without entries is no end.
+ * One page of a directory, by name. Files may vanish between readdir and stat: the response has the last name
+ * read, so that an empty page is not the end.
  */
 export async function listCall(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
   if (request.handle) {
@@ -49,7 +49,8 @@ async function listDirectory(
   request: v1.IListRequest,
 ): Promise<Reply> {
   const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);
-  // A client that knows nothing of kept listings goes on behind its last entry: it needs one on each page but the last.
+  // A client that does not use cached listings continues after its last entry: it needs one on each page but
+  // the last.
   const kept = request.listing ? await core.listings.open(request.listing, vfs, share, path) : null;
   const hiding =
     core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;

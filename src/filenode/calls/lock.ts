@@ -4,8 +4,8 @@ import { type Call, handleOf, onHandle, type Reply, executeToEnd } from "./call.
 import { closeOrphans, inWayOfLock } from "./orphans.js";
 
 /**
- * Locks and unlocks ranges. Granted by the state, together with the sequence bucket (semantics.md B3); it holds for I/O
- * at this node once what was under way in the range has ended, and only then it is answered.
+ * Locks and unlocks ranges. The state grants them, together with the lock sequence (semantics.md B3). The
+ * response waits until this node's I/O in flight in the range has ended.
  */
 export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
@@ -22,8 +22,8 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
       elements: request.elements ?? [],
       channelSequence: call.channelSequence,
     };
-    const result = await executeToEnd(core, call, { lock }, (answer) =>
-      handle.openFile.setLocksOf(handle, answer.lock?.held ?? [], answer.revision ?? 0),
+    const result = await executeToEnd(core, call, { lock }, (response) =>
+      handle.openFile.setLocksOf(handle, response.lock?.held ?? [], response.revision ?? 0),
     );
     await handle.openFile.settled();
     return { lock: { held: result.lock?.held ?? [], revision: result.revision ?? 0 } };

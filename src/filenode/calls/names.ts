@@ -8,7 +8,7 @@ import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
-import { type EffectWish, effectCall } from "./effect.js";
+import { type EffectRequest, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream } from "../../wire/paths.js";
@@ -78,22 +78,25 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   );
 }
 
-type NewName = Pick<EffectWish, "vfs" | "targetPath" | "targetFileId" | "replace" | "asked" | "descriptor">;
+type NewName = Pick<
+  EffectRequest,
+  "vfs" | "targetPath" | "targetFileId" | "replace" | "asked" | "descriptor"
+>;
 
-/** For a handle, with nothing in the way that its client has forgotten. */
+/** For a handle, after closing the orphaned handles that block it. */
 async function newNameFor(
   core: NodeCore,
   call: Call,
   handle: OpenHandle,
   newName: ReturnType<typeof newNameOf>,
 ): Promise<NewName> {
-  const look = () => {
+  const resolveName = () => {
     const { vfs, share, path, record } = handle;
     return newName({ vfs, share, path, fileId: record.fileId ?? "", directory: !!record.directory });
   };
-  const name = await look();
+  const name = await resolveName();
   const replaced = name.replace ? (name.targetPath ?? "") : null;
-  return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? look() : name;
+  return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? resolveName() : name;
 }
 
 /** The file that gets a new name. */
@@ -102,7 +105,7 @@ interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
   readonly directory: boolean;
 }
 
-/** The part of a wish that tells of the new name, which is resolved again for each try. */
+/** The part of an effect request that describes the new name, which is resolved again for each attempt. */
 function newNameOf(
   core: NodeCore,
   call: Call,
@@ -140,8 +143,8 @@ function newNameOf(
 }
 
 /**
- * The file that stands at the new name; empty: none. The old name in other letters, on storage that does not tell them
- * apart, is none. A folder or a read-only file is not replaced (MS-FSA 2.1.5.15.12). A repeat may meet its own work.
+ * The file at the new name; empty: none. On case-insensitive storage a case variant of the old name is none.
+ * A directory or a read-only file is not replaced (MS-FSA 2.1.5.15.12). A replay may find its own result.
  */
 async function targetOf(
   vfs: Vfs,
@@ -162,7 +165,10 @@ async function targetOf(
   return target.fileId;
 }
 
-/** Deletes a file or an empty folder; one that others have open and share for deletion goes with its last handle. */
+/**
+ * Deletes a file or an empty directory; one that others have open and share for deletion goes with its last
+ * handle.
+ */
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
   return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, permissions }) => {
     const there = existing(call, path, stat);
@@ -186,10 +192,10 @@ export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveReques
   });
 }
 
-/** Names that a refusal to remove a folder tells. */
+/** Names listed in the error for a directory that is not empty. */
 const HELD_SHOWN = 3;
 
-/** `withContent`: what a folder holds does not matter. */
+/** `withContent`: a directory need not be empty. */
 export async function checkRemovable(
   vfs: Vfs,
   share: string,
@@ -219,7 +225,7 @@ export async function checkRemovable(
   );
 }
 
-/** Makes a folder, with the files that were staged for it. */
+/** Creates a directory, with the files that were staged for it. */
 export async function makeDirectoryCall(
   core: NodeCore,
   call: Call,
@@ -245,8 +251,8 @@ export async function makeDirectoryCall(
   });
 }
 
-// A repeat meets what its first run left: nothing to delete, a folder that is there already. Only the state can tell it
-// from a call that comes too late, so with the replay flag everything goes there.
+// A replay finds the result of its first run: nothing to delete, or a directory that exists. Only the state
+// can tell it from a call that lost a race, so with the replay flag everything goes to the state.
 export function existing(call: Call, path: string, stat: VfsStat | null): VfsStat | null {
   if (stat === null && !call.replay)
     throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
@@ -259,7 +265,7 @@ export async function byPath(
   call: Call,
   request: Named & { readonly parentLeaseKey?: Uint8Array | null },
   wanted: Wanted,
-  wish: (resolved: Resolved) => Promise<EffectWish>,
+  prepare: (resolved: Resolved) => Promise<EffectRequest>,
 ): Promise<Reply> {
   core.admit(call.session);
   const reply = await effectCall(core, call, async (seenRevision) => {
@@ -267,7 +273,7 @@ export async function byPath(
     return {
       vfs: resolved.vfs,
       ...(request.ignoreCase ? { asked: { path: resolved.asked } } : {}),
-      ...(await wish(resolved)),
+      ...(await prepare(resolved)),
       parentKey: request.parentLeaseKey ?? null,
       seenRevision,
     };

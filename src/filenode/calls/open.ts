@@ -20,7 +20,7 @@ import { openReply, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
-import { closeWhole, holdingTail } from "./tail.js";
+import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 import { fileOfStream, isInSnapshot, parentOf, streamsDirectory } from "../../wire/paths.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
@@ -28,8 +28,9 @@ import { parsePath } from "../files/lookup.js";
 import { removeIfThere } from "../../vfs/names.js";
 
 /**
- * Opens a file: one round through the log, two if the file has to be truncated or replaced. The state decides by the
- * open table and by what this node saw at the path; it refuses what was overtaken, then the node looks again.
+ * Opens a file: one round through the log, two if the file has to be truncated or replaced. The state decides
+ * by the open table and by what this node saw at the path; it rejects a stale observation, and the node
+ * retries.
  */
 export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
@@ -43,7 +44,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
   const handleId = request.handleId?.length
     ? checkGuid(request.handleId, "handle id")
     : core.options.runtime.random.bytes(limits.guidBytes);
-  const take = (answer: v1.ICommandResult) => takeHandle(core, call.session, answer);
+  const take = (response: v1.ICommandResult) => takeHandle(core, call.session, response);
   const holds = call.replay
     ? (path: string) => accessAsCreator(core, call, request.share ?? "", path)
     : undefined;
@@ -52,7 +53,8 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     const resolved = await resolve(core, call, request, { ...wantedBy(request), holds });
     const { vfs, share, path, stat } = resolved;
     checkChangeable(resolved, request);
-    if (request.sparesMarked && CUTS.has(request.disposition ?? 0)) spareMarked(path, stat, request);
+    if (request.sparesMarked && TRUNCATING_DISPOSITIONS.has(request.disposition ?? 0))
+      checkOverwriteAttributes(path, stat, request);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
       const permitted = stat === null ? request : await permittedOpen(vfs, path, stat, request);
@@ -63,12 +65,12 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
       if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
       if (resolved.permissions !== null || resolved.link !== undefined)
         Object.assign(command.openHandle ?? {}, await aclFieldsOf(resolved, request));
-      if (stat === null || !CUTS.has(request.disposition ?? 0))
+      if (stat === null || !TRUNCATING_DISPOSITIONS.has(request.disposition ?? 0))
         return await opened(core, call, await executeToEnd(core, call, command, take), resolved, early);
-      return await holdingTail(core, call, share, stat.fileId, async (file, hold) => {
-        await closeWhole(file, hold);
+      return await withWriteBarrier(core, call, share, stat.fileId, async (file, hold) => {
+        await blockAllWrites(file, hold);
         const result = await executeToEnd(core, call, command, take);
-        // Writes that were let go while it was parked are cut now, and only once.
+        // Writes that were admitted while it was parked are truncated now, and only once.
         await file.writesEnded(0);
         return opened(core, call, result, resolved, early);
       });
@@ -132,7 +134,7 @@ function ownCall(call: Call): Call {
 
 /** Rejects an open that would change a snapshot, or delete what a symbolic link leads to. */
 function checkChangeable({ path, link }: Resolved, { deleteOnClose, disposition }: v1.IOpenRequest): void {
-  const replaces = CUTS.has(disposition ?? 0) || disposition === v1.Disposition.SUPERSEDE;
+  const replaces = TRUNCATING_DISPOSITIONS.has(disposition ?? 0) || disposition === v1.Disposition.SUPERSEDE;
   if (isInSnapshot(path) && (deleteOnClose || replaces)) throw writeProtected(path);
   if (link !== undefined && deleteOnClose)
     throw new HoldfastError(
@@ -153,13 +155,20 @@ function accessNeeded({ disposition, desiredAccess }: v1.IOpenRequest): number {
   const asked = desiredAccess ?? 0;
   if (disposition === v1.Disposition.CREATE) return 0;
   if (disposition === v1.Disposition.OPEN || disposition === v1.Disposition.OPEN_IF) return asked;
-  return asked | access.writeData | (CUTS.has(disposition ?? 0) ? 0 : access.delete);
+  return asked | access.writeData | (TRUNCATING_DISPOSITIONS.has(disposition ?? 0) ? 0 : access.delete);
 }
 
-/** Dispositions that may cut a file that stands there. */
-const CUTS: ReadonlySet<v1.Disposition> = new Set([v1.Disposition.OVERWRITE, v1.Disposition.OVERWRITE_IF]);
+/** Dispositions that may truncate an existing file. */
+const TRUNCATING_DISPOSITIONS: ReadonlySet<v1.Disposition> = new Set([
+  v1.Disposition.OVERWRITE,
+  v1.Disposition.OVERWRITE_IF,
+]);
 
-function spareMarked(path: string, stat: VfsStat | null, { fileAttributes }: v1.IOpenRequest): void {
+function checkOverwriteAttributes(
+  path: string,
+  stat: VfsStat | null,
+  { fileAttributes }: v1.IOpenRequest,
+): void {
   if (((stat?.marks ?? 0) & KEPT_ATTRIBUTES & ~(fileAttributes ?? 0)) !== 0)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
@@ -215,7 +224,7 @@ async function opened(
   let open = result.open ?? {};
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
     const { effect, promised } = open;
-    const take = (answer: v1.ICommandResult) => takeHandle(core, session, answer);
+    const take = (response: v1.ICommandResult) => takeHandle(core, session, response);
     const acknowledge = ({ fileId }: v1.IFinishEffect) => {
       open = { ...promised, handle: { ...promised?.handle, fileId: fileId ?? "" } };
       take({ open, revision: core.revision });
@@ -228,7 +237,7 @@ async function opened(
   }
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
-  // A repeat is answered with what was once so; whether the handle is still open shows at its next use.
+  // A replay gets the original response; whether the handle is still open shows at its next use.
   if (!result.repeated) {
     const handle = takenHandle(core, session, record);
     handle.writeThrough &&= writeThrough;
@@ -242,14 +251,14 @@ async function opened(
   return { open: reply };
 }
 
-/** Without continuous availability a durable handle is synced as a plain one is: by a flush. */
+/** Without continuous availability a durable handle is fsynced like a non-durable one: by a flush. */
 function isWriteThrough(core: NodeCore, { kind, share }: v1.IHandleRecord): boolean | Promise<boolean> {
   return kind === v1.HandleKind.DURABLE
     ? core.isContinuouslyAvailable(share ?? "")
     : kind !== v1.HandleKind.PLAIN;
 }
 
-/** Takes a handle up again under this connection, with a new volatile id (semantics.md A6). */
+/** Reconnects a handle on this connection, with a new volatile id (semantics.md A6). */
 export async function reconnectCall(
   core: NodeCore,
   call: Call,
@@ -268,7 +277,7 @@ async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectReque
   const result = await core.execute(
     { reconnectHandle: { ...command, request: call.request } },
     call.deadlineMs,
-    (answer) => takeHandle(core, call.session, answer),
+    (response) => takeHandle(core, call.session, response),
   );
   return reconnected(core, call.session, result);
 }
@@ -291,7 +300,7 @@ async function pathKnown(
   return (await lastChangeOf(core, session, handle.share ?? "", asked))?.path ?? asked;
 }
 
-/** Rights may have been changed since the handle was opened. */
+/** Permissions may have changed since the handle was opened. */
 async function mayTakeUp(
   core: NodeCore,
   session: OwnedSession,
@@ -327,7 +336,7 @@ export function reconnectCommand(
   };
 }
 
-/** The reply for a handle that the state has given back to its client. */
+/** The response for a handle that the state has granted or reconnected. */
 export async function reconnected(
   core: NodeCore,
   session: OwnedSession,
@@ -343,8 +352,8 @@ export async function reconnected(
 }
 
 /**
- * Closes a handle: what runs on it ends first. A close whose answer was lost comes again when the handle is gone here;
- * the state knows it by its request id and by the handle's tombstone (semantics.md B5).
+ * Closes a handle, after its calls in flight. A close whose response was lost is replayed when the handle is
+ * gone here; the state knows it by its request id and the handle's tombstone (semantics.md B5).
  */
 export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
   core.admit(call.session);
@@ -366,15 +375,18 @@ function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
 /** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */
 function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHandle): void {
   const { session, key } = handle;
-  // Rejected, the request comes again and has to find the handle.
+  // If it is rejected, the request is retried and has to find the handle.
   core.admitReply(session);
   dropHandle(core, handle);
-  session.refused.add(key);
-  const forget = () => session.refused.delete(key);
+  session.closesInFlight.add(key);
+  const forget = () => session.closesInFlight.delete(key);
   core.defer(session, { closeHandle }).then(forget, forget);
 }
 
-/** A file that is deleted on close stays while others cache a handle of it: they are asked to close that first (semantics.md F4). */
+/**
+ * A delete-on-close file stays while other clients cache a handle of it: their handle leases are broken first
+ * (semantics.md F4).
+ */
 async function recallHandles(
   core: NodeCore,
   call: Call,
@@ -385,7 +397,10 @@ async function recallHandles(
   await executeToEnd(core, call, { breakLeases });
 }
 
-/** A handle closes whatever the storage says of its file; but a node that has lost its storage leaves that to the next. */
+/**
+ * A handle closes whatever error the storage gives; but a node that has lost its storage leaves that to the
+ * next owner.
+ */
 function unlessLeaseLost(error: unknown): null {
   if (error instanceof HoldfastError && error.code === ErrorCode.LEASE_LOST) throw error;
   return null;

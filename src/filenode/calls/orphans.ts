@@ -10,7 +10,7 @@ import { type InWay, Orphans } from "../sessions/orphans.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { apart, type Call } from "./call.js";
 
-/** How often a call that waits looks whether the handles in its way have been reclaimed. */
+/** How often a waiting call checks whether the handles that block it have been reclaimed. */
 const POLL_MS = 50;
 
 /** Handles that are declared forgotten at a time. */
@@ -43,8 +43,8 @@ export async function orphansOf(core: NodeCore, session: v1.ISessionRecord): Pro
 }
 
 /**
- * Waits until the client's handles of before that are in a call's way are reclaimed, and closes those that it has forgotten.
- * True: there were some, and what the call has seen of the share is out of date.
+ * Waits until the client's earlier handles that block a call are reclaimed, and closes those that it has
+ * forgotten. True: there were some, and the call's view of the share is stale.
  */
 export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Promise<boolean> {
   const { session } = call;
@@ -68,7 +68,7 @@ export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Pr
 const ATTRIBUTES_ONLY =
   access.readAttributes | access.writeAttributes | access.readControl | access.synchronize;
 
-/** An open for attributes passes every handle, and the replay of a create is about to get its own. */
+/** An attributes-only open conflicts with no handle, and the replay of a create is about to get its own. */
 export function inWayOfOpen(request: v1.IOpenRequest, { fileId }: VfsStat): InWay {
   const passes = ((request.desiredAccess ?? 0) & ~ATTRIBUTES_ONLY) === 0;
   const guid = request.createGuid;

@@ -8,7 +8,7 @@ import type { OwnedSession } from "../sessions/sessions.js";
 import type { Call, Reply } from "./call.js";
 import { openReply } from "./open-reply.js";
 
-/** Says what became of a mutating call whose response was lost: never seen, in flight, or its response. */
+/** Reports the state of a mutating call whose response was lost: never seen, in flight, or its response. */
 export async function resolveCall(core: NodeCore, call: Call, request: v1.IResolveRequest): Promise<Reply> {
   core.admit(call.session);
   const asked = request.request;
@@ -18,15 +18,15 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
     return { resolve: { known: change !== null, change } };
   }
   if (!asked) throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "resolve names no request id");
-  const answer = await core.options.coordinator.query(
+  const reply = await core.options.coordinator.query(
     { slot: { sessionId: call.session.id, slot: asked.slot ?? 0 } },
     call.deadlineMs,
   );
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  const slot = answer.slots?.[0];
+  if (reply.error) throw HoldfastError.fromDetail(reply.error);
+  const slot = reply.slots?.[0];
   if (!slot || slot.sequence !== asked.sequence) return { resolve: { known: false } };
   if (slot.underWay) return { resolve: { known: true, underWay: true } };
-  // Set back by a rejection for the moment: it was not done, and may be sent again.
+  // Reset by a transient rejection: it was not done, and may be retried.
   if (!slot.result?.length) return { resolve: { known: false } };
   const result = v1.CommandResult.decode(slot.result);
   return { resolve: { known: true, response: responseOf(result) } };
@@ -40,9 +40,9 @@ export async function lastChangeOf(
   path: string,
 ): Promise<v1.INameChangeRecord | null> {
   if (!(await core.hasLevel(4))) return null;
-  const answer = await core.options.coordinator.query({ nameChangesBy: session.record.clientGuid ?? null });
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  return answer.nameChanges?.findLast((c) => c.share === share && isSamePath(c.path ?? "", path)) ?? null;
+  const reply = await core.options.coordinator.query({ nameChangesBy: session.record.clientGuid ?? null });
+  if (reply.error) throw HoldfastError.fromDetail(reply.error);
+  return reply.nameChanges?.findLast((c) => c.share === share && isSamePath(c.path ?? "", path)) ?? null;
 }
 
 /** A stored result in the form in which the client would have got it. */

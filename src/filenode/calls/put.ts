@@ -10,16 +10,16 @@ import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
 import { type Call, handleOf, needAccess, onHandle, position, type Reply } from "./call.js";
-import { type EffectWish, effectOnce, untilNotOvertaken } from "./effect.js";
+import { type EffectRequest, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
 import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { closeWhole, holdingTail } from "./tail.js";
+import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 
 export const MAKES_DIRECTORY: Wanted = { use: "write", access: 0, creates: "directory" };
 const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
 
-/** Takes a piece of content that has no name yet. Nothing of it goes through the log. */
+/** Stages a piece of content that has no name yet. It is unlogged. */
 export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRequest): Promise<Reply> {
   core.admit(call.session);
   const share = request.share ?? "";
@@ -34,12 +34,12 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   const isDirectory = !!request.files?.length || !!request.folder;
   const { path } = await resolve(core, call, request, isDirectory ? MAKES_DIRECTORY : WRITES_CONTENT);
   if (isDirectory) {
-    const wish = request.folder ?? {};
-    checkTime(wish.modified);
+    const requested = request.folder ?? {};
+    checkTime(requested.modified);
     const files = (request.files ?? []).map(stagedFile);
     const bytes = checkedLength(files.reduce((sum, { content }) => sum + content.length, 0));
     await queued(core, bytes, () =>
-      core.staging.fill(call.session, vfs, { share, path, staged, files, wish }),
+      core.staging.fill(call.session, vfs, { share, path, staged, files, requested }),
     );
     core.admitReply(call.session);
     return files.length === 0 ? { done: {} } : { write: { written: bytes } };
@@ -76,7 +76,7 @@ async function copyCall(
   );
 }
 
-/** Throws while the cluster has members that could not bring a put to its end. */
+/** Throws while the cluster has members that could not complete a put. */
 export async function needPuts(core: NodeCore): Promise<void> {
   if (await core.hasLevel(2)) return;
   throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows puts yet", {
@@ -93,7 +93,7 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
   );
 }
 
-/** Puts content under its name, staged before or brought along: one effect, however much it is. */
+/** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
   core.admit(call.session);
   await needPuts(core);
@@ -108,7 +108,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
   const handle = request.handle ? handleAt(call, first.path, request.handle) : undefined;
   const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
-  const wish: Omit<EffectWish, "path"> = {
+  const requested: Omit<EffectRequest, "path"> = {
     kind: v1.EffectKind.EFFECT_PUT,
     share,
     length,
@@ -124,15 +124,23 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     if (!call.replay) checkReplaceable(path, stat, request);
     if (stat === null) {
       const descriptor = await permissions?.attributeOfNew({ path, directory: false });
-      return effectOnce(core, call, { ...wish, vfs, path, seenRevision, descriptor });
+      return effectOnce(core, call, { ...requested, vfs, path, seenRevision, descriptor });
     }
-    // Each try closes the tail of the very file that stands there then.
+    // Each attempt raises the write barrier of the file that has the name then.
     const { fileId } = stat;
-    return holdingTail(core, call, share, fileId, async (file, hold) => {
-      await closeWhole(file, hold);
+    return withWriteBarrier(core, call, share, fileId, async (file, hold) => {
+      await blockAllWrites(file, hold);
       const sizeBefore = (await vfs.stat(path))?.size ?? 0;
       const beforePerform = () => file.writesEnded(0);
-      return effectOnce(core, call, { ...wish, vfs, path, fileId, sizeBefore, seenRevision, beforePerform });
+      return effectOnce(core, call, {
+        ...requested,
+        vfs,
+        path,
+        fileId,
+        sizeBefore,
+        seenRevision,
+        beforePerform,
+      });
     });
   };
   const run = () => queued(core, content?.length ?? 0, () => untilNotOvertaken(core, call, once));

@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { goneName } from "../effects/sweep.js";
-import { ensureEffectsFolder } from "../../vfs/names.js";
+import { ensureEffectsDirectory } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
 import type { Call, Reply } from "./call.js";
@@ -31,7 +31,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
         await permissions?.checkDeletingBelow(path);
         await checkBelow(vfs, share, path);
       }
-      await ensureEffectsFolder(vfs);
+      await ensureEffectsDirectory(vfs);
       removed = { vfs, path };
       return {
         kind: v1.EffectKind.EFFECT_RENAME,
@@ -49,7 +49,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
   return reply;
 }
 
-/** Throws where a file may not be removed, or where something lies that no share serves. */
+/** Throws if a file may not be removed, or the tree holds something that no share serves. */
 async function checkBelow(vfs: Vfs, share: string, path: string): Promise<void> {
   const [hidden] = await vfs.unlisted(path);
   if (hidden !== undefined)

@@ -13,31 +13,31 @@ import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { checkGuid, checkTakesSessions, isClientOf } from "./attach.js";
 import { reconnectCommand, reconnected } from "./open.js";
 
-/** A session taken up, and what became of the handles that were asked for with it, in their order. */
+/** A resumed session, and the results for the handles that were requested with it, in order. */
 export interface Resumed {
   readonly session: OwnedSession;
   readonly reconnected: v1.IFileResponse[];
 }
 
-/** What a client asks for that comes back. */
+/** The request of a reconnecting client. */
 export interface Resumption {
   readonly context: v1.ICallContext;
-  /** Handles that it wants with its session. */
+  /** Handles to reconnect with the session. */
   readonly handles: readonly v1.IReconnectRequest[];
   /** By its clock, since it last heard of the session's owner; zero: not known. */
   readonly silentUs: number;
-  /** It has lost the owner, or was sent away by it, whether or not a call waits. */
+  /** It has lost the owner, or was redirected by it, whether or not a call waits. */
   readonly lostOwner: boolean;
-  /** Told as soon as the log has it connected, whatever comes after that. */
+  /** Called as soon as the connect is committed, whatever follows. */
   readonly onConnected: (session: OwnedSession) => void;
 }
 
 /**
- * Takes an existing session up on a new connection. What an older connection has in flight here ends first: nothing of
- * it may reach the log after the client has begun to replay (semantics.md B6).
+ * Resumes a session on a new connection. Calls in flight on an older connection end first: none may reach the
+ * log after the client has begun to replay (semantics.md B6).
  *
- * Handles that the client wants with it go through the log in the same entry: while a session moves, every round of the
- * log is a part of the pause that its client sees.
+ * The handles requested with it are reconnected in the same log entry: each log round trip adds to the
+ * client's failover pause.
  */
 export async function resumeSession(
   core: NodeCore,
@@ -65,12 +65,12 @@ export async function resumeSession(
     channelSequence: context.channelSequence ?? 0,
     ...(peer.singleCalls && (await core.hasLevel(2)) ? { singleCalls: true } : {}),
   };
-  // Without the session's epoch its handles cannot be named to the state, and where rights count each is looked at: they are asked for
-  // one by one afterwards then.
+  // Without the session's epoch its handles cannot be named to the state, and where permissions apply each is
+  // checked: they are then reconnected one by one afterwards.
   const together = known !== undefined && handles.length > 0 && core.options.rights === undefined;
   const commands = together ? resumeCommands(known, handles, context.channelSequence ?? 0) : [];
-  const results = await executeAll(core, [{ connectSession: connect }, ...commands], (answers) =>
-    takeUp(core, handles, answers),
+  const results = await executeAll(core, [{ connectSession: connect }, ...commands], (responses) =>
+    takeUp(core, handles, responses),
   );
   const record = results[0]?.session ?? {};
   const session = connectedSession(core, id, record.connection ?? 0);
@@ -82,7 +82,10 @@ export async function resumeSession(
   return { session, reconnected: await Promise.all(taken.map((result) => replyFor(core, session, result))) };
 }
 
-/** So many handles at most are taken up together with their session: each may cost three commands of the batch. */
+/**
+ * So many handles at most are reconnected together with their session: each may cost three commands of the
+ * batch.
+ */
 const HANDLES_WITH_RESUME_MAX = Math.floor((limits.batchCommandsMax - 1) / 3);
 
 // First all reconnects, then what the handles need for which a write waits: results are found by position.
@@ -115,23 +118,23 @@ function resumeCommands(
 async function executeAll(
   core: NodeCore,
   commands: v1.ICommand[],
-  take: (answers: readonly v1.ICommandResult[]) => void,
+  take: (responses: readonly v1.ICommandResult[]) => void,
 ): Promise<readonly v1.ICommandResult[]> {
   // Only the session's client gets at its handles: if it is rejected, so are they.
   const command = commands.length === 1 ? (commands[0] ?? {}) : { batch: { commands, firstGuards: true } };
-  const all = (answer: v1.ICommandResult) => answer.batch?.results ?? [answer];
-  const results = all(await core.execute(command, undefined, (answer) => take(all(answer))));
+  const all = (response: v1.ICommandResult) => response.batch?.results ?? [response];
+  const results = all(await core.execute(command, undefined, (response) => take(all(response))));
   if (results[0]?.error) throw HoldfastError.fromDetail(results[0].error);
   return results;
 }
 
-/** Takes the session and its handles into the tables, with their descriptors on the way to being open. */
+/** Adds the session and its handles to the tables, and starts opening their descriptors. */
 function takeUp(
   core: NodeCore,
   handles: readonly v1.IReconnectRequest[],
-  answers: readonly v1.ICommandResult[],
+  responses: readonly v1.ICommandResult[],
 ): void {
-  const [connected, ...others] = answers;
+  const [connected, ...others] = responses;
   if (!connected?.session) return;
   const session = loadSession(core, connected.session);
   let next = handles.length;
@@ -150,7 +153,7 @@ function takeUp(
   });
 }
 
-// What the first call would wait for is done, or begun, before it arrives.
+// Prefetches what the first call would wait for.
 function prepare(core: NodeCore, handle: OpenHandle, broken: v1.ICommandResult | undefined): void {
   if (!handle.record.directory) descriptor(core, handle).catch(() => {});
   // Anything but DONE: another client has to be waited for, and the write asks again.
@@ -158,7 +161,7 @@ function prepare(core: NodeCore, handle: OpenHandle, broken: v1.ICommandResult |
     handle.openFile.leasesBroken(handle.record.leaseKey);
 }
 
-/** Answers for one handle as its own call would be. */
+/** The response for one handle, as its own reconnect would get it. */
 async function replyFor(
   core: NodeCore,
   session: OwnedSession,

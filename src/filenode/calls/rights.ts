@@ -7,8 +7,8 @@ import type { Call } from "./call.js";
 import { targetOf } from "./target.js";
 
 /**
- * Holds a call to its row in the authorization table, by the rights of this moment. Throws ACCESS_DENIED; answers the request as
- * it is to be served.
+ * Checks a call against its row in the authorization table, with current permissions. Throws ACCESS_DENIED;
+ * returns the request as it is to be served.
  */
 export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest): v1.IFileRequest {
   if (core.options.rights === undefined) return request;

@@ -24,7 +24,7 @@ interface Naming {
 /** Null: the request has no body that this node knows. */
 export function targetOf(
   session: OwnedSession,
-  { passing }: Pick<SessionChannel, "passing">,
+  { unloggedReads }: Pick<SessionChannel, "unloggedReads">,
   request: v1.IFileRequest,
 ): Target | null {
   const kind = KINDS.find((each) => request[each]);
@@ -35,6 +35,6 @@ export function targetOf(
   const key = idKey(id.persistent);
   const handle = session.handles.get(key);
   if (handle !== undefined) return { kind, share: handle.share, path: handle.path, handle };
-  const read = passing.get(key);
+  const read = unloggedReads.get(key);
   return { kind, share: read?.request.share ?? undefined, path: read?.path };
 }

@@ -28,8 +28,8 @@ export interface UnloggedRead {
 }
 
 /**
- * True if the state would grant an open for this read at once, and no lock or cached write stands against reading.
- * `stale`: by what this node has applied, without asking the leader.
+ * True if the state would grant an open for this read at once, and no lock or cached write conflicts with
+ * reading. `stale`: by this node's applied state, without asking the leader.
  */
 export async function mayReadUnlogged(core: NodeCore, read: UnloggedRead, stale: boolean): Promise<boolean> {
   const file = { share: read.share, path: read.fileId, name: read.path };

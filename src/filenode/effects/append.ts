@@ -3,7 +3,7 @@ import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { effectName, ensureEffectsFolder, OPEN_FILE_REPLACED, removeIfThere } from "../../vfs/names.js";
+import { effectName, ensureEffectsDirectory, OPEN_FILE_REPLACED, removeIfThere } from "../../vfs/names.js";
 import { openExpected } from "./replace.js";
 import { type Effect, type EffectOutcome, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
 
@@ -12,7 +12,7 @@ export function digestOf(data: Uint8Array): Uint8Array {
   return createHash("sha256").update(data).digest().subarray(0, 16);
 }
 
-/** Writes at the offset that the intent gave out, not at what the end of the file may be by now. */
+/** Writes at the offset that the intent assigned, not at the current end of file. */
 export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Promise<EffectOutcome> {
   return closing(await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED), async (file) => {
     const earlier = await standsEarlier(file, effect);
@@ -23,7 +23,7 @@ export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Pr
       await file.sync();
       return { fileId: effect.fileId, size: effect.offset + data.length, directory: false };
     }
-    // The file has grown since the offset was given out: nothing is done yet, a new offset is needed.
+    // The file has grown since the offset was assigned: nothing is done yet, a new offset is needed.
     if (size !== effect.offset)
       throw new HoldfastError(ErrorCode.NOT_READY, `${effect.path} grew from ${effect.offset} to ${size}`);
     await writeOrTakeBack(file, effect.path, size, data);
@@ -31,7 +31,10 @@ export async function appendData(vfs: Vfs, effect: Effect, data: Uint8Array): Pr
   });
 }
 
-/** Storage may take a part and then find no free space for the rest: the file gets its old end back before that is told. */
+/**
+ * Storage may write a part and then run out of space: the file is truncated to its old size before that is
+ * reported.
+ */
 async function writeOrTakeBack(file: VfsFile, path: string, end: number, data: Uint8Array): Promise<void> {
   try {
     await file.write(end, data);
@@ -48,8 +51,8 @@ async function writeOrTakeBack(file: VfsFile, path: string, end: number, data: U
 }
 
 /**
- * The new owner has the offset, the length and the digest, but not the data. Either the data stands there, then it is
- * done; or what came of it is truncated again and the client, which has the data, runs it again.
+ * The new owner has the offset, the length and the digest, but not the data. If the data is there, the append
+ * is done; otherwise any part of it is truncated and the client, which has the data, replays it.
  */
 export async function resolveAppend(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const file = await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);
@@ -75,27 +78,31 @@ export async function resolveAppend(vfs: Vfs, effect: Effect): Promise<EffectOut
 }
 
 /**
- * A share that hangs may hold the former owner's write in its kernel while reads go through: what is not there then may
- * still come, after the append was taken back and while the client has it run again. A change of our own waits behind the
- * same obstacle. It must do no harm if it, too, comes late: it only makes and removes the effect's own name.
+ * A hung share may hold the former owner's write in its kernel while reads succeed: the write may still land
+ * after the append was rolled back, while the client replays it. A change of our own queues behind the same
+ * obstacle. It must be harmless if it lands late too: it only creates and removes the effect's temporary
+ * name.
  */
 async function untilChangesPass(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
   try {
-    await ensureEffectsFolder(vfs);
+    await ensureEffectsDirectory(vfs);
     await closing(await vfs.create(own), (file) => file.sync());
   } catch (error) {
-    // A response, whichever, says that changes are answered again.
-    if (!(error instanceof HoldfastError) || !ANSWERED.has(error.code)) throw error;
+    // Any response shows that the storage processes changes again.
+    if (!(error instanceof HoldfastError) || !STORAGE_RESPONSES.has(error.code)) throw error;
   }
   await removeIfThere(vfs, own);
 }
 
-const ANSWERED: ReadonlySet<ErrorCode> = new Set([ErrorCode.DISK_FULL, ErrorCode.OBJECT_NAME_COLLISION]);
+const STORAGE_RESPONSES: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.DISK_FULL,
+  ErrorCode.OBJECT_NAME_COLLISION,
+]);
 
 /**
- * An attempt that was taken back may have landed later all the same: storage had held the write. No
- * other append has been done since, so what stands there is this one's.
+ * An attempt that was rolled back may still have landed later, if storage held the write. No other append has
+ * completed since, so the data there is this one's.
  */
 async function standsEarlier(file: VfsFile, effect: Effect): Promise<EffectOutcome | null> {
   for (const offset of effect.earlierOffsets) {
@@ -106,7 +113,7 @@ async function standsEarlier(file: VfsFile, effect: Effect): Promise<EffectOutco
   return null;
 }
 
-/** Whether the data of this append lies at the offset that it was given. */
+/** Whether the data of this append is at its assigned offset. */
 async function stands(file: VfsFile, effect: Effect): Promise<boolean> {
   const standing = await file.read(effect.offset, effect.length);
   return standing.length === effect.length && Buffer.compare(digestOf(standing), effect.dataDigest) === 0;
@@ -116,7 +123,7 @@ async function takeBack(file: VfsFile, offset: number, end: number): Promise<voi
   const size = (await file.stat()).size;
   if (size <= offset) return;
   if (size <= end) await file.truncate(offset);
-  // Another append stands behind it: its place stays, as zeros.
+  // Another append follows it: its range stays, as zeros.
   else await file.write(offset, new Uint8Array(end - offset));
   await file.sync();
 }

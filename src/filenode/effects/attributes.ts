@@ -9,7 +9,7 @@ import { changedDescriptor } from "./descriptors.js";
 /** Hidden, system. */
 const HIDDEN_OR_SYSTEM = Attribute.HIDDEN | Attribute.SYSTEM;
 
-/** Windows' attributes as the storage keeps them. */
+/** DOS attributes as the storage keeps them. */
 export function attributesOf(attributes: number): VfsAttributes {
   return { readOnly: (attributes & Attribute.READ_ONLY) !== 0, marks: attributes & HIDDEN_OR_SYSTEM };
 }
@@ -18,7 +18,7 @@ export function attributesOf(attributes: number): VfsAttributes {
  * Windows makes a directory read-only to say that it has an icon of its own, and goes on filling it. So that is a DOS attribute: in the mode it would
  * keep out the node itself, unless that is root.
  */
-export function folderAttributesOf(attributes: number): VfsAttributes {
+export function directoryAttributesOf(attributes: number): VfsAttributes {
   const marks = attributes & KEPT_ATTRIBUTES;
   return (marks & Attribute.READ_ONLY) === 0 ? { readOnly: false, marks } : { marks };
 }
@@ -53,7 +53,7 @@ function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat):
   if (change.change === "attributes") return ofFile(change.attributes ?? 0);
   if (change.change === "modifiedMs") return { modifiedMs: change.modifiedMs ?? 0 };
   const { modified, accessed, created, attributes = 0, archived } = change.basic ?? {};
-  const kept = directory ? folderAttributesOf : ofFile;
+  const kept = directory ? directoryAttributesOf : ofFile;
   return {
     ...(attributes ? kept(attributes) : {}),
     ...(attributes && !directory ? { archived: archived === true } : {}),

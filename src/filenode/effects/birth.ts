@@ -1,17 +1,17 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
-import { effectName, ensureEffectsFolder, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
+import { effectName, ensureEffectsDirectory, removeIfThere, statIfThere, unless } from "../../vfs/names.js";
 
-/** Where what will stand at `path` is made: beside it, under a name that no client sees or may use. */
+/** The temporary name for what will be at `path`: beside it, hidden from clients and reserved. */
 export function birthplace(path: string, own: string): string {
   const parent = parentOf(path);
   return `${parent === "" ? "" : `${parent}/`}${RESERVED_PREFIX}-${baseName(own)}`;
 }
 
 /**
- * Makes something new under the name `own`, with the group, access list and mode that the directory gives in which it is to
- * stand: so it is made there and moved away. A second run finds it at either place.
+ * Creates something under the name `own`, with the group, ACL and mode that it inherits from its final
+ * directory: so it is created there and moved away. A second run finds it at either place.
  */
 export async function makeAsIn(
   vfs: Vfs,
@@ -50,7 +50,7 @@ export function graveOf(effectId: number): string {
 export async function unlinkName(vfs: Vfs, path: string, stat: VfsStat, effectId: number): Promise<void> {
   const grave = graveOf(effectId);
   const move = async () => {
-    await ensureEffectsFolder(vfs);
+    await ensureEffectsDirectory(vfs);
     await vfs.rename(path, grave);
     return grave;
   };
@@ -62,7 +62,7 @@ export async function unlinkName(vfs: Vfs, path: string, stat: VfsStat, effectId
   await vfs.unlink(stat.openHere ? await move().catch(stay) : path);
 }
 
-/** Removes the name that an operation has beside `path`, if it is there. No sweep looks there. */
+/** Removes the name that an operation has beside `path`, if it is there. No sweep goes there. */
 export async function removeBeside(vfs: Vfs, path: string, own: string): Promise<void> {
   const beside = birthplace(path, own);
   if ((await statIfThere(vfs, beside)) !== null) await removeIfThere(vfs, beside);

@@ -4,24 +4,25 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { attributesOf } from "./attributes.js";
 import { makeAsIn } from "./birth.js";
-import { collision, effectName, ensureEffectsFolder, unless } from "../../vfs/names.js";
+import { collision, effectName, ensureEffectsDirectory, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 import { protectNew } from "./descriptors.js";
 
 /**
- * Creates a file so that a crash anywhere can be resolved: first under the effect's own name, durable,
- * then linked into place. A link never replaces, and as long as the effect's own name stands, comparing the two
- * tells whether the file at the target is this effect's. The own name goes only after the outcome is recorded.
+ * Creates a file so that a crash at any point is recoverable: first under the effect's temporary name,
+ * durably, then linked into place. A link never replaces, and while the temporary name exists, comparing the
+ * two tells whether the file at the target is this effect's. The temporary name is removed only after the
+ * outcome is committed.
  *
- * Running it again is harmless and completes it; that is how it is resolved.
+ * It is idempotent: recovery runs it again.
  */
 export async function createFile(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
   const own = effectName(effect.id);
   const isSynced = how !== "unsynced";
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   await makeOwnFile(vfs, own, effect, "create.temp", isSynced);
   crashPoint("create.temp-synced");
   const linked = await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, effect.path));
@@ -46,10 +47,10 @@ export async function makeOwnFile(
   await protectNew(vfs, own, effect);
   if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
     await vfs.setAttributes(own, attributesOf(effect.attributes));
-  if (isSynced) await Promise.all([syncFile(vfs, own), vfs.syncDirectory(EFFECTS_FOLDER)]);
+  if (isSynced) await Promise.all([syncFile(vfs, own), vfs.syncDirectory(EFFECTS_DIRECTORY)]);
 }
 
 export async function syncFile(vfs: Vfs, path: string): Promise<void> {
-  // Read-only descriptors sync too, and the file may be read-only by now.
+  // Read-only descriptors can fsync too, and the file may be read-only by now.
   await closing(await vfs.open(path, { write: false }), (file) => file.sync());
 }

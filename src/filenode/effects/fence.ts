@@ -1,21 +1,28 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { syncFile } from "./create.js";
-import { effectName, ensureEffectsFolder, expectIdentity, removeIfThere, unless } from "../../vfs/names.js";
+import {
+  effectName,
+  ensureEffectsDirectory,
+  expectIdentity,
+  removeIfThere,
+  unless,
+} from "../../vfs/names.js";
 import type { Effect, EffectOutcome } from "./outcome.js";
 
 /**
- * Puts a copy in the place of a file that a former owner may still be writing to: what it has on its way lands in the file
- * that lost its name, which is never read (guarantees.md). Blocks are shared where the file system can; elsewhere
- * it costs reading and writing the file once.
+ * Puts a copy in the place of a file that a former owner may still be writing to: its writes in flight land
+ * in the file that lost its name, which is never read (guarantees.md). Blocks are shared where the file
+ * system can; elsewhere it costs reading and writing the file once.
  *
- * The copy is made under a name of its own first, then under the effect's: so a half copy is never taken for a whole one.
+ * The copy is made under a name of its own first, then under the effect's: so a half copy is never taken for
+ * a whole one.
  */
 export async function continueOnCopy(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const second = effectName(effect.id, ".n");
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   const mine = (await vfs.stat(effectName(effect.id))) ?? (await makeCopy(vfs, effect));
   const standing = await vfs.stat(effect.path);
   if (standing?.fileId !== mine.fileId) {
@@ -27,7 +34,7 @@ export async function continueOnCopy(vfs: Vfs, effect: Effect): Promise<EffectOu
   }
   crashPoint("fence.renamed");
   await vfs.syncDirectory(parentOf(effect.path));
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("fence.synced");
   return { fileId: mine.fileId, size: mine.size, directory: false };
 }
@@ -45,7 +52,7 @@ async function makeCopy(vfs: Vfs, effect: Effect): Promise<VfsStat> {
   await syncFile(vfs, work);
   crashPoint("fence.copied");
   await vfs.rename(work, effectName(effect.id));
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("fence.named");
   const made = await vfs.stat(effectName(effect.id));
   if (made === null) throw new HoldfastError(ErrorCode.INTERNAL, `the copy of ${effect.path} is gone`);

@@ -1,7 +1,8 @@
 /**
- * Create and mkdir from cluster level 5 on: at the final name, with no temporary one. The intent was accepted for a name that
- * was absent, and blocks that name until its outcome is committed. So a new owner takes what it finds there for the work of
- * the old one. It never truncates or replaces it: the client may have had its response, and have written.
+ * Create and mkdir from cluster version 5 on: at the final name, with no temporary one. The intent was
+ * accepted for a name that was absent, and blocks that name until its outcome is committed. So a new owner
+ * takes what it finds there for the work of the old one. It never truncates or replaces it: the client may
+ * have had its response, and have written.
  */
 import { closing } from "../../runtime/closing.js";
 import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
@@ -11,14 +12,14 @@ import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { crashPoint } from "../crash-points.js";
-import { attributesOf, folderAttributesOf } from "./attributes.js";
+import { attributesOf, directoryAttributesOf } from "./attributes.js";
 import { syncFile } from "./create.js";
 import {
   type Effect,
   type EffectOutcome,
   type EffectRun,
   fateOf,
-  orNobodyKnows,
+  orOutcomeUnknown,
   outcomeOpen,
 } from "./outcome.js";
 
@@ -43,7 +44,7 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
     // Setting attributes includes an fsync.
     if (attributes !== null) await setOrUndo(vfs, effect, attributes, stat, found !== null);
     if (isDurable)
-      await orNobodyKnows(effect, () =>
+      await orOutcomeUnknown(effect, () =>
         Promise.all([attributes === null ? fsync?.() : undefined, vfs.syncDirectory(parentOf(effect.path))]),
       );
     crashPoint(directory ? "mkdir.synced" : "create.synced");
@@ -53,17 +54,17 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
   if (found !== null) return directory ? finish(found) : finish(found, () => syncFile(vfs, effect.path));
   if (directory) {
     await vfs.makeDirectory(effect.path);
-    return finish(await orNobodyKnows(effect, () => expectIdentity(vfs, effect.path)));
+    return finish(await orOutcomeUnknown(effect, () => expectIdentity(vfs, effect.path)));
   }
   return closing(await vfs.create(effect.path), async (file) =>
-    finish(await orNobodyKnows(effect, () => file.stat()), () => file.sync()),
+    finish(await orOutcomeUnknown(effect, () => file.stat()), () => file.sync()),
   );
 }
 
 /** Null: it needs nothing beyond what the storage gives it. */
 function attributesOfNew(effect: Effect, directory: boolean): VfsAttributes | null {
   if ((effect.attributes & KEPT_ATTRIBUTES) === 0) return null;
-  return (directory ? folderAttributesOf : attributesOf)(effect.attributes);
+  return (directory ? directoryAttributesOf : attributesOf)(effect.attributes);
 }
 
 async function setOrUndo(
@@ -81,7 +82,7 @@ async function setOrUndo(
     if (inherited && HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED) throw collision(effect.path);
     // Its client may have been told that it exists.
     if (inherited && effect.early) throw outcomeOpen(effect.path, error);
-    await orNobodyKnows(effect, async () => {
+    await orOutcomeUnknown(effect, async () => {
       if (stat.directory) await vfs.removeDirectory(effect.path);
       else if (stat.size === 0) await vfs.unlink(effect.path);
       else throw error;

@@ -1,9 +1,9 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { checkSyncable } from "../../vfs/permissions.js";
-import { afterRefusal } from "./after-refusal.js";
+import { afterRejection } from "./after-rejection.js";
 import { setAttributes } from "./attributes.js";
 import { appendData, resolveAppend } from "./append.js";
 import { createFile } from "./create.js";
@@ -11,7 +11,7 @@ import { canBeInPlace, createInPlace } from "./in-place.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
 import { effectName, effectOfName, removeTemporary, stagedName } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, type EffectRun, orNobodyKnows } from "./outcome.js";
+import { type Effect, type EffectOutcome, type EffectRun, orOutcomeUnknown } from "./outcome.js";
 import { isStaged, putStaged, stagedOf } from "./put.js";
 import { putSmall } from "./put-small.js";
 import { deleteNamed } from "./remove.js";
@@ -30,9 +30,10 @@ import {
 export type { EffectOutcome } from "./outcome.js";
 
 /**
- * Does what an intent announced; `data` is what an append carries. Throws the reason when it could not be done, and then
- * nothing of it is left. After STORAGE_FAILED that is unknown: the effect stays pending until it is resolved.
- * `inPlace`: every node can finish a create or mkdir that has no temporary name (cluster level 5).
+ * Does what an intent describes; `data` is what an append carries. Throws the reason when it could not be
+ * done, and then nothing of it is left. After STORAGE_FAILED that is unknown: the effect stays pending until
+ * it is resolved. `inPlace`: every node can finish a create or mkdir that has no temporary name (cluster
+ * version 5).
  */
 export async function performEffect(
   vfs: Vfs,
@@ -45,21 +46,21 @@ export async function performEffect(
   const effect = new v1.EffectRecord(record) as Effect;
   if (how !== "resolve") await checkSyncable(vfs, effect);
   if (inPlace && canBeInPlace(effect)) {
-    if (how === "resolve") await orNobodyKnows(effect, () => removeTemporaryNames(vfs, effect));
+    if (how === "resolve") await orOutcomeUnknown(effect, () => removeTemporaryNames(vfs, effect));
     return createInPlace(vfs, effect, how);
   }
   const run = async (there: Vfs) => {
     try {
       return await act(there, effect, how, data);
     } catch (error) {
-      return afterRefusal(there, effect, error, () => act(there, effect, "resolve", data));
+      return afterRejection(there, effect, error, () => act(there, effect, "resolve", data));
     }
   };
   const work = workOf(effect, how);
   return work === null ? run(vfs) : inWorkspace(vfs, work, known, (workspace) => run(workspace.vfs));
 }
 
-/** The effect may have begun below level 5. What has reached its final name stays there. */
+/** The effect may have begun below cluster version 5. What has reached its final name stays there. */
 async function removeTemporaryNames(vfs: Vfs, { id, path }: Effect): Promise<void> {
   const names = [effectName(id, ".id"), effectName(id)];
   try {
@@ -94,14 +95,14 @@ function workOf(effect: Effect, how: EffectRun): Work | null {
     case v1.EffectKind.EFFECT_LINK:
       return effect.replace ? { path: targetPath, names, isNew } : null;
     case v1.EffectKind.EFFECT_RENAME:
-      return parentOf(targetPath) === EFFECTS_FOLDER ? { ...from(targetPath), isNew } : null;
+      return parentOf(targetPath) === EFFECTS_DIRECTORY ? { ...from(targetPath), isNew } : null;
     default:
       return null;
   }
 }
 
 /**
- * Ends an effect that was left pending, by inspecting the storage: completes it, or takes it back and throws
+ * Ends an effect that was left pending, by inspecting the storage: completes it, or rolls it back and throws
  * why. Running it twice, or beside a late original, does no more than running it once (semantics.md C4).
  */
 export function resolveEffect(
@@ -122,7 +123,7 @@ const LEFT: Partial<Record<v1.EffectKind, readonly string[]>> = {
   [v1.EffectKind.EFFECT_FENCE]: ["", ".n", ".w"],
   [v1.EffectKind.EFFECT_PUT]: ["", ".n"],
 };
-/** The note of a mkdir comes first: without its directory it would say that the mkdir is done. */
+/** The note of a mkdir is removed first: without its directory it would mean that the mkdir is done. */
 const ALL = [".id", "", ".n", ".d", ".w"];
 
 /** Removes the temporary names of an effect whose outcome is recorded; without its record, all that it may have. */
@@ -144,8 +145,9 @@ export async function cleanEffect(
 }
 
 /**
- * Removes what effects left behind whose node died between outcome and cleaning. The names are read before it is asked
- * which effects are pending: a name is made only after its intent is recorded, so one that is not pending then is over.
+ * Removes the temporary names of effects whose node crashed between outcome and cleanup. The names are listed
+ * before the pending effects are queried: a name is created only after its intent is committed, so an effect
+ * that is not pending then is complete.
  */
 export async function cleanLeavings(
   vfs: Vfs,
@@ -159,7 +161,7 @@ export async function cleanLeavings(
 
 async function cleanWorkspace(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<number>>): Promise<number> {
   const found = new Set<number>();
-  for await (const names of vfs.names(EFFECTS_FOLDER))
+  for await (const names of vfs.names(EFFECTS_DIRECTORY))
     for (const name of names) found.add(effectOfName(name) ?? -1);
   found.delete(-1);
   if (found.size === 0) return 0;

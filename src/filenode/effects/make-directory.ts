@@ -3,14 +3,14 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
-import { folderAttributesOf } from "./attributes.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { directoryAttributesOf } from "./attributes.js";
 import { birthplace, makeAsIn } from "./birth.js";
 import {
   collision,
   effectName,
-  ensureEffectsFolder,
-  removeFolder,
+  ensureEffectsDirectory,
+  removeDirectoryTree,
   stagedName,
   unless,
 } from "../../vfs/names.js";
@@ -19,21 +19,22 @@ import type { Effect, EffectOutcome } from "./outcome.js";
 import { protectNew, protectStaged } from "./descriptors.js";
 
 /**
- * Makes a directory under the effect's own name, writes down its identity beside it, and renames it into place. A directory
- * has one name only, so it is the note that tells later whether the directory at the target is this effect's. A directory that was staged
- * with its files is taken in place of a new one.
+ * Creates a directory under the effect's temporary name, records its id in a note beside it, and renames it
+ * into place. A directory has only one name, so the note tells later whether the directory at the target is
+ * this effect's. A directory that was staged with its files is used instead of a new one.
  */
 export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const own = effectName(effect.id);
   const note = effectName(effect.id, ".id");
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   const noted = await readNote(vfs, note);
   const standing = await vfs.stat(effect.path);
-  // The name may stand there unsynced: its maker died before that, and what is committed must outlive the power.
+  // The name may not be durable if its creator crashed before the fsync, and what is committed must survive a
+  // power failure.
   if (noted !== "" && standing?.fileId === noted) return named(vfs, effect, noted);
   if (noted !== "" && (await vfs.stat(own)) === null) return done(noted);
   if (standing !== null) {
-    for (const left of [own, birthplace(effect.path, own)]) await removeFolder(vfs, left);
+    for (const left of [own, birthplace(effect.path, own)]) await removeDirectoryTree(vfs, left);
     throw collision(effect.path);
   }
   await (effect.description.length > 0
@@ -43,7 +44,7 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   if (effect.description.length > 0) await protectStaged(vfs, own, effect);
   await protectNew(vfs, own, effect);
   if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
-    await vfs.setAttributes(own, folderAttributesOf(effect.attributes));
+    await vfs.setAttributes(own, directoryAttributesOf(effect.attributes));
   const fileId = (await vfs.stat(own))?.fileId ?? "";
   await writeNote(vfs, note, fileId);
   crashPoint("mkdir.marked");
@@ -61,10 +62,10 @@ async function take(vfs: Vfs, effect: Effect, own: string): Promise<void> {
   });
 }
 
-/** The directory has its name; it is to keep it. */
+/** The directory has its name; this makes that durable. */
 async function named(vfs: Vfs, effect: Effect, fileId: string): Promise<EffectOutcome> {
   await vfs.syncDirectory(parentOf(effect.path));
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("mkdir.synced");
   return done(fileId);
 }

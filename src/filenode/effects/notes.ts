@@ -2,7 +2,7 @@ import { closing } from "../../runtime/closing.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import type { Vfs } from "../../vfs/api.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { unless } from "../../vfs/names.js";
 
 const encoder = new TextEncoder();
@@ -28,5 +28,5 @@ export async function writeNote(vfs: Vfs, path: string, line: string): Promise<v
     await file.write(0, encoder.encode(`${line}\n`));
     await file.sync();
   });
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
 }

@@ -3,7 +3,7 @@ import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 
-/** What an effect did, as it is recorded and answered. */
+/** What an effect did, as it is committed and reported. */
 export interface EffectOutcome {
   /** Identity of the file that the effect made or worked on; empty when it is gone. */
   readonly fileId: string;
@@ -14,12 +14,12 @@ export interface EffectOutcome {
   readonly offset?: number;
 }
 
-/** Nothing of the effect is left; but storage may still carry out late what a former owner had handed to it. */
+/** The effect is rolled back; but the storage may still execute a former owner's late write. */
 export class TakenBack extends HoldfastError {}
 
 /**
- * What an error says of the thing that failed. "recorded": it is final, nothing is left to do. "maybe": how far
- * it came on the storage is unknown, and has to be found out. "again": the log may not have the command, which may be sent again.
+ * What an error means for the failed operation. "recorded": it is final. "maybe": its progress on the storage
+ * is unknown, and has to be determined. "again": the command may not be in the log, and may be resent.
  */
 export type Fate = "recorded" | "maybe" | "again";
 
@@ -38,7 +38,7 @@ const NOT_RECORDED: Partial<Record<ErrorCode, Fate>> = {
   [ErrorCode.STOPPING]: "again",
 };
 
-/** The fate of what ended with this error. */
+/** Classifies an error. */
 export function fateOf(thrown: unknown): Fate {
   if (!(thrown instanceof HoldfastError)) return "maybe";
   // From a system call it tells of a stale descriptor or a lost mount, not of the file.
@@ -46,7 +46,7 @@ export function fateOf(thrown: unknown): Fate {
   return NOT_RECORDED[thrown.code] ?? "recorded";
 }
 
-/** What a caller is told then: the same request, sent again, gets the outcome once it is known. */
+/** The error for the caller then: a replay of the request gets the outcome once it is known. */
 export function outcomeOpen(path: string, why: unknown): HoldfastError {
   const { message } = HoldfastError.from(why);
   return new HoldfastError(
@@ -56,8 +56,8 @@ export function outcomeOpen(path: string, why: unknown): HoldfastError {
   );
 }
 
-/** For steps from which there is no way back: where storage rejects one, the outcome is open. */
-export async function orNobodyKnows<T>(effect: Effect, run: () => Promise<T>): Promise<T> {
+/** For steps that cannot be rolled back: if storage rejects one, the outcome is unknown. */
+export async function orOutcomeUnknown<T>(effect: Effect, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {

@@ -3,17 +3,17 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
-import { effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
+import { effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
 import { protectNew } from "./descriptors.js";
 
 /**
- * Gives a name a small content that came with the call. It is written as a whole before it stands under the effect's own name, where
- * it stays until the outcome is recorded: so a node that finds the effect pending, without the content, sees whether to go on or to have
- * it sent again.
+ * Gives a name small inline content. That is written in full before it gets the effect's temporary name,
+ * which stays until the outcome is committed: so a node that finds the effect pending, without the content,
+ * can tell whether to complete it or have the client replay it.
  */
 export async function putSmall(
   vfs: Vfs,
@@ -22,11 +22,11 @@ export async function putSmall(
   content: Uint8Array | undefined,
 ): Promise<EffectOutcome> {
   const own = effectName(effect.id);
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   const stands = how === "first" ? null : await vfs.stat(own);
   const fileId = stands?.fileId ?? (await make(vfs, effect, own, content));
   await protectNew(vfs, own, effect);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   const placed =
     effect.fileId === "" ? await putNew(vfs, effect, own, fileId) : await replace(vfs, effect, fileId);
@@ -36,7 +36,7 @@ export async function putSmall(
   return { fileId: placed, size: effect.length, directory: false };
 }
 
-/** Answers which file has the name then. */
+/** Returns the id of the file that has the name then. */
 async function putNew(vfs: Vfs, effect: Effect, own: string, fileId: string): Promise<string> {
   const isNew = await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, effect.path));
   if (!isNew && (await idAt(vfs, effect.path)) !== fileId) throw changed(effect);
@@ -55,12 +55,15 @@ async function idAt(vfs: Vfs, path: string): Promise<string> {
   return (await vfs.stat(path))?.fileId ?? "";
 }
 
-/** What the state was told of the name is so no more: the call resolves the path again. */
+/** The path has changed since the intent: the call resolves it again. */
 function changed({ path }: Effect): HoldfastError {
   return new HoldfastError(ErrorCode.NOT_READY, `${path} changed meanwhile`, { retryAfterMs: 1 });
 }
 
-/** Makes the file where it takes over what its directory gives, and moves it under the effect's name once it is whole. */
+/**
+ * Creates the file where it inherits from its directory, and moves it to the effect's temporary name once it
+ * is complete.
+ */
 async function make(vfs: Vfs, effect: Effect, own: string, content: Uint8Array | undefined): Promise<string> {
   const made = birthplace(effect.path, own);
   if (content === undefined) {

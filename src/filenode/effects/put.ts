@@ -3,16 +3,16 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { FileAttributes, Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import {
   collision,
   effectName,
-  ensureEffectsFolder,
+  ensureEffectsDirectory,
   expectIdentity,
   stagedName,
   unless,
 } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, fateOf, orNobodyKnows } from "./outcome.js";
+import { type Effect, type EffectOutcome, fateOf, orOutcomeUnknown } from "./outcome.js";
 import { openExpected, takesAllOf } from "./replace.js";
 import { protectNew } from "./descriptors.js";
 
@@ -20,13 +20,12 @@ import { protectNew } from "./descriptors.js";
 const PIECE = 1024 * 1024;
 
 /**
- * Gives a name its staged content, whole or not at all. The content is first taken under the effect's own name, where it
- * stays until the outcome is recorded: so the next owner can tell what is done, and has all that it takes to
- * end it.
+ * Gives a name its staged content, atomically. The content is first moved to the effect's temporary name,
+ * which stays until the outcome is committed: so the next owner can tell what is done, and can complete it.
  */
 export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const own = effectName(effect.id);
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   const before = await vfs.stat(effect.path);
   const claimed = await vfs.stat(own);
   if (claimed === null || claimed.fileId !== before?.fileId) {
@@ -34,7 +33,7 @@ export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome
     try {
       await place(vfs, effect, before);
     } catch (error) {
-      if (fateOf(error) === "recorded") await giveBack(vfs, effect);
+      if (fateOf(error) === "recorded") await restage(vfs, effect);
       throw error;
     }
   }
@@ -46,7 +45,7 @@ export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome
 }
 
 async function claim(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<void> {
-  // What the state was told of the name has changed past it: the content stays staged, for another try.
+  // The path has changed since the intent: the content stays staged, for another attempt.
   if ((before?.fileId ?? "") !== effect.fileId)
     throw new HoldfastError(ErrorCode.NOT_READY, `${effect.path} changed meanwhile`, { retryAfterMs: 1 });
   const own = effectName(effect.id);
@@ -68,8 +67,8 @@ export function stagedOf(effect: Effect): string {
   return stagedName(effect.sessionId, v1.PutRequest.decode(effect.description).staged);
 }
 
-/** Rejected: the content is staged again, unless it stands in its place after all. */
-async function giveBack(vfs: Vfs, effect: Effect): Promise<void> {
+/** Rejected: the content is staged again, unless it has reached its final name after all. */
+async function restage(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
   const mine = await vfs.stat(own);
   if (mine !== null && mine.fileId !== (await vfs.stat(effect.path))?.fileId)
@@ -78,22 +77,22 @@ async function giveBack(vfs: Vfs, effect: Effect): Promise<void> {
 
 async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<void> {
   const own = effectName(effect.id);
-  const wish = v1.PutRequest.decode(effect.description);
+  const requested = v1.PutRequest.decode(effect.description);
   await closing(await vfs.open(own, { write: true }), async (file) => {
     const made = await file.stat();
     // Zeros at the end were not sent.
     if (made.size !== effect.length) await file.truncate(effect.length);
-    await file.setAttributes(attributesOf(wish, made));
+    await file.setAttributes(attributesOf(requested, made));
     await file.sync();
   });
   await protectNew(vfs, own, effect);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   if (before === null) return putNew(vfs, effect, own);
   await putOver(vfs, effect);
 }
 
-/** Gives the content that stands complete under the effect's own name to a file that is there. */
+/** Gives the complete content under the effect's temporary name to an existing file. */
 export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
   const own = effectName(effect.id);
   // Another file may take the name when nothing is lost by it: no other name of the old one, no owner, group, mode or attribute.
@@ -102,7 +101,7 @@ export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
   await copyInto(vfs, effect, own);
   const { modifiedMs, modifiedTicks } = await expectIdentity(vfs, own);
   // Only its owner may set the time of a file. For others it has the time of the write.
-  await orNobodyKnows(effect, () =>
+  await orOutcomeUnknown(effect, () =>
     unless(ErrorCode.ACCESS_DENIED, vfs.setAttributes(effect.path, { modifiedMs, modifiedTicks })),
   );
 }
@@ -112,26 +111,29 @@ const EXECUTE = 0o111;
 type Requested = Pick<v1.PutRequest, "mode" | "modifiedMs" | "beforeEpochMs" | "modifiedTicks">;
 
 /** Of the new file: what is requested, as far as its directory allows it. */
-export function attributesOf(wish: Requested, made: VfsStat): FileAttributes {
-  const modifiedMs = wish.modifiedMs - wish.beforeEpochMs;
+export function attributesOf(requested: Requested, made: VfsStat): FileAttributes {
+  const modifiedMs = requested.modifiedMs - requested.beforeEpochMs;
   // Its directory gave it no right to execute, as to any file: it may have that where it may be read.
   const allowed = made.mode | ((made.mode >> 2) & EXECUTE);
   // Both parts absent: now. The epoch itself is sent as two equal parts.
-  const isNow = wish.modifiedMs === 0 && wish.beforeEpochMs === 0;
+  const isNow = requested.modifiedMs === 0 && requested.beforeEpochMs === 0;
   return {
-    ...(wish.mode === 0 ? {} : { mode: allowed & wish.mode }),
-    ...(isNow ? {} : { modifiedMs, modifiedTicks: wish.modifiedTicks }),
+    ...(requested.mode === 0 ? {} : { mode: allowed & requested.mode }),
+    ...(isNow ? {} : { modifiedMs, modifiedTicks: requested.modifiedTicks }),
   };
 }
 
-/** Names that effects keep until they are cleaned up do not count: no other program knows them. They may go at any moment. */
+/**
+ * Names that effects keep until they are cleaned up do not count: no other program knows them. They may
+ * vanish at any moment.
+ */
 async function hasOneName(vfs: Vfs, path: string): Promise<boolean> {
   for (;;) {
     const { fileId, linkCount } = await expectIdentity(vfs, path);
     if (linkCount === 1) return true;
     let names = linkCount;
-    for await (const part of vfs.names(EFFECTS_FOLDER))
-      for (const stat of await vfs.statAll(EFFECTS_FOLDER, part)) if (stat?.fileId === fileId) names--;
+    for await (const part of vfs.names(EFFECTS_DIRECTORY))
+      for (const stat of await vfs.statAll(EFFECTS_DIRECTORY, part)) if (stat?.fileId === fileId) names--;
     if ((await expectIdentity(vfs, path)).linkCount === linkCount) return names === 1;
   }
 }
@@ -157,7 +159,7 @@ async function copyInto(vfs: Vfs, effect: Effect, own: string): Promise<void> {
     await grow(target, effect);
     crashPoint("put.grown");
     // From here on the old content is gone, at least in part; the new one is kept for the next attempt.
-    await orNobodyKnows(effect, async () => {
+    await orOutcomeUnknown(effect, async () => {
       for (let at = 0; at < effect.length; at += PIECE) await target.write(at, await source.read(at, PIECE));
       crashPoint("put.copied");
       await target.truncate(effect.length);
@@ -171,8 +173,8 @@ async function copyInto(vfs: Vfs, effect: Effect, own: string): Promise<void> {
 
 /** The names are on stable storage then: the file's, and the effect's own. */
 export async function syncPlaces(vfs: Vfs, effect: Effect): Promise<void> {
-  await orNobodyKnows(effect, async () => {
-    await Promise.all([vfs.syncDirectory(parentOf(effect.path)), vfs.syncDirectory(EFFECTS_FOLDER)]);
+  await orOutcomeUnknown(effect, async () => {
+    await Promise.all([vfs.syncDirectory(parentOf(effect.path)), vfs.syncDirectory(EFFECTS_DIRECTORY)]);
   });
 }
 

@@ -1,9 +1,9 @@
 import { ErrorCode } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
-import { ensureEffectsFolder, removeEmptyFolder, removeIfThere, unless } from "../../vfs/names.js";
+import { ensureEffectsDirectory, removeEmptyDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
 
 const GONE: EffectOutcome = { fileId: "", size: 0, directory: false };
@@ -20,7 +20,7 @@ export async function deleteNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   }
   const stat = await vfs.stat(effect.path, { bare: true });
   if (stat !== null && isMeant(effect, stat))
-    await (stat.directory ? removeEmptyFolder(vfs, effect.path) : deleteFile(vfs, effect));
+    await (stat.directory ? removeEmptyDirectory(vfs, effect.path) : deleteFile(vfs, effect));
   crashPoint("delete.unlinked");
   await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("delete.synced");
@@ -44,8 +44,8 @@ async function deleteFile(vfs: Vfs, effect: Effect): Promise<void> {
     (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(beside, effect.path)))
   )
     return unlinkName(vfs, beside, moved, effect.id);
-  const lost = `${EFFECTS_FOLDER}/lost-${effect.id}`;
-  await ensureEffectsFolder(vfs);
+  const lost = `${EFFECTS_DIRECTORY}/lost-${effect.id}`;
+  await ensureEffectsDirectory(vfs);
   if (!(await unless(ErrorCode.NOT_SAME_DEVICE, vfs.rename(beside, lost))))
     await vfs.rename(beside, birthplace(effect.path, lost));
 }

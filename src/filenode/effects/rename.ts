@@ -1,17 +1,18 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
 import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
-import { collision, effectName, ensureEffectsFolder, removeIfThere, unless } from "../../vfs/names.js";
+import { collision, effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 import { keepInherited } from "./descriptors.js";
 
 /**
- * Gives the file that the intent named another name. Decided by identity: the target is our file means that it is done
- * but for the old name. A plain rename would silently replace: where the storage has no other, a file is linked first.
+ * Renames the file that the intent named. Progress is decided by file id: if the target is our file, only the
+ * old name is left to remove. A plain rename would silently replace: where the storage has no other kind, a
+ * file is linked first.
  */
 export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Promise<EffectOutcome> {
   if (how === "resolve") {
@@ -67,8 +68,8 @@ async function moveTo(vfs: Vfs, effect: Effect, source: OwnedStat, target: VfsSt
 }
 
 /**
- * CephFS links between quota realms and rejects only the rename: link and unlink would carry a file past the quota. So a hidden
- * name of the file makes the way first. Throws NOT_SAME_DEVICE.
+ * CephFS links between quota realms and rejects only the rename: link and unlink would carry a file past the
+ * quota. So a hidden name of the file is renamed first. Throws NOT_SAME_DEVICE.
  */
 async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
   const spare = graveOf(effect.id);
@@ -120,10 +121,10 @@ export async function linkNamed(vfs: Vfs, effect: Effect): Promise<EffectOutcome
 // There is no link that replaces: a second name that is renamed over the target does the same in one step.
 async function linkOver(vfs: Vfs, effect: Effect): Promise<void> {
   const second = effectName(effect.id, ".n");
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   await removeIfThere(vfs, second);
   await vfs.link(effect.path, second);
   crashPoint("link.second-name");
   await vfs.rename(second, effect.targetPath);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
 }

@@ -4,12 +4,12 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { attributesOf } from "./attributes.js";
 import { makeOwnFile } from "./create.js";
 import {
   effectName,
-  ensureEffectsFolder,
+  ensureEffectsDirectory,
   expectIdentity,
   OPEN_FILE_REPLACED,
   unless,
@@ -75,7 +75,7 @@ export async function takesAllOf(vfs: Vfs, own: string, path: string): Promise<b
 export async function supersedeFile(vfs: Vfs, effect: Effect, run: EffectRun): Promise<EffectOutcome> {
   const own = effectName(effect.id);
   const second = effectName(effect.id, ".n");
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   await makeOwnFile(vfs, own, effect, "supersede.temp");
   crashPoint("supersede.temp-synced");
   const mine = await vfs.stat(own);
@@ -93,7 +93,7 @@ export async function supersedeFile(vfs: Vfs, effect: Effect, run: EffectRun): P
   }
   crashPoint("supersede.renamed");
   await vfs.syncDirectory(parentOf(effect.path));
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("supersede.synced");
   return {
     fileId: mine?.fileId ?? "",
@@ -115,7 +115,7 @@ async function succeeds(vfs: Vfs, effect: Effect, { createdMs, createdTicks }: V
   return true;
 }
 
-/** Sets the end of a file. State-setting: to do it again is the same, as long as there was no write in between. */
+/** Sets the end of file. Idempotent, as long as there was no write in between. */
 export async function truncateFile(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   return closing(await openExpected(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED), async (file) => {
     if ((await file.stat()).size !== effect.length) await file.truncate(effect.length);

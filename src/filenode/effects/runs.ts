@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { OpenDirectory, Vfs } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
-import { EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { NodeCore } from "../core.js";
 import { crashPoint } from "../crash-points.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
@@ -18,7 +18,7 @@ const FINISHED_KEPT = 10_000;
 
 type Act = (vfs: Vfs, known: KnownWorkspaces, inPlace: boolean) => Promise<EffectOutcome>;
 
-/** What a call gives along with an effect. */
+/** What a call passes along with an effect. */
 export interface Performance {
   /** What an append carries. */
   readonly data?: Uint8Array | undefined;
@@ -31,7 +31,7 @@ export interface Performance {
   readonly vfs?: Vfs | undefined;
 }
 
-/** Performs an effect that the state has announced, records its outcome, and answers what the record says then. */
+/** Performs an effect whose intent is committed, commits its outcome, and returns the committed result. */
 export async function perform(
   core: NodeCore,
   record: v1.IEffectRecord,
@@ -39,8 +39,8 @@ export async function perform(
   { data, take, how, vfs: resolved, acknowledge }: Performance = {},
 ): Promise<v1.ICommandResult> {
   const id = record.id ?? 0;
-  // The announcement arrived late, and the effect was resolved as an abandoned one. Performed now, the share would differ
-  // from the record; the repeat of the call gets the recorded outcome.
+  // The intent's result arrived late, and the effect was resolved as abandoned. Performing it now would make
+  // the share differ from the state; the call's replay gets the committed outcome.
   if (core.effects.finished.has(id))
     throw new HoldfastError(ErrorCode.OUTCOME_UNKNOWN, `${record.path}: the effect has ended already`, {
       retryAfterMs: 1,
@@ -70,7 +70,7 @@ export function performEarly(
     perform(core, record, session, {
       ...performance,
       // The tables have moved on since the response.
-      take: (answer) => (isAcknowledged ? undefined : take?.(answer)),
+      take: (response) => (isAcknowledged ? undefined : take?.(response)),
       acknowledge: (outcome) => {
         isAcknowledged = true;
         acknowledge?.(outcome);
@@ -81,8 +81,8 @@ export function performEarly(
 }
 
 /**
- * Ends an effect that a call or a former owner left pending. Being taken back or refused counts as an end. Throws while the
- * end is not on record.
+ * Resolves an effect that a call or a former owner left pending. A rollback or a rejection counts as an
+ * outcome. Throws while the outcome is not committed.
  */
 export async function resolve(
   core: NodeCore,
@@ -105,8 +105,8 @@ export async function resolve(
 }
 
 /**
- * Ends an effect that no call of this node waits for: an expiry's delete, an inherited one. If that does not work now it is
- * tried again later.
+ * Resolves an effect that no call of this node waits for: an expiry's delete, or an inherited one. Retries
+ * after a failure.
  */
 export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promise<void> {
   const id = record.id ?? 0;
@@ -115,7 +115,7 @@ export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promi
   await resolve(core, record, session).catch(() => core.effects.unfinished.set(id, record));
 }
 
-/** Tries again what could not be ended before. */
+/** Retries the effects that could not be resolved. */
 export function endUnfinished(core: NodeCore): void {
   const { unfinished, running, stuck } = core.effects;
   stuck.keep((id) => unfinished.has(id) || running.has(id));
@@ -160,7 +160,7 @@ async function inParents<T>(
   const opened: OpenDirectory[] = [];
   try {
     for (const parent of new Set([parentOf(path ?? ""), parentOf(targetPath ?? "")])) {
-      if (parent === "" || parent === EFFECTS_FOLDER || vfs.openDirectory === undefined) continue;
+      if (parent === "" || parent === EFFECTS_DIRECTORY || vfs.openDirectory === undefined) continue;
       // The effect meets the same error, and knows what it means for its outcome.
       const directory = await openDirectory(vfs, parent).catch(() => null);
       if (directory === null) continue;
@@ -188,9 +188,10 @@ async function run(
   // A new file with a descriptor has a second, temporary link until it is cleaned up.
   const isComplete = performed.failure === null && !record.descriptor?.length;
   const mayRespond = acknowledge !== undefined && record.early === true && isComplete;
-  const deferredFor = mayRespond && session !== null && core.deferred.hasRoom(session.id) ? session : null;
+  const deferredFor =
+    mayRespond && session !== null && core.deferred.hasCapacity(session.id) ? session : null;
   if (deferredFor !== null) acknowledge?.(performed.finish);
-  const result = await putOnRecord(core, record, performed, takers, deferredFor);
+  const result = await commitOutcome(core, record, performed, takers, deferredFor);
   noteFinished(core.effects, record.id ?? 0);
   crashPoint("outcome.recorded");
   await clean(core, vfs, record);
@@ -199,8 +200,9 @@ async function run(
   return result;
 }
 
-// The log may have taken the outcome without this node's knowledge, and others may have gone on from there: a file that
-// is created once more has been removed meanwhile. Only the outcome is sent again, and refused if it is on record.
+// The outcome may be committed without this node's knowledge, and other clients may have moved on: a file
+// created again may have been removed meanwhile. So only the outcome is resent, and rejected if it is
+// committed.
 function performedBefore(core: NodeCore, record: v1.IEffectRecord): Performed | null {
   const performed = core.effects.performed.get(record.id ?? 0);
   return performed?.incarnation === core.options.lease.incarnation ? performed : null;
@@ -218,14 +220,14 @@ async function performNow(
   try {
     const gate = core.writeGateOf(record.share ?? "");
     const change: Gate = (run) => gate.run(admit, run);
-    // What was written may be synced however late it is.
+    // An fsync of what was written is safe however late it is.
     const sync: Gate = (run) => gate.run(() => {}, run);
     const known = core.effects.workspacesIn(record.share ?? "");
     const outcome = await act(guardedVfs(vfs, change, sync), known, await worksInPlace(core));
     return { incarnation, finish: finishOf(record, outcome), failure: null };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
-    // How far it came is unknown, or this node may not finish it: it stays pending until it is resolved.
+    // Its progress is unknown, or this node may not finish it: it stays pending until it is resolved.
     if (fateOf(failure) !== "recorded") {
       core.effects.unfinished.set(record.id ?? 0, record);
       throw TOLD_AS_THEY_ARE.has(failure.code) ? failure : outcomeOpen(record.path ?? "", failure);
@@ -246,7 +248,8 @@ const TOLD_AS_THEY_ARE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OUTCOME_UNKNOWN,
 ]);
 
-// A stopped process finds a lease when it goes on, if it has registered anew by then: not the one it began under.
+// A paused process may resume with a lease, if it has registered again by then: not the lease that it began
+// under.
 function admitStill(core: NodeCore, session: OwnedSession | null, incarnation: number): void {
   core.admit(session);
   if (core.options.lease.incarnation === incarnation) return;
@@ -255,7 +258,7 @@ function admitStill(core: NodeCore, session: OwnedSession | null, incarnation: n
   });
 }
 
-async function putOnRecord(
+async function commitOutcome(
   core: NodeCore,
   record: v1.IEffectRecord,
   performed: Performed,
@@ -266,8 +269,8 @@ async function putOnRecord(
   const id = record.id ?? 0;
   const { incarnation } = core.options.lease;
   const finishEffect = { ...finish, node: core.node, nodeIncarnation: incarnation };
-  const takeAll: Take = (answer) => {
-    for (const take of takers) take(answer);
+  const takeAll: Take = (response) => {
+    for (const take of takers) take(response);
   };
   try {
     const result = await (deferredFor === null
@@ -279,14 +282,14 @@ async function putOnRecord(
     const error = HoldfastError.from(thrown);
     if (fateOf(error) === "again") throw notRecorded(core, record, { ...performed, incarnation }, error);
     core.effects.performed.delete(id);
-    // A recorded failure comes back as the answer to the command that recorded it.
+    // A committed failure comes back as the result of the command that committed it.
     if (error.message === failure?.message) return {};
     throw error;
   }
 }
 
-// Performed, but the log did not take that: until it does, the effect blocks its names, and its caller may never ask
-// again. "Not done" would be a lie.
+// Performed, but the outcome is not committed: until it is, the effect blocks its names, and its caller may
+// never retry. "Not done" would be false.
 function notRecorded(
   core: NodeCore,
   record: v1.IEffectRecord,
@@ -303,13 +306,13 @@ function notRecorded(
 }
 
 function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
-  // An earlier attempt may have left it for later. Resolved once more it would take back what stands there since.
+  // An earlier attempt may have queued it for a retry. Resolving it again would roll back later changes.
   unfinished.delete(id);
   finished.add(id);
   keepLast(finished, FINISHED_KEPT);
 }
 
-// What is left behind is swept up later; it is no reason to fail a call that worked.
+// Leftovers are swept later; they are no reason to fail a successful call.
 async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promise<void> {
   try {
     await cleanEffect(
@@ -325,7 +328,10 @@ async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promis
   }
 }
 
-/** If the level is raised between an effect and its cleaning, the next sweep removes the temporary name. */
+/**
+ * If the cluster version is raised between an effect and its cleanup, the next sweep removes the temporary
+ * name.
+ */
 function worksInPlace(core: NodeCore): Promise<boolean> {
   return core.hasLevel(5);
 }
@@ -339,7 +345,7 @@ function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishE
     size: outcome.size,
     directory: outcome.directory,
     ...(record.handleId?.length && record.kind === v1.EffectKind.EFFECT_DELETE
-      ? {} // The close that set it off has stored its own answer.
+      ? {} // The close that triggered it has stored its own response.
       : { outcome: v1.FileResponse.encode(effectReply(stands)).finish() }),
     ...(outcome.createAction === undefined ? {} : { createAction: outcome.createAction }),
   };

@@ -3,30 +3,30 @@ import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { cleanLeavings } from "./index.js";
 import type { Vfs } from "../../vfs/api.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
-import { removeFolder } from "../../vfs/names.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
+import { removeDirectoryTree } from "../../vfs/names.js";
 import { allWorkspaces } from "./workspace.js";
 
-/** Clears away what effects and sessions of dead nodes left on the shares; several nodes may do it at once. */
+/** Removes what effects and sessions of failed nodes left on the shares; several nodes may do it at once. */
 export function sweep(core: NodeCore): void {
   core.swept = core.swept.then(() => sweepOnce(core));
 }
 
-// What cannot be swept now is swept after the next death or start.
+// What cannot be swept now is swept after the next node failure or start.
 async function sweepOnce(core: NodeCore): Promise<void> {
   const { coordinator, shares } = core.options;
   const pending = async <T>(what: (effect: v1.IEffectRecord) => T): Promise<ReadonlySet<T>> => {
-    const answer = await coordinator.query({ effects: {} });
-    if (answer.error) throw HoldfastError.fromDetail(answer.error);
-    return new Set((answer.effects ?? []).map(what));
+    const result = await coordinator.query({ effects: {} });
+    if (result.error) throw HoldfastError.fromDetail(result.error);
+    return new Set((result.effects ?? []).map(what));
   };
   for (const vfs of shares.values()) {
     await cleanLeavings(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
     await clearGone(vfs, () => pending(({ targetPath }) => targetPath ?? "")).catch(() => undefined);
   }
   const isOver = async (sessionId: number) => {
-    const answer = await coordinator.query({ sessionId });
-    return answer.error?.code === ErrorCode.UNKNOWN_SESSION;
+    const result = await coordinator.query({ sessionId });
+    return result.error?.code === ErrorCode.UNKNOWN_SESSION;
   };
   await core.staging.sweep(isOver).catch(() => undefined);
 }
@@ -39,20 +39,23 @@ export function goneName(sessionId: number, request: v1.IRequestId | Uint8Array)
     request instanceof Uint8Array
       ? Buffer.from(request).toString("hex")
       : `${request.slot ?? 0}-${request.sequence ?? 0}`;
-  return `${EFFECTS_FOLDER}/${GONE}${sessionId}-${call}`;
+  return `${EFFECTS_DIRECTORY}/${GONE}${sessionId}-${call}`;
 }
 
-/** Removes what removed directories have left. `pendingNow`: the new names of renames that may still be taken back. */
+/**
+ * Removes what removed directories have left. `pendingNow`: the new names of renames that may still be rolled
+ * back.
+ */
 export async function clearGone(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>): Promise<void> {
   for (const workspace of await allWorkspaces(vfs)) await clearIn(workspace.vfs, pendingNow);
 }
 
 async function clearIn(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<string>>): Promise<void> {
   const found: string[] = [];
-  for await (const names of vfs.names(EFFECTS_FOLDER))
-    for (const name of names) if (name.startsWith(GONE)) found.push(`${EFFECTS_FOLDER}/${name}`);
+  for await (const names of vfs.names(EFFECTS_DIRECTORY))
+    for (const name of names) if (name.startsWith(GONE)) found.push(`${EFFECTS_DIRECTORY}/${name}`);
   if (found.length === 0) return;
   // Asked after the listing: a name is made only once its effect is committed.
   const pending = await pendingNow();
-  for (const path of found) if (!pending.has(path)) await removeFolder(vfs, path);
+  for (const path of found) if (!pending.has(path)) await removeDirectoryTree(vfs, path);
 }

@@ -7,11 +7,11 @@ import type { KnownWorkspaces } from "./workspace.js";
 export class EffectRuns {
   /** In flight: a call and an event for the same effect must not run it twice. */
   readonly running = new Map<number, Run>();
-  /** Whose outcome this process has recorded lately. */
+  /** Those whose outcome this process has committed recently. */
   readonly finished = new Set<number>();
-  /** How far they came is unknown, and they are still this node's: they are tried again later. */
+  /** Their progress is unknown, and they are still this node's: they are retried later. */
   readonly unfinished = new Map<number, v1.IEffectRecord>();
-  /** Outcomes that the log may not have taken. */
+  /** Outcomes that may not be committed. */
   readonly performed = new Map<number, Performed>();
   readonly stuck = new StuckEffects();
   private readonly workspaces = new Map<string, KnownWorkspaces>();
@@ -30,13 +30,16 @@ interface Run {
 }
 
 export interface Performed {
-  /** Of this node when it performed the effect. Under a later one another node may have taken the effect back in between. */
+  /**
+   * Of this node when it performed the effect. Under a later one another node may have rolled the effect back
+   * in between.
+   */
   readonly incarnation: number;
   readonly finish: v1.IFinishEffect;
   readonly failure: HoldfastError | null;
 }
 
-/** An operation that has failed to end for this long is told to the operator. */
+/** An operation that has failed to end for this long is reported to the operator. */
 export const STUCK_MS = 5_000;
 const SHOWN = 3;
 
@@ -50,7 +53,7 @@ interface Failing {
 export class StuckEffects {
   private readonly byId = new Map<number, Failing>();
 
-  /** True if that is news, and worth a line in the log. */
+  /** True if that is new, and worth logging. */
   failed(record: v1.IEffectRecord, why: string, nowMs: number): boolean {
     const before = this.byId.get(record.id ?? 0);
     this.byId.set(record.id ?? 0, { record, why, sinceMs: before?.sinceMs ?? nowMs });

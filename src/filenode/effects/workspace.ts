@@ -1,15 +1,22 @@
 /**
- * Where temporary names lie. That is `.holdfast` at the share's root, unless the storage does not rename between there and the target:
- * CephFS rejects that between quota realms and subvolumes, XFS and ext4 between project quotas. Such a realm gets a `.holdfast` of its
- * own. All temporary names of one operation lie in one workspace.
+ * Where temporary names are kept. That is `.holdfast` at the share's root, unless the storage does not rename
+ * between there and the target: CephFS rejects that between quota realms and subvolumes, XFS and ext4 between
+ * project quotas. Such a realm gets a `.holdfast` of its own. All temporary names of one operation are in one
+ * workspace.
  */
 import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../../vfs/api.js";
-import { baseName, EFFECTS_FOLDER, parentOf } from "../../vfs/paths.js";
+import { baseName, EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
 import { syncFile } from "./create.js";
-import { ensureEffectsFolder, removeIfThere, removeTemporary, statIfThere, unless } from "../../vfs/names.js";
+import {
+  ensureEffectsDirectory,
+  removeIfThere,
+  removeTemporary,
+  statIfThere,
+  unless,
+} from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import { fateOf, TakenBack } from "./outcome.js";
 import { readDescriptor } from "../../vfs/directory.js";
@@ -47,7 +54,7 @@ export async function inWorkspace<T>(
   try {
     return await inFittingWorkspace(share, work, known, use);
   } catch (error) {
-    // The rejected step may have been the removal of a name outside the workspace, where no sweep looks.
+    // The rejected step may have been the removal of a name outside the workspace, which no sweep covers.
     if (fateOf(error) === "recorded")
       await removeStrays(share, work, error instanceof TakenBack).catch((why: unknown) => {
         if (fateOf(why) !== "recorded") throw why;
@@ -74,7 +81,7 @@ async function inFittingWorkspace<T>(
     return await enter(first);
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;
-    // A name that came back there after a power cut would mislead the next owner.
+    // A name that reappeared there after a power failure would mislead the next owner.
     await removeForGood(workspaceAt(share, first).vfs, work.names);
     const top = await topOfRealm(share, work);
     if (top === first) throw error;
@@ -105,10 +112,10 @@ const NOTE = "workspace-";
 
 /** Every workspace of the share, by the notes in the root's. One whose directory was renamed is noted again at its next use. */
 export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
-  if ((await share.stat(EFFECTS_FOLDER)) === null) return [];
+  if ((await share.stat(EFFECTS_DIRECTORY)) === null) return [];
   const notes: string[] = [];
-  for await (const names of share.names(EFFECTS_FOLDER))
-    for (const name of names) if (name.startsWith(NOTE)) notes.push(`${EFFECTS_FOLDER}/${name}`);
+  for await (const names of share.names(EFFECTS_DIRECTORY))
+    for (const name of names) if (name.startsWith(NOTE)) notes.push(`${EFFECTS_DIRECTORY}/${name}`);
   const found = [workspaceAt(share, "")];
   for (const note of notes) {
     const top = await readNote(share, note);
@@ -124,7 +131,7 @@ export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
 export function workspaceAt(share: Vfs, top: string): Workspace {
   if (top === "") return { top, vfs: share };
   const at = (path: string) =>
-    path === EFFECTS_FOLDER || path.startsWith(`${EFFECTS_FOLDER}/`) ? `${top}/${path}` : path;
+    path === EFFECTS_DIRECTORY || path.startsWith(`${EFFECTS_DIRECTORY}/`) ? `${top}/${path}` : path;
   const vfs: Vfs = {
     stat: (path, options) => share.stat(at(path), options),
     open: (path, options) => share.open(at(path), options),
@@ -156,7 +163,7 @@ function ancestors(path: string): string[] {
 }
 
 async function hasWorkspace(share: Vfs, top: string): Promise<boolean> {
-  return (await statIfThere(share, `${top}/${EFFECTS_FOLDER}`))?.directory ?? false;
+  return (await statIfThere(share, `${top}/${EFFECTS_DIRECTORY}`))?.directory ?? false;
 }
 
 async function nearestKnown(share: Vfs, path: string, known: KnownWorkspaces | undefined): Promise<string> {
@@ -236,19 +243,19 @@ function isRenamed(share: Vfs, from: string, to: string): Promise<boolean> {
 }
 
 async function makeWorkspace(share: Vfs, top: string): Promise<void> {
-  await unless(ErrorCode.OBJECT_NAME_COLLISION, share.makeDirectory(`${top}/${EFFECTS_FOLDER}`, 0o700));
+  await unless(ErrorCode.OBJECT_NAME_COLLISION, share.makeDirectory(`${top}/${EFFECTS_DIRECTORY}`, 0o700));
 }
 
 function noteName(top: string): string {
-  return `${EFFECTS_FOLDER}/${NOTE}${createHash("sha256").update(top).digest("hex").slice(0, 32)}`;
+  return `${EFFECTS_DIRECTORY}/${NOTE}${createHash("sha256").update(top).digest("hex").slice(0, 32)}`;
 }
 
-/** Makes a workspace durable, which its maker may not have lived to do, and tells the sweep of it. */
+/** Makes a workspace durable, in case its creator crashed first, and registers it for the sweep. */
 async function register(share: Vfs, top: string): Promise<void> {
   await share.syncDirectory(top);
-  await ensureEffectsFolder(share);
+  await ensureEffectsDirectory(share);
   const note = noteName(top);
   if ((await readNote(share, note)) !== top) return writeNote(share, note, top);
   await syncFile(share, note);
-  await share.syncDirectory(EFFECTS_FOLDER);
+  await share.syncDirectory(EFFECTS_DIRECTORY);
 }

@@ -28,7 +28,7 @@ export interface Found extends Entry {
 /** The names in one directory, by their case-folded form. */
 type Names = Map<string, Set<string>>;
 
-interface Folder {
+interface CachedDirectory {
   readonly names: Names;
   readonly read: Promise<void>;
 }
@@ -38,7 +38,7 @@ interface Folder {
  * Holdfast at any node, so a directory is not read again for each name that it lacks.
  */
 export class CaseIndex {
-  private readonly folders = new Map<string, Folder>();
+  private readonly directories = new Map<string, CachedDirectory>();
 
   constructor(
     private readonly runtime: Runtime,
@@ -108,38 +108,38 @@ export class CaseIndex {
     for (const effect of effects ?? []) if (effect.early) this.changed(effect);
   }
 
-  /** An effect has changed names, here or at another node. Those that went are noticed when they are looked at. */
+  /** An effect has changed names, here or at another node. Removed names are noticed at their next lookup. */
   changed({ share, path, targetPath, directory }: v1.IEffectRecord): void {
-    if (this.folders.size === 0) return;
+    if (this.directories.size === 0) return;
     for (const name of [path, targetPath]) {
       if (!name) continue;
-      const folder = this.folders.get(keyOf(share ?? "", parentOf(name)));
-      if (folder !== undefined) add(folder.names, baseName(name));
+      const dir = this.directories.get(keyOf(share ?? "", parentOf(name)));
+      if (dir !== undefined) add(dir.names, baseName(name));
       if (!directory) continue;
-      // Another folder may stand there now.
+      // Another directory may have that path now.
       const key = keyOf(share ?? "", name);
-      for (const known of this.folders.keys())
-        if (known === key || known.startsWith(`${key}/`)) this.folders.delete(known);
+      for (const known of this.directories.keys())
+        if (known === key || known.startsWith(`${key}/`)) this.directories.delete(known);
     }
   }
 
   private async namesOf(vfs: Vfs, share: string, path: string): Promise<Names> {
     const key = keyOf(share, path);
-    let folder = this.folders.get(key);
-    if (folder === undefined) {
+    let dir = this.directories.get(key);
+    if (dir === undefined) {
       const names: Names = new Map();
-      folder = { names, read: this.read(vfs, path, names, key) };
-      this.folders.set(key, folder);
+      dir = { names, read: this.read(vfs, path, names, key) };
+      this.directories.set(key, dir);
     }
-    await folder.read;
-    return folder.names;
+    await dir.read;
+    return dir.names;
   }
 
   private async read(vfs: Vfs, path: string, names: Names, key: string): Promise<void> {
     const { clock, scheduler } = this.runtime;
     const beganMs = clock.monotonicMs();
     const forget = () => {
-      if (this.folders.get(key)?.names === names) this.folders.delete(key);
+      if (this.directories.get(key)?.names === names) this.directories.delete(key);
     };
     try {
       for await (const part of vfs.names(path)) for (const name of part) add(names, name);
@@ -148,7 +148,7 @@ export class CaseIndex {
       throw error;
     }
     let kept = 0;
-    for (const folder of this.folders.values()) kept += folder.names.size;
+    for (const dir of this.directories.values()) kept += dir.names.size;
     if (kept > NAMES_MAX) forget();
     else scheduler.after(Math.max(KEPT_MS, (clock.monotonicMs() - beganMs) * KEPT_TIMES), forget);
   }
@@ -161,8 +161,8 @@ function add(names: Names, name: string): void {
   else there.add(name);
 }
 
-function below(folder: string, name: string): string {
-  return folder === "" ? name : `${folder}/${name}`;
+function below(dir: string, name: string): string {
+  return dir === "" ? name : `${dir}/${name}`;
 }
 
 function keyOf(share: string, path: string): string {

@@ -7,10 +7,10 @@ import { idKey } from "../ids.js";
 import type { OpenFile } from "./open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
-/** A node that serves files hears of what happens at another one within this time. */
+/** A file node learns of an event at another node within this time. */
 export const HEARD_WITHIN_MS = 1000;
 
-/** Until storage that did not say how large a file is is asked again. */
+/** Delay before a failed stat is retried. */
 const SIZE_RETRY_MS = 200;
 
 /** Byte-range locks of a file changed at another node. */
@@ -25,20 +25,20 @@ export function handleReleased(core: NodeCore, { handle }: v1.IEvent): void {
   core.files.find(handle?.share ?? "", handle?.fileId ?? "")?.dropLocksOf(idKey(handle?.id));
 }
 
-/** Only effects that close the tail of their file name a file; the others are no news to it. */
+/** Only effects that raise a write barrier name a file; the others do not concern it. */
 export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectRecord): void {
-  if (fileId) core.files.find(share ?? "", fileId)?.tail.ended();
+  if (fileId) core.files.find(share ?? "", fileId)?.barrier.ended();
 }
 
 /**
- * A lock is about to be granted at another node, or the tail of a file to be closed. That is enforced here from now on, and
- * what ran before in its way ends first; only then may it be granted (semantics.md F2). If the file is not open here, the
- * answer to the next open tells of it.
+ * Another node is about to grant a lock or raise a write barrier. This node enforces it from now on and
+ * drains conflicting I/O; only then may it be granted (semantics.md F2). If the file is not open here, the
+ * result of the next open reports it.
  */
 export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<void> {
   const file = core.files.find(asked.share ?? "", asked.fileId ?? "");
   const from = asked.tailFrom ?? 0;
-  if (asked.tail) file?.tail.close(from);
+  if (asked.tail) file?.barrier.close(from);
   else file?.announce(asked.ranges ?? []);
   const fileSize = file !== undefined && asked.tail ? await sizeLeft(core, file, from) : 0;
   if (!asked.tail) await file?.settled();
@@ -50,9 +50,9 @@ export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<v
 }
 
 /**
- * What a parked call asks of the nodes that it waits for, made from its record: the event may have come before this node
- * listened, or be among those that a snapshot skipped, and it is sent once. Of a tail the record does not tell where it
- * begins, so all of the file is closed.
+ * What a parked call needs from the nodes that it waits for, derived from its record: the event is sent once,
+ * and may have preceded this node's subscription or been skipped by a snapshot. The record lacks a write
+ * barrier's offset, so the barrier covers the whole file.
  */
 export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
   const { id, share, fileId, handleId } = pending;
@@ -69,8 +69,8 @@ export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
 }
 
 /**
- * How far the writes of this node reach, once those that go beyond `from` are over; zero if it has written nothing. An
- * append elsewhere goes behind that. Storage that does not answer is asked until it does, or the file is closed.
+ * How far this node's writes reach, once those beyond `from` have ended; zero if it has written nothing. An
+ * append elsewhere goes after that. Unresponsive storage is retried until it responds, or the file is closed.
  */
 async function sizeLeft(core: NodeCore, file: OpenFile<OpenHandle>, from: number): Promise<number> {
   for (;;) {

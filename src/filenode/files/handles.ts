@@ -14,16 +14,16 @@ import { WritePipe } from "./write-pipe.js";
 import { interceptFile } from "../../vfs/intercept.js";
 
 /**
- * Takes in the handle that an answer has brought, or brings the one that is there up to date. An answer on record from
- * before tells what was: its handle has ended since, or it is in other hands.
+ * Adds the handle from a command's result, or updates the existing one. A cached result may be stale: its
+ * handle has been closed since, or has another owner.
  */
-export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICommandResult): void {
-  const { open } = answer;
+export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICommandResult): void {
+  const { open } = result;
   const record = open?.handle;
-  if (!record || open.status !== v1.OpenResult.Status.DONE || (answer.revision ?? 0) < core.revision) return;
+  if (!record || open.status !== v1.OpenResult.Status.DONE || (result.revision ?? 0) < core.revision) return;
   const key = idKey(record.id);
   const vfs = core.options.shares.get(record.share ?? "");
-  if (vfs === undefined || session.gone || session.refused.has(key)) return;
+  if (vfs === undefined || session.gone || session.closesInFlight.has(key)) return;
   let handle = session.handles.get(key);
   if (handle !== undefined && handle.record.fileId === record.fileId) handle.record = record;
   else {
@@ -33,7 +33,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICo
     session.handles.set(key, handle);
   }
   const { openFile } = handle;
-  if (!open.reconnected && !open.replayed && !answer.repeated) {
+  if (!open.reconnected && !open.replayed && !result.repeated) {
     handle.sinceOpen = true;
     handle.sole = record.sole ?? false;
     if (open.unleased) {
@@ -43,16 +43,17 @@ export function takeHandle(core: NodeCore, session: OwnedSession, answer: v1.ICo
   }
   // Those of other handles; the handle's own are in its record.
   const own = (record.locks ?? []).map((lock) => ({ ...lock, handleId: record.id ?? null }));
-  openFile.setLocks([...(open.locks ?? []), ...own], answer.revision ?? 0);
-  if (open.tailClosed) openFile.tail.close(open.tailFrom ?? 0);
+  openFile.setLocks([...(open.locks ?? []), ...own], result.revision ?? 0);
+  if (open.tailClosed) openFile.barrier.close(open.tailFrom ?? 0);
 }
 
-/** The handle that an answer has brought; throws FILE_CLOSED if it has ended since. */
+/** The handle from a command's result; throws FILE_CLOSED if it has been closed since. */
 export function takenHandle(core: NodeCore, session: OwnedSession, record: v1.IHandleRecord): OpenHandle {
   core.vfs(record.share ?? "");
   const handle = session.handles.get(idKey(record.id));
   if (handle !== undefined) return handle;
-  // A node that has lost the session has let go of its handles, too: whether this one is open the next owner knows.
+  // A node that has lost the session has dropped its handles too: only the next owner knows whether this one
+  // is open.
   core.admit(session);
   throw new HoldfastError(ErrorCode.FILE_CLOSED, `${record.path}: the handle was closed meanwhile`);
 }
@@ -65,7 +66,10 @@ export function dropHandle(core: NodeCore, handle: OpenHandle): void {
   release(core, handle);
 }
 
-/** The same for all of a session. They are closed at once; their files are let go a slice in each turn of the event loop. */
+/**
+ * The same for all handles of a session. They are closed at once; their files are released in slices, one per
+ * event loop turn.
+ */
 export function dropHandles(core: NodeCore, session: OwnedSession): void {
   const handles = [...session.handles.values()];
   session.handles.clear();
@@ -79,7 +83,7 @@ export function dropHandles(core: NodeCore, session: OwnedSession): void {
 }
 
 function release(core: NodeCore, handle: OpenHandle): void {
-  handle.openFile.tail.changed();
+  handle.openFile.barrier.changed();
   // Until then the handle counts: a lock of the file, or a move of its end, has to wait for what still runs.
   void handle.running.drained().then(() => {
     handle.openFile.writers.delete(handle);
@@ -92,7 +96,7 @@ function closeDescriptor(core: NodeCore, handle: OpenHandle): void {
   const file = handle.file;
   handle.file = null;
   core.descriptors.delete(handle);
-  // The answer leaves first.
+  // The response is sent first.
   if (file !== null)
     core.options.runtime.scheduler.soon(() => void file.then((open) => open.close()).catch(() => {}));
 }
@@ -108,7 +112,7 @@ export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile>
   return holdDescriptor(core, handle, (onStale) => openExpected(handle, onStale));
 }
 
-/** The call that meets a stale descriptor is told to come again, and finds the file opened anew. */
+/** A call that hits a stale descriptor is told to retry, and then finds the file reopened. */
 function holdDescriptor(
   core: NodeCore,
   handle: OpenHandle,
@@ -126,7 +130,7 @@ function holdDescriptor(
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
         onStale();
-        // Its unsynced writes may be lost, which a repeat on a new descriptor would hide.
+        // Its writes since the last fsync may be lost, which a repeat on a new descriptor would hide.
         if (kind === "sync" && !handle.writeThrough) throw error;
         throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error });
       }
@@ -155,14 +159,17 @@ async function openExpected(handle: OpenHandle, onStale: () => void): Promise<Vf
   );
 }
 
-/** True when the create of this handle has synced the name of the file. */
+/** True when the create of this handle has fsynced the name of the file. */
 function isNamed({ record }: OpenHandle): boolean {
   // A durable handle is not write-through on every share.
   const isSynced = record.kind === v1.HandleKind.PERSISTENT || record.kind === v1.HandleKind.RESILIENT;
   return isSynced && record.createAction === v1.CreateAction.CREATED;
 }
 
-/** A plain handle, this one or another, may have made the file without a sync of its name: the first sync sees to that too. */
+/**
+ * A non-durable handle, this one or another, may have created the file without an fsync of its name: the
+ * first fsync covers that too.
+ */
 function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
   let named: Promise<void> | null = null;
   return {
@@ -182,7 +189,7 @@ function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
   };
 }
 
-// The set is in order of use: its first idle member was not used for the longest time.
+// The set is in order of use: its first idle member is the least recently used.
 function evict(core: NodeCore): void {
   if (core.descriptors.size <= core.limits.openFilesMax) return;
   for (const handle of core.descriptors) {
@@ -244,7 +251,7 @@ export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
   };
 }
 
-/** A stat as the state wants it, with what this node had applied before it looked. */
+/** A stat for the state, with the revision that this node had applied before it. */
 export function observed(stat: VfsStat | null, revision: number): v1.IObservedFile {
   if (stat === null) return { exists: false, revision };
   return {

@@ -2,7 +2,10 @@ import type { Runtime, Timer } from "../../runtime/api.js";
 import type { Vfs } from "../../vfs/api.js";
 import { SortedParts } from "../../vfs/sorted-parts.js";
 
-/** Names kept for all listings together: a hundred bytes each, about. The one that was left alone longest goes first. */
+/**
+ * Names cached for all listings together, about a hundred bytes each. The least recently used is evicted
+ * first.
+ */
 const NAMES_MAX = 2_000_000;
 /** A client that has not asked for so long has probably gone; if it comes, the directory is read once more. */
 const IDLE_MS = 30_000;
@@ -31,7 +34,7 @@ export class Listings {
     const nowMs = this.runtime.clock.monotonicMs();
     const known = this.byId.get(id);
     if (known?.place === place) {
-      // The last in order is the one that was used last.
+      // The last in order is the most recently used.
       this.byId.delete(id);
       this.byId.set(id, known);
       known.usedMs = nowMs;
@@ -56,7 +59,7 @@ export class Listings {
     this.byId.delete(id);
   }
 
-  // By chance: a number of another node, or of before a start, must not mean anything here.
+  // Random: a number from another node, or from before a restart, must not match here.
   private newId(): number {
     return 2 + Buffer.from(this.runtime.random.bytes(6)).readUIntBE(0, 6);
   }

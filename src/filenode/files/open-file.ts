@@ -1,7 +1,7 @@
 import { keepLast } from "../../runtime/keep-last.js";
 import { Signal } from "../../runtime/signal.js";
 import type { v1 } from "../../wire/index.js";
-import { FileTail } from "./file-tail.js";
+import { WriteBarrier } from "./write-barrier.js";
 import { idKey } from "../ids.js";
 import { type RangeLock, rangeLock } from "./range-locks.js";
 
@@ -30,7 +30,7 @@ export class OpenFile<Handle = unknown> {
   appends: Promise<unknown> = Promise.resolve();
   /** Grants of leases on the file that this node has heard of; each may have to be broken before the next write. */
   leaseGrants = 1;
-  readonly tail = new FileTail();
+  readonly barrier = new WriteBarrier();
   /** Handles that have written here since they were opened. */
   readonly writers = new Set<Handle>();
   /** How many of the grants were broken for writes under a lease key. */
@@ -54,7 +54,7 @@ export class OpenFile<Handle = unknown> {
     this.locks = [...this.locks, ...ranges.map((lock) => rangeLock(idKey(lock.handleId), lock))];
   }
 
-  /** One handle's part of the table, from the response to its own call. A repeat is answered with what was once so. */
+  /** One handle's part of the table, from the response to its own call. A replay's response may be stale. */
   setLocksOf(handle: LockOwner, locks: readonly v1.ILockRecord[], revision: number): void {
     if (revision < Math.max(this.locksRevision, handle.locksRevision)) return;
     handle.locksRevision = revision;
@@ -67,7 +67,7 @@ export class OpenFile<Handle = unknown> {
     this.locks = this.locks.filter((lock) => lock.handle !== handle);
   }
 
-  /** True when leases may stand against a write of a handle with this lease key. */
+  /** True when leases may conflict with a write of a handle with this lease key. */
   leasesPossible(key: Uint8Array | null | undefined): boolean {
     return (this.broken.get(idKey(key)) ?? 0) < this.leaseGrants;
   }
@@ -129,7 +129,7 @@ export class OpenFile<Handle = unknown> {
 /** The files that this node has open, by share and identity. */
 export class OpenFiles<Handle = unknown> {
   private readonly files = new Map<string, OpenFile<Handle>>();
-  /** Files of before whose tail may be closed, which only this node knows. */
+  /** Files no longer open that may have a write barrier which only this node knows of. */
   private readonly doubtful = new Set<string>();
   /** Those that were opened while there was no lease of their directory: a write does not ask for one to be broken. */
   readonly unlisted = new Set<OpenFile<Handle>>();
@@ -140,7 +140,7 @@ export class OpenFiles<Handle = unknown> {
     if (file === undefined) {
       file = new OpenFile<Handle>(share, fileId);
       this.files.set(key, file);
-      if (this.doubtful.delete(key)) file.tail.close(0, true);
+      if (this.doubtful.delete(key)) file.barrier.close(0, true);
     }
     file.handles += 1;
     return file;
@@ -152,7 +152,7 @@ export class OpenFiles<Handle = unknown> {
     const key = keyOf(file.share, file.fileId);
     this.files.delete(key);
     this.unlisted.delete(file);
-    if (!file.tail.inDoubt) return;
+    if (!file.barrier.inDoubt) return;
     this.doubtful.add(key);
     keepLast(this.doubtful, DOUBTFUL_MAX);
   }

@@ -55,7 +55,7 @@ export class PageCache {
     return data !== null && isCurrent && this.isPrivate(of, pages) ? data : file.read(offset, length);
   }
 
-  /** Takes in what the state tells this node. */
+  /** Applies an event of the state. */
   heard({ kind, handle, effect }: v1.IEvent): void {
     if (this.files.size === 0) return;
     if (kind === EventKind.sessionMoved || kind === EventKind.handleMoved) this.forget();

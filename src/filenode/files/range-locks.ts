@@ -1,8 +1,9 @@
 import { toBigInt, type v1 } from "../../wire/index.js";
 
 /**
- * A byte-range lock as I/O meets it. Positions are numbers: file data ends far below 2^53, so what lies beyond is
- * Infinity. `last` is offset + length - 1, also for zero length, as FSA compares (semantics.md F2).
+ * A byte-range lock as I/O checks it. Positions are numbers: file data ends far below 2^53, so anything
+ * beyond is Infinity. `last` is offset + length - 1, also for zero length, as MS-FSA compares (semantics.md
+ * F2).
  */
 export interface RangeLock {
   readonly handle: string;
@@ -30,8 +31,9 @@ function clamp(position: bigint): number {
 }
 
 /**
- * The lock that stands against an I/O of `handle` on [offset, offset + length), or undefined. Locks are mandatory: a
- * read is stopped by an exclusive lock of another open, a write by any lock of another and by an own shared one.
+ * The lock that conflicts with an I/O of `handle` on [offset, offset + length), or undefined. Locks are
+ * mandatory: a read is blocked by an exclusive lock of another open, a write by any lock of another and by an
+ * own shared one.
  */
 export function conflictingLock(
   locks: readonly RangeLock[],

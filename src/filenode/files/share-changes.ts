@@ -1,7 +1,7 @@
 import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import type { ShareChange } from "../api.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { fileOfStream } from "../../wire/paths.js";
 
 /** What the effects that change a directory do to the name in it. */
@@ -20,7 +20,10 @@ const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
 
 type Listener = (change: ShareChange | null) => void;
 
-/** Tells what changes in the shares, through whichever protocol and node. Nothing is kept: each listener hears it once. */
+/**
+ * Reports changes in the shares, through any protocol and node. Nothing is stored: each listener is notified
+ * once.
+ */
 export class ShareChanges {
   private readonly listeners = new Set<Listener>();
 
@@ -29,7 +32,9 @@ export class ShareChanges {
     return () => this.listeners.delete(listener);
   }
 
-  /** An effect has ended, here or at another node. One that failed is told too: listeners look for themselves. */
+  /**
+   * An effect has ended, here or at another node. Failed ones are reported too: listeners check the storage.
+   */
   ended({ kind, share, path, targetPath, fileId, directory }: v1.IEffectRecord): void {
     if (this.listeners.size === 0) return;
     if (kind === v1.EffectKind.EFFECT_HOLD) return this.lost();
@@ -37,7 +42,7 @@ export class ShareChanges {
     const action = isPut ? (fileId ? "modified" : "added") : ACTIONS.get(kind ?? 0);
     if (action === undefined) return;
     // A directory that is removed with all that is in it takes a hidden name.
-    const hidden = action === "renamed" && targetPath?.startsWith(`${EFFECTS_FOLDER}/`);
+    const hidden = action === "renamed" && targetPath?.startsWith(`${EFFECTS_DIRECTORY}/`);
     const linked = kind === v1.EffectKind.EFFECT_LINK;
     this.tell({
       action: hidden ? "removed" : action,

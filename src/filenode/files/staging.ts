@@ -4,7 +4,7 @@ import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { msOf } from "../effects/attributes.js";
 import { birthplace, makeAsIn } from "../effects/birth.js";
 import {
-  ensureEffectsFolder,
+  ensureEffectsDirectory,
   removeTemporary,
   sessionOfStaged,
   stagedName,
@@ -14,7 +14,7 @@ import { attributesOf } from "../effects/put.js";
 import type { EffectRuns } from "../effects/table.js";
 import { allWorkspaces, inWorkspace } from "../effects/workspace.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import { StagedFile } from "./staged-file.js";
 
@@ -27,18 +27,18 @@ interface Host {
 }
 
 /**
- * Content that clients send ahead of the name that it is for. It lies on the share and in no log: the next owner of the
- * session goes on with the same file.
+ * Content that clients upload before it gets its name. It is on the share and not in the log: the session's
+ * next owner continues with the same file.
  */
 export class Staging {
   private readonly open = new Map<string, Promise<StagedFile>>();
-  private readonly folders = new Map<string, StagedFolder>();
+  private readonly directories = new Map<string, StagedDirectory>();
   /** By session: the workspaces below the roots in which it has staged something at this node. */
   private readonly visited = new Map<number, Map<string, Place>>();
 
   constructor(private readonly core: Host) {}
 
-  /** On stable storage when it resolves. `path`: where the content is to stand. */
+  /** On stable storage when it resolves. `path`: where the content will be. */
   async write(session: OwnedSession, vfs: Vfs, piece: StagedPiece): Promise<void> {
     const name = stagedName(session.id, piece.staged);
     const key = `${piece.share}:${name}`;
@@ -65,7 +65,7 @@ export class Staging {
     const name = stagedName(session.id, staged);
     const made = birthplace(path, name);
     session.staged = true;
-    await ensureEffectsFolder(vfs);
+    await ensureEffectsDirectory(vfs);
     // Of an earlier try.
     await removeTemporary(vfs, made);
     // The group and the access list are those of its new directory.
@@ -83,33 +83,33 @@ export class Staging {
   async fill(
     session: OwnedSession,
     vfs: Vfs,
-    { share, path, staged, files, wish }: StagedFiles,
+    { share, path, staged, files, requested }: StagedFiles,
   ): Promise<void> {
     const name = stagedName(session.id, staged);
     const key = `${share}:${name}`;
-    let folder = this.folders.get(key);
-    if (folder === undefined) {
+    let directory = this.directories.get(key);
+    if (directory === undefined) {
       const make = (there: Vfs) =>
-        makeStagedDirectory(there, path, name, wish.mode || 0o777).then(() => there);
-      folder = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
-      this.folders.set(key, folder);
-      folder.made.catch(() => this.folders.delete(key));
+        makeStagedDirectory(there, path, name, requested.mode || 0o777).then(() => there);
+      directory = { made: this.inWorkspace(session, vfs, { share, path, staged }, make), filling: new Set() };
+      this.directories.set(key, directory);
+      directory.made.catch(() => this.directories.delete(key));
     }
     session.staged = true;
-    const there = await folder.made;
+    const there = await directory.made;
     const admit = () => this.core.admit(session);
     const few = new KernelGate(OPEN_AT_ONCE);
     const write = (file: v1.StagedFile) =>
       few.run(admit, () => this.writeWhole(share, there, `${name}/${file.name}`, file, admit));
     const filling = Promise.all(files.map(write));
-    folder.filling.add(filling);
+    directory.filling.add(filling);
     try {
       await filling;
     } finally {
-      folder.filling.delete(filling);
+      directory.filling.delete(filling);
     }
     // Each new file moves the time, and any message may be the last.
-    const { modified } = wish;
+    const { modified } = requested;
     if (modified)
       await there.setAttributes(name, { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 });
     await there.syncDirectory(name);
@@ -135,7 +135,7 @@ export class Staging {
     share: string,
     vfs: Vfs,
     name: string,
-    wish: v1.StagedFile,
+    requested: v1.StagedFile,
     admit: () => void,
   ): Promise<void> {
     const file = await this.core.writeGateOf(share).run(admit, async () => {
@@ -145,8 +145,8 @@ export class Staging {
         return vfs.open(name, { write: true });
       });
       try {
-        if (wish.content.length > 0) await made.write(0, wish.content);
-        await made.setAttributes(attributesOf(wish, await made.stat()));
+        if (requested.content.length > 0) await made.write(0, requested.content);
+        await made.setAttributes(attributesOf(requested, await made.stat()));
         return made;
       } catch (error) {
         await made.close();
@@ -161,15 +161,15 @@ export class Staging {
     }
   }
 
-  /** It gets its name now, or is given up: nothing more is written to it. */
+  /** It gets its name now, or is discarded: nothing more is written to it. */
   async end(session: OwnedSession, share: string, id: Uint8Array): Promise<string> {
     const name = stagedName(session.id, id);
     const staged = this.open.get(`${share}:${name}`);
     this.open.delete(`${share}:${name}`);
     if (staged !== undefined) await (await staged).close();
-    const folder = this.folders.get(`${share}:${name}`);
-    this.folders.delete(`${share}:${name}`);
-    await Promise.allSettled([...(folder?.filling ?? [])]);
+    const directory = this.directories.get(`${share}:${name}`);
+    this.directories.delete(`${share}:${name}`);
+    await Promise.allSettled([...(directory?.filling ?? [])]);
     return name;
   }
 
@@ -195,16 +195,16 @@ export class Staging {
     { share, vfs }: Place,
     isOver: (sessionId: number) => Promise<boolean>,
   ): Promise<void> {
-    if ((await statIfThere(vfs, EFFECTS_FOLDER)) === null) return;
-    for await (const names of vfs.names(EFFECTS_FOLDER))
+    if ((await statIfThere(vfs, EFFECTS_DIRECTORY)) === null) return;
+    for await (const names of vfs.names(EFFECTS_DIRECTORY))
       for (const name of names) {
         const sessionId = sessionOfStaged(name);
         if (sessionId === null || !(await isOver(sessionId))) continue;
-        const path = `${EFFECTS_FOLDER}/${name}`;
+        const path = `${EFFECTS_DIRECTORY}/${name}`;
         const staged = this.open.get(`${share}:${path}`);
         this.open.delete(`${share}:${path}`);
         await staged?.then((file) => file.close()).catch(() => undefined);
-        this.folders.delete(`${share}:${path}`);
+        this.directories.delete(`${share}:${path}`);
         await removeTemporary(vfs, path);
       }
   }
@@ -236,26 +236,26 @@ export interface StagedFiles {
   readonly path: string;
   readonly staged: Uint8Array;
   readonly files: readonly v1.StagedFile[];
-  readonly wish: v1.IStagedFolder;
+  readonly requested: v1.IStagedFolder;
 }
 
-interface StagedFolder {
+interface StagedDirectory {
   /** Resolves with the share as its workspace sees it. */
   readonly made: Promise<Vfs>;
   readonly filling: Set<Promise<unknown>>;
 }
 
 async function makeStagedDirectory(vfs: Vfs, path: string, name: string, mode: number): Promise<void> {
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   // The node has to fill it and move it.
   await makeAsIn(vfs, path, name, "directory", (mode & 0o777) | 0o700);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
 }
 
 async function openStaged(vfs: Vfs, path: string, name: string): Promise<VfsFile> {
-  await ensureEffectsFolder(vfs);
+  await ensureEffectsDirectory(vfs);
   await makeAsIn(vfs, path, name, "file");
   const file = await vfs.open(name, { write: true });
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   return file;
 }

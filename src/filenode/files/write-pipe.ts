@@ -13,21 +13,21 @@ interface QueuedWrite {
   readonly failed: (error: unknown) => void;
 }
 
-/** What a pipe needs of its surroundings. */
+/** The dependencies of a write pipe. */
 export interface WritePipeEnv {
   readonly gate: KernelGate;
-  /** Opens the handle's file, or answers the one that is open. */
+  /** Opens the handle's file, or returns the one that is open. */
   file(): Promise<VfsFile>;
   /** Throws when this node may not write any more: asked for each write right before it goes to the kernel. */
   admit(): void;
   readonly writesPerSyncMax: number;
-  /** True: answered only after a sync. */
+  /** True: the response waits for an fsync. */
   readonly writeThrough: boolean;
 }
 
 /**
- * The writes of one handle, in the order in which they came. One sync covers all that were written before it began;
- * while it runs the next ones collect, so that a client with several writes under way pays for one sync, not for each.
+ * The writes of one handle, in arrival order, with group commit: one fsync covers all that were written
+ * before it began, and the next ones collect while it runs. So several writes in flight cost one fsync.
  */
 export class WritePipe {
   private queue: QueuedWrite[] = [];
@@ -77,7 +77,7 @@ export class WritePipe {
       );
       for (const write of written) write.done();
     } catch (error) {
-      // Those already answered with an error of their own do not mind a second one.
+      // Those that have already failed ignore a second error.
       for (const write of batch) write.failed(error);
     }
   }
@@ -100,7 +100,7 @@ export class WritePipe {
   }
 }
 
-/** Small writes of which each begins where the one before ends. They go to the kernel as one. */
+/** Contiguous small writes. They are coalesced into one system call. */
 type Row = [QueuedWrite, ...QueuedWrite[]];
 
 function rowsOf(batch: readonly QueuedWrite[]): Row[] {

@@ -14,7 +14,7 @@ const HEARTBEAT = services.Coordinator["Heartbeat"] as MethodDefinition<
   v1.IHeartbeatResponse
 >;
 
-/** The coordinator in this very process: it is asked without a wire. */
+/** The coordinator in this process: it is called directly. */
 export interface OwnCoordinator {
   readonly name: string;
   heartbeat(request: v1.IHeartbeatRequest): v1.IHeartbeatResponse;
@@ -69,11 +69,11 @@ class Link {
   private readonly closing = new AbortController();
   private stream: TwoWayCall<v1.IHeartbeatRequest> | null = null;
   private redial: Timer | null = null;
-  /** Nothing joins heartbeats that wait: an old one is useless. */
+  /** No heartbeat is queued behind others: an old one is useless. */
   private congested = false;
   /**
-   * The last one that found no stream goes first on the next. A coordinator that has just started believes this node's companion
-   * only after a heartbeat.
+   * The last one that found no stream goes first on the next. A coordinator that has just started believes
+   * this node's watchdog only after a heartbeat.
    */
   private missed: v1.IHeartbeatRequest | null = null;
 
@@ -126,7 +126,7 @@ class Link {
     else if (this.missed !== null) this.send(this.missed);
   }
 
-  /** Where no coordinator was `found`, the next address of its name has its turn. */
+  /** If no coordinator was `found`, the next address of its name is tried. */
   private dialLater(found: boolean): void {
     if (this.closing.signal.aborted) return;
     if (!found) this.host.failed();

@@ -27,7 +27,7 @@ export interface LeaseTimes {
   /** What coordinators promise: the same number on all nodes. */
   readonly leaseMs: number;
   readonly heartbeatMs: number;
-  /** Taken off the lease's end: for clocks that run at different rates and for what a check leaves unnoticed. */
+  /** Subtracted from the lease: for clock drift, and for the time between a check and its use. */
   readonly marginMs: number;
 }
 
@@ -37,7 +37,7 @@ const TIMES: LeaseTimes = {
   marginMs: limits.leaseMarginMsDefault,
 };
 
-/** What a lease keeper stands on. */
+/** The dependencies of a lease keeper. */
 export interface LeaseKeeperOptions {
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
@@ -45,25 +45,25 @@ export interface LeaseKeeperOptions {
   readonly shares: ReadonlyMap<string, Vfs>;
   /** How the node registers itself; the incarnation is filled in. */
   readonly node: v1.INodeRecord & { readonly name: string };
-  /** The next incarnation, higher than `above` and durable before it is answered: never the same twice. */
+  /** The next incarnation, higher than `above` and durable before it is returned: never the same twice. */
   readonly nextIncarnation: (above?: number) => Promise<number>;
   readonly lease?: LeaseTimes;
-  /** Of the secret with which this process's companion may report its end; absent: it has none. */
+  /** Of the secret with which this process's watchdog may report its crash; absent: it has none. */
   readonly endDigest?: Uint8Array;
   /** Why this node may not serve for now; empty when it may. Asked before each heartbeat and before it registers first. */
   readonly unserved?: () => string;
-  /** Whether anybody has a session here. Absent: somebody may. */
+  /** Whether this node has any session. Absent: it may. */
   readonly inUse?: () => boolean;
   /** Called once the node is registered, at the start and after each new registration. */
   readonly onRegistered: () => void | Promise<void>;
 }
 
-/** Shares that do not answer at this node. */
+/** Shares that are unresponsive at this node. */
 interface Stall {
   readonly shares: readonly string[];
   /** The first heartbeat that named them. */
   readonly fromSequence: number;
-  /** Another node has said that one of them answers there, or is too old to say. */
+  /** Another node has said that one of them responds there, or is too old to say. */
   isOwn: boolean;
 }
 
@@ -74,10 +74,11 @@ const LATE_MS = 500;
 const LATE_IN_A_ROW_MAX = 3;
 
 /**
- * Keeps this node's lease: registers the node, sends heartbeats to all coordinators, and knows until when a majority has
- * promised not to declare it down. Heartbeats stop while the event loop is stuck, or while a share does not answer here and
- * does at another node. Where it hangs for all, a failover would cure nothing and stop the other shares. An incarnation that
- * a majority has revoked is given up; the node registers a new one.
+ * Keeps this node's lease: registers the node, sends heartbeats to all coordinators, and knows until when a
+ * majority has promised not to declare it down. Heartbeats stop while the event loop is stuck, or while a
+ * share does not respond here and does at another node. Where it hangs for all, a failover would cure nothing
+ * and stop the other shares. An incarnation that a majority has revoked is given up; the node registers a new
+ * one.
  */
 export class LeaseKeeper implements NodeLease {
   private readonly times: LeaseTimes;
@@ -98,7 +99,7 @@ export class LeaseKeeper implements NodeLease {
     this.times = env.lease ?? TIMES;
     this.term = new LeaseTerm(this.times.leaseMs, this.times.marginMs);
     for (const [share, vfs] of env.shares) this.addShare(share, vfs);
-    env.network.onResponse((coordinator, response) => this.answered(coordinator, response));
+    env.network.onResponse((coordinator, response) => this.handleResponse(coordinator, response));
   }
 
   get incarnation(): number {
@@ -127,13 +128,16 @@ export class LeaseKeeper implements NodeLease {
     return () => this.listeners.delete(listener);
   }
 
-  /** Registers the node and begins to beat. Resolves once it is registered; the lease follows with the first answers. */
+  /**
+   * Registers the node and starts heartbeats. Resolves once it is registered; the lease follows with the
+   * first responses.
+   */
   async start(): Promise<void> {
     for (const canary of this.canaries) canary.start();
-    // Beating begins before the registration is in the log: from then on coordinators count the silence.
+    // Heartbeats begin before the registration is in the log: from then on coordinators count the silence.
     this.plannedMs = this.env.runtime.clock.monotonicMs();
     this.tick();
-    // Registered and not beating it would be given sessions, and be declared down with them.
+    // Registered without heartbeats, it would be given sessions, and be declared down with them.
     while (!this.stopped && this.unserved !== "") await sleep(this.env.runtime.scheduler, RETRY_MS);
     if (!this.stopped) await this.register();
   }
@@ -160,7 +164,7 @@ export class LeaseKeeper implements NodeLease {
     return "";
   }
 
-  /** For an operator: each share that does not answer. */
+  /** For an operator: each unresponsive share. */
   get doubts(): string[] {
     const kept = this.withheld === "" ? "; no other node does better, so calls wait here" : "";
     return this.canaries
@@ -178,7 +182,9 @@ export class LeaseKeeper implements NodeLease {
     return proven.length === 0 || this.leftMs() <= 0;
   }
 
-  /** A share was mounted again. Descriptors and unsynced writes of the old mount end with this incarnation. */
+  /**
+   * A share was mounted again. Descriptors and unflushed writes of the old mount end with this incarnation.
+   */
   remounted(): void {
     if (this.present > 0) this.revoked();
   }
@@ -229,7 +235,10 @@ export class LeaseKeeper implements NodeLease {
     this.beat = scheduler.after(pauseMs, () => this.tick(), "routine");
   }
 
-  /** A node without sessions asks as rarely as a lease bears: three times in each. It has one when a client comes. */
+  /**
+   * A node without sessions renews as rarely as is safe: three times per lease. So it has a lease when a
+   * client comes.
+   */
   private pauseMs(): number {
     const { leaseMs, marginMs, heartbeatMs } = this.times;
     return this.env.inUse?.() === false ? Math.floor((leaseMs - marginMs) / 3) : heartbeatMs;
@@ -252,21 +261,22 @@ export class LeaseKeeper implements NodeLease {
       });
   }
 
-  private answered(coordinator: string, response: v1.IHeartbeatResponse): void {
+  private handleResponse(coordinator: string, response: v1.IHeartbeatResponse): void {
     if (this.renewing || this.stopped) return;
     if (this.stall !== null && (response.sequence ?? 0) >= this.stall.fromSequence && !response.stalledToo)
       this.stall.isOwn = true;
     this.term.reported(coordinator, response.sequence ?? 0, response.coordinators ?? 0);
     if (response.granted) this.term.granted(coordinator, response.sequence ?? 0);
     else if (response.error?.code === ErrorCode.LEASE_LOST) {
-      const refused = this.term.refusedBy(coordinator, response.sequence ?? 0);
-      if (refused === "by a majority" || (refused === "by some" && this.leftMs() <= 0)) this.renew();
+      const rejected = this.term.refusedBy(coordinator, response.sequence ?? 0);
+      if (rejected === "by a majority" || (rejected === "by some" && this.leftMs() <= 0)) this.renew();
     }
   }
 
-  // No majority will promise anything to this incarnation again: whatever it owned is others' by now or soon. Or it lives
-  // but cannot hold its lease: of three coordinators one has revoked it in some stall, which is for good, and then another
-  // dies. No majority declares it down, none will promise, and its sessions would wait for the dead one's return.
+  // No majority will grant this incarnation a lease again: its sessions have moved or soon will. Or it is up
+  // but cannot hold its lease: one of three coordinators revoked it during a stall, which is permanent, and
+  // then another fails. No majority declares it down or grants a lease, and its sessions would wait for the
+  // failed coordinator's return.
   private renew(): void {
     this.renewing = true;
     this.env.runtime.log.warn(
@@ -289,9 +299,9 @@ export class LeaseKeeper implements NodeLease {
   }
 
   private async loadMembers(): Promise<void> {
-    const answer = await this.env.coordinator.query({ stale: true, cluster: {} });
-    const voters = (answer.members ?? []).filter((member) => !member.learner);
-    if (!answer.error && voters.length > 0) {
+    const reply = await this.env.coordinator.query({ stale: true, cluster: {} });
+    const voters = (reply.members ?? []).filter((member) => !member.learner);
+    if (!reply.error && voters.length > 0) {
       this.coordinators = voters.map((member) => member.name ?? "");
       this.env.network.setCoordinators(
         voters.map((member) => ({ name: member.name ?? "", address: member.grpcAddress ?? "" })),

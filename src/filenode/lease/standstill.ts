@@ -4,7 +4,7 @@ import type { Vfs } from "../../vfs/api.js";
 import type { LeaseKeeper } from "./lease-keeper.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 type Lease = Pick<LeaseKeeper, "incarnation" | "leftMs" | "revoked" | "withheld">;
 
@@ -49,7 +49,7 @@ export class Standstill {
     if (this.givenUp === incarnation) return this.isStill(lease);
     this.givenUp = incarnation;
     lease.revoked();
-    // The files that this has let go of are yet to be closed.
+    // The files that this has released are yet to be closed.
     return false;
   }
 
@@ -61,7 +61,7 @@ export class Standstill {
     const lease = this.lease();
     if (lease === null || lease.incarnation === 0) return;
     this.givenUp = lease.incarnation;
-    do await sleep(this.scheduler, LOOK_MS);
+    do await sleep(this.scheduler, POLL_MS);
     while (!this.closed && (!this.isStill(lease) || lease.withheld !== ""));
     if (this.closed) throw new Error("the node is stopping");
   }

@@ -1,6 +1,6 @@
 import { sequenceAge } from "../../wire/channel-sequence.js";
 
-/** Handed out at admission and given back at the response; null for a request that is not counted. */
+/** Issued at admission and returned at the response; null for a request that is not counted. */
 export type SequenceTicket = { readonly generation: number } | null;
 
 /** What became of a request's channel sequence. */
@@ -50,7 +50,9 @@ export class ChannelSequence {
     return { admitted: true, ticket: { generation: this.generation }, advanced: true };
   }
 
-  /** At the response. A generation is told apart by number, since sequences come round again under a long call. */
+  /**
+   * At the response. A generation is told apart by number, since sequences wrap around during a long call.
+   */
   release(ticket: SequenceTicket): void {
     if (ticket === null) return;
     if (ticket.generation === this.generation) this.outstanding -= 1;

@@ -36,7 +36,7 @@ export class DeferredCommands implements CoordinatorClient {
   ) {}
 
   /** False: too many are waiting, and the caller has to await its command. */
-  hasRoom(sessionId: number): boolean {
+  hasCapacity(sessionId: number): boolean {
     const { deferredMax, deferredPerSessionMax } = filenodeLimits;
     return this.waiting.size < deferredMax && this.of(sessionId).length < deferredPerSessionMax;
   }
@@ -131,9 +131,9 @@ export class DeferredCommands implements CoordinatorClient {
     const last = (result: v1.ICommandResult) => result.batch?.results?.at(-1) ?? result;
     for (const rider of riders) rider.carriers += 1;
     // Only a batch tells a rejection by the state from an entry that did not reach it.
-    const result = await this.inner.execute({ batch: { commands } }, deadlineMs, (answer) => {
-      answer.batch?.results?.forEach((each, i) => this.settle(riders[i], each));
-      take?.(last(answer));
+    const result = await this.inner.execute({ batch: { commands } }, deadlineMs, (response) => {
+      response.batch?.results?.forEach((each, i) => this.settle(riders[i], each));
+      take?.(last(response));
     });
     for (const rider of riders) rider.carriers -= 1;
     if (riders.some((rider) => this.waiting.has(rider))) this.flushAfter(RETRY_MS);

@@ -9,8 +9,8 @@ import type { OpenHandle, OwnedSession } from "./sessions.js";
 const RETRY_MS = 100;
 
 /**
- * The client of a session goes on in another one, which takes its handles over as soon as this node has said that nothing
- * of the session runs here any more (semantics.md D2). Its channels are gone from now on, as if its connection had broken.
+ * The session's client continues in another session, which takes over its handles once this node reports that
+ * the old one has drained (semantics.md D2). Its channels are dropped now, as if its connection had broken.
  */
 export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<void> {
   const record = event.session ?? {};
@@ -24,7 +24,7 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
     session.connection = 0;
     session.notify({ closing: event.text ?? "another session takes its place" });
     session.channels.clear();
-    for (const handle of session.handles.values()) handle.openFile.tail.changed();
+    for (const handle of session.handles.values()) handle.openFile.barrier.changed();
     await session.running.drained();
   }
   const fence = session?.fence() ?? {
@@ -37,8 +37,9 @@ export async function sessionEnding(core: NodeCore, event: v1.IEvent): Promise<v
 }
 
 /**
- * A session's login was revoked. Its client is cut off at once. Its handles close once nothing of it runs: a write that landed
- * later would land in the file of the next client. Throws if the log does not take that now.
+ * A session's login was revoked. Its client is disconnected at once. Its handles close once nothing of it
+ * runs: a write that landed later would land in the file of the next client. Throws if the log does not
+ * accept that now.
  */
 export async function endRevoked(core: NodeCore, session: OwnedSession): Promise<void> {
   session.ending += 1;
@@ -46,7 +47,7 @@ export async function endRevoked(core: NodeCore, session: OwnedSession): Promise
     const channels = [...session.channels];
     session.channels.clear();
     for (const channel of channels) channel.notify({ id: 0, notice: { closing: "its login was revoked" } });
-    for (const handle of session.handles.values()) handle.openFile.tail.changed();
+    for (const handle of session.handles.values()) handle.openFile.barrier.changed();
     await session.running.drained();
     await core.execute({ closeSession: { fence: session.fence() } });
   } finally {
@@ -62,17 +63,17 @@ export async function handleClosing(core: NodeCore, event: v1.IEvent): Promise<v
   if (handle?.forced) return;
   const command = { fence: session.fence(), handleId: event.handleId ?? null, forced: event.text ?? "" };
   if (handle === undefined) {
-    // Its client has not got it back here, and will not.
+    // Its client has not reconnected it here, and will not.
     const key = idKey(event.handleId);
-    session.refused.add(key);
-    await insist(core, { closeHandle: command }).finally(() => session.refused.delete(key));
+    session.closesInFlight.add(key);
+    await insist(core, { closeHandle: command }).finally(() => session.closesInFlight.delete(key));
   } else await closeForced(core, handle, command);
 }
 
 async function closeForced(core: NodeCore, handle: OpenHandle, command: v1.ICloseHandle): Promise<void> {
   handle.forced = true;
   handle.closing += 1;
-  handle.openFile.tail.changed();
+  handle.openFile.barrier.changed();
   try {
     await handle.running.drained();
     await insist(core, { closeHandle: { ...command, unmodified: handle.unmodified } });
@@ -95,5 +96,5 @@ export async function insist(core: NodeCore, command: v1.ICommand): Promise<void
   }
 }
 
-/** Refusals that are over by themselves. */
+/** Transient rejections. */
 const LATER: ReadonlySet<ErrorCode> = new Set([ErrorCode.NOT_READY, ErrorCode.FROZEN]);

@@ -9,25 +9,25 @@ import type { OwnedSession } from "./sessions.js";
 const AT_ONCE = 4;
 
 /**
- * The fence that needs nothing outside (option "copy-on-takeover"): each file that the former owner had open for writing
- * goes on as a copy, unless another session has it open too. Throws while a copy may still be to come:
- * until then the session stays closed, since a copy that takes the file's place later undoes what was written since. Not
- * done when the former owner is up: then it gave the session away itself, after it had finished what was running.
+ * The fence that needs no external device (option "copy-on-takeover"): each file that the former owner had
+ * open for writing is replaced by a copy, unless another session has it open too. Throws while a copy may
+ * still be pending: the session stays closed until then, since a late copy would undo later writes. Skipped
+ * if the former owner is up: it released the session itself, after draining it.
  */
 export async function fenceTakenOver(core: NodeCore, session: OwnedSession): Promise<void> {
   if (core.options.fence !== "copy-on-takeover") return;
   if (!session.record.takenOver && !(await formerOwnerIsDown(core, session))) return;
-  const answer = await core.options.coordinator.query({ sessionId: session.id });
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
+  const response = await core.options.coordinator.query({ sessionId: session.id });
+  if (response.error) throw HoldfastError.fromDetail(response.error);
   const files = new Map<string, v1.IHandleRecord>();
-  for (const handle of answer.handles ?? [])
+  for (const handle of response.handles ?? [])
     if (isWriter(handle)) files.set(`${handle.share}\0${handle.fileId}`, handle);
   const wanted = [...files.values()];
   for (let i = 0; i < wanted.length; i += AT_ONCE)
     await allOf(wanted.slice(i, i + AT_ONCE).map((handle) => fenceFile(core, session, handle)));
 }
 
-/** Waits for all of them and throws the first failure: nothing may go on behind the back of the next attempt. */
+/** Waits for all of them and throws the first failure: none may still run during the next attempt. */
 async function allOf(tasks: readonly Promise<void>[]): Promise<void> {
   for (const result of await Promise.allSettled(tasks)) if (result.status === "rejected") throw result.reason;
 }
@@ -35,8 +35,8 @@ async function allOf(tasks: readonly Promise<void>[]): Promise<void> {
 async function formerOwnerIsDown(core: NodeCore, session: OwnedSession): Promise<boolean> {
   const former = session.record.previousOwner ?? "";
   if (former === "" || former === core.node) return false;
-  const answer = await core.options.coordinator.query({ nodes: {} });
-  const node = (answer.nodes ?? []).find((record) => record.name === former);
+  const response = await core.options.coordinator.query({ nodes: {} });
+  const node = (response.nodes ?? []).find((record) => record.name === former);
   return node?.status !== v1.NodeStatus.NODE_UP;
 }
 
@@ -61,7 +61,7 @@ async function fenceFile(core: NodeCore, session: OwnedSession, handle: v1.IHand
     const seenRevision = core.revision;
     const stat = await core.vfs(share).stat(path);
     if (stat === null || stat.fileId !== handle.fileId) return log("another file has this name");
-    // A copy would part from the other names of the file.
+    // A copy would break the file's hard links.
     if (stat.linkCount > 1) return log("it has several names");
     const result = await core.execute({
       beginEffect: {

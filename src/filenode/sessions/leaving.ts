@@ -4,19 +4,25 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { addresses } from "./moves.js";
 
-/** Name of the node that a session goes to when its owner leaves; undefined: none is there to take it. */
+/** The next owner of a session when its owner stops; undefined: no node can take it. */
 export type NextOwner = (sessionId: number) => string | undefined;
 
-/** Effects that run when a stop begins may take so long while everybody is served; a hung share must not keep the process. */
+/**
+ * How long a graceful stop waits for running effects while clients are still served; a hung share must not
+ * block the exit.
+ */
 const EFFECTS_MS = 2_000;
-/** From here on clients wait. What takes longer than this they begin again at the next owner, under the same request id. */
+/**
+ * From here on clients wait. They replay what takes longer than this at the next owner, under the same
+ * request id.
+ */
 const CALLS_MS = 250;
 /** What is in the kernel then is a write or a short step of an effect, unless the share hangs. */
 const KERNEL_MS = 500;
 
 /**
- * No new sessions. Clients connect to where theirs are about to go, and what takes long comes to its end, while all are served
- * as before: that costs no client a pause.
+ * No new sessions. Clients connect to their next owners and long calls finish, while all are served as
+ * before: no client is paused.
  */
 export async function prepareLeaving(core: NodeCore, nextOwner: NextOwner): Promise<void> {
   const { scheduler } = core.options.runtime;
@@ -28,14 +34,16 @@ export async function prepareLeaving(core: NodeCore, nextOwner: NextOwner): Prom
 }
 
 /**
- * Clients go while the log is being told that this node leaves: the next owner holds them until it has heard that, and they need
- * not hear it here first. Resolves with the sessions of those that have gone.
+ * Clients are redirected while this node's departure is being committed: the next owner holds their requests
+ * until it has applied that. Resolves with the sessions of the redirected clients.
  */
 export function sendAway(core: NodeCore, nextOwner: NextOwner): Promise<number[]> {
   return tellClients(core, nextOwner, (moveTo) => ({ moveTo }));
 }
 
-/** Each hears where its session is going; resolves with the sessions that have a client and such a place. */
+/**
+ * Tells each client its session's next owner; resolves with the sessions that have a client and a next owner.
+ */
 async function tellClients(
   core: NodeCore,
   nextOwner: NextOwner,
@@ -52,13 +60,13 @@ async function tellClients(
   return told;
 }
 
-/** Begins nothing any more and ends what runs. True when nothing of it is left in the kernel. */
+/** Stops new work and drains calls in flight. True when none is left in the kernel. */
 export async function endCalls(core: NodeCore): Promise<boolean> {
   const { scheduler } = core.options.runtime;
   core.leaving = true;
   const sessions = [...core.sessions.values()];
-  // Writes that wait for the end of an append or a truncate are not what is waited for: they go back to their clients.
-  for (const { handles } of sessions) for (const { openFile } of handles.values()) openFile.tail.changed();
+  // Writes blocked by a write barrier are not drained: their clients are told to retry.
+  for (const { handles } of sessions) for (const { openFile } of handles.values()) openFile.barrier.changed();
   await within(scheduler, CALLS_MS, Promise.all(sessions.map((session) => session.running.drained())));
   return (await within(scheduler, KERNEL_MS, core.giveUp())) !== "late";
 }

@@ -12,8 +12,9 @@ import { releaseSole } from "./sole.js";
 const TAKEOVER_RETRY_MS = 200;
 
 /**
- * Takes a session that this node owns into its tables. Handles are taken up one by one when the client reconnects them.
- * If it was inherited, what its former owner left pending is resolved before the session can be used.
+ * Loads a session that this node owns into its tables. Handles are added one by one when the client
+ * reconnects them. If it was inherited, what its former owner left pending is resolved before the session can
+ * be used.
  */
 export function loadSession(core: NodeCore, record: v1.ISessionRecord): OwnedSession {
   const id = record.id ?? 0;
@@ -45,13 +46,14 @@ export function connectedSession(core: NodeCore, id: number, connection: number)
 }
 
 /**
- * Events were lost: handles of the session may have been closed, and others have their files by now. Leases may have been
- * granted too, so the next write asks, and sole handles may have been recalled.
+ * Events were lost: handles of the session may have been closed, and other clients may have their files by
+ * now. Leases may have been granted too, so the next write asks the state, and sole handles may have been
+ * recalled.
  */
 export async function dropClosed(core: NodeCore, session: OwnedSession): Promise<void> {
   if (session.handles.size === 0 && session.channels.size === 0) return;
-  const answer = await core.options.coordinator.query({ stale: true, sessionId: session.id });
-  const open = (answer.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
+  const result = await core.options.coordinator.query({ stale: true, sessionId: session.id });
+  const open = (result.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
   for (const record of open) if (record.recalled) void releaseSole(core, record);
   const keys = new Set(open.map(({ id }) => idKey(id)));
   for (const handle of session.handles.values()) {
@@ -66,7 +68,7 @@ const IN_PLACE: ReadonlySet<v1.HandleState> = new Set([
   v1.HandleState.HANDLE_PENDING,
 ]);
 
-/** Forgets a session: it is owned elsewhere, or ended. What runs on it fails at its next look at the lease. */
+/** Forgets a session: it is owned elsewhere, or ended. What runs on it fails at its next lease check. */
 export function dropSession(core: NodeCore, session: OwnedSession): void {
   session.gone = true;
   core.pending.sessionLeft(session.id);
@@ -81,7 +83,7 @@ function inherited(core: NodeCore, record: v1.ISessionRecord): boolean {
   return record.takenOver === true || (core.options.fence === "copy-on-takeover" && !!record.previousOwner);
 }
 
-// Storage that hangs or a log without a leader ends some time; until then the session stays closed.
+// Hung storage or a leaderless log recovers eventually; until then the session stays closed.
 async function untilTakenOver(core: NodeCore, session: OwnedSession): Promise<void> {
   while (!session.gone) {
     try {
@@ -108,8 +110,8 @@ async function sayDone(core: NodeCore, session: OwnedSession): Promise<void> {
 }
 
 async function resolveInherited(core: NodeCore, session: OwnedSession): Promise<void> {
-  const answer = await core.options.coordinator.query({ sessionId: session.id });
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  core.noteRevision(answer.revision);
-  for (const effect of answer.effects ?? []) await resolve(core, effect, session);
+  const result = await core.options.coordinator.query({ sessionId: session.id });
+  if (result.error) throw HoldfastError.fromDetail(result.error);
+  core.noteRevision(result.revision);
+  for (const effect of result.effects ?? []) await resolve(core, effect, session);
 }

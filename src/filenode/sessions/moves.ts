@@ -8,7 +8,7 @@ import { dropSession, loadSession } from "./load-session.js";
 import type { OwnedSession } from "./sessions.js";
 import { unattended } from "./unattended.js";
 
-/** A session has a new owner: it is taken in, or let go and its client told where it is. */
+/** A session has a new owner: it is loaded here, or dropped and its client redirected. */
 export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
   const known = core.sessions.get(record.id ?? 0);
   const isNew = known === undefined || known.epoch < (record.epoch ?? 0);
@@ -25,13 +25,14 @@ export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
   }
 }
 
-/** A node asks its client to come back before this, rather than to wait longer. */
+/** After this a node tells the client to retry, rather than hold its request longer. */
 const MOVES_WITHIN_MS = 200;
 
 /**
- * A client has come for a session that the log still gives to another node. Mostly it has lost that node, and the log is about to say
- * where the session goes: the client waits for that here, since each rejection would cost it a round. Resolves with the session when it
- * comes to this node, with undefined when the log has to decide; throws NOT_OWNER when it has gone elsewhere.
+ * A client asks for a session that the log still assigns to another node. Usually it has lost that node and a
+ * takeover is imminent: the client waits for it here, since each rejection would cost a round trip. Resolves
+ * with the session if it moves to this node, with undefined if the log has to decide; throws NOT_OWNER if it
+ * has moved elsewhere.
  */
 export async function arrival(
   core: NodeCore,
@@ -54,8 +55,8 @@ export async function arrival(
     }
     ownerBefore = owner;
     const leftMs = untilMs - clock.monotonicMs();
-    // Its owner has let the client go: the session may be taken anywhere. One that has just moved is its new owner's first.
-    // And a client that has not lost the owner may only have asked the wrong node.
+    // Its owner has disconnected the client: the session may be taken anywhere. One that has just moved is
+    // its new owner's first. And a client that has not lost the owner may only have asked the wrong node.
     const isFree = record.connected ? !lostOwner : !record.failoverId;
     if (isFree || leftMs <= 0) return undefined;
     await within(scheduler, leftMs, moved);
@@ -75,7 +76,7 @@ export async function movesSoon(core: NodeCore, { items }: v1.IOperationRecord):
   }
 }
 
-/** A handle goes on in a session of its own at another node; its client is told where. */
+/** A handle moves to a session of its own at another node; its client is redirected. */
 export async function handleMoved(core: NodeCore, event: v1.IEvent): Promise<void> {
   const session = core.sessions.get(event.sessionId ?? 0);
   if (session === undefined) return;
@@ -94,8 +95,8 @@ type Addresses = (node: string | null | undefined) => v1.INodeAddress;
 
 /** How clients reach the nodes, by name. */
 export async function addresses(core: NodeCore): Promise<Addresses> {
-  const answer = await core.options.coordinator.query({ stale: true, nodes: {} });
-  const nodes = new Map((answer.nodes ?? []).map((node) => [node.name, node]));
+  const result = await core.options.coordinator.query({ stale: true, nodes: {} });
+  const nodes = new Map((result.nodes ?? []).map((node) => [node.name, node]));
   return (name) => {
     const { grpcAddress, httpAddress } = nodes.get(name) ?? {};
     return { node: name ?? "", grpcAddress: grpcAddress ?? "", httpAddress: httpAddress ?? "" };

@@ -3,7 +3,7 @@ import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { idKey } from "../ids.js";
 
-/** Tells the handles that may keep a call from going on. */
+/** Selects the handles that may block a call. */
 export type InWay = (handle: v1.IHandleRecord) => boolean;
 
 /**

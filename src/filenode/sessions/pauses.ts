@@ -4,7 +4,7 @@ import { keepLast } from "../../runtime/keep-last.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 
-/** How long figures wait for more of their like: after a death thousands of clients come back at once. */
+/** How long measurements are batched: after a failover thousands of clients reconnect at once. */
 const GATHER_MS = 50;
 /** After its first response a client has this long to say how long it waited. */
 const REPORT_WITHIN_MS = 150;
@@ -13,7 +13,7 @@ const IDLE_AFTER_MS = 500;
 
 const TAKEOVERS_KEPT = 16;
 
-/** What the pauses need of the node around them. */
+/** The dependencies of the pause measurements. */
 export interface PausesEnv {
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
@@ -29,11 +29,17 @@ interface Arrival {
   backMs: number;
   /** The latest response to it of any kind: to its return, to a reconnect, or an error. */
   respondedMs: number;
-  /** From the client's last answer to the move; zero: not known, one: there was none, the response came after the move. */
+  /**
+   * From the client's last response to the move; zero: not known, one: there was none, the response came
+   * after the move.
+   */
   leadUs: number;
-  /** From here reclaim counts: the move, or the client's last answer from the former owner if that came later. */
+  /**
+   * From here reclaim counts: the move, or the client's last response from the former owner if that came
+   * later.
+   */
   waitingSinceMs: number;
-  /** From there to the first answered call. */
+  /** From there to the first response. */
   reclaimUs: number;
 }
 
@@ -58,7 +64,7 @@ export class Pauses {
 
   constructor(private readonly env: PausesEnv) {}
 
-  /** This node has let a session go, under the epoch of its new owner. */
+  /** This node has released a session, under the epoch of its new owner. */
   released(sessionId: number, epoch: number, tookMs: number): void {
     if (epoch !== 0) this.note({ sessionId, epoch, reassignUs: microseconds(tookMs) });
   }
@@ -87,9 +93,9 @@ export class Pauses {
     if (arrival === undefined || arrival.backMs !== 0) return;
     arrival.backMs = this.env.runtime.clock.monotonicMs();
     if (silentUs > 0) {
-      const lastAnswerMs = cameMs - silentUs / 1_000;
-      arrival.leadUs = microseconds(arrival.movedMs - lastAnswerMs);
-      arrival.waitingSinceMs = Math.max(arrival.movedMs, lastAnswerMs);
+      const lastResponseMs = cameMs - silentUs / 1_000;
+      arrival.leadUs = microseconds(arrival.movedMs - lastResponseMs);
+      arrival.waitingSinceMs = Math.max(arrival.movedMs, lastResponseMs);
     }
     this.responded(sessionId);
   }
@@ -122,16 +128,16 @@ export class Pauses {
     arrival.respondedMs = atMs;
     scheduler.after(IDLE_AFTER_MS, () => {
       const isIdle = arrival.respondedMs === atMs && !this.inFlight.has(sessionId);
-      if (isIdle && this.arrivals.get(sessionId) === arrival) this.answeredAt(sessionId, atMs);
+      if (isIdle && this.arrivals.get(sessionId) === arrival) this.respondedAt(sessionId, atMs);
     });
   }
 
-  /** A call of the session was answered. */
-  answered(sessionId: number): void {
-    if (this.arrivals.size > 0) this.answeredAt(sessionId, this.env.runtime.clock.monotonicMs());
+  /** A call of the session has got its response. */
+  noteResponse(sessionId: number): void {
+    if (this.arrivals.size > 0) this.respondedAt(sessionId, this.env.runtime.clock.monotonicMs());
   }
 
-  private answeredAt(sessionId: number, atMs: number): void {
+  private respondedAt(sessionId: number, atMs: number): void {
     const arrival = this.arrivals.get(sessionId);
     if (arrival === undefined || arrival.backMs === 0 || arrival.reclaimUs !== 0) return;
     arrival.reclaimUs = microseconds(atMs - arrival.waitingSinceMs);

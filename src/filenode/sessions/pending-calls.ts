@@ -11,8 +11,8 @@ export class PendingCalls {
   private readonly waiting = new Map<number, Waiting[]>();
 
   /**
-   * Resolves with the call's result, which `take` gets in its place among the events; null when the event will not come
-   * here and the call must be made again.
+   * Resolves with the call's result, which `take` gets in order with the events; null if the event will not
+   * come here and the call must be retried.
    */
   wait(pendingId: number, sessionId: number, take: Take): Promise<v1.ICommandResult | null> {
     return new Promise((resolve) => {
@@ -24,7 +24,7 @@ export class PendingCalls {
     });
   }
 
-  /** Answers false when no call here waits for it. */
+  /** Returns false when no call here waits for it. */
   done(pendingId: number, result: v1.ICommandResult): boolean {
     const waiting = this.waiting.get(pendingId) ?? [];
     this.waiting.delete(pendingId);
@@ -32,13 +32,13 @@ export class PendingCalls {
     return waiting.length > 0;
   }
 
-  /** The session has left this node, and the ends of its calls go elsewhere: they ask again, and are rejected. */
+  /** The session has left this node, and its calls' events go elsewhere: they retry, and are rejected. */
   sessionLeft(sessionId: number): void {
     for (const [pendingId, waiting] of this.waiting)
       if (waiting.some((one) => one.sessionId === sessionId)) this.askAgain(pendingId, waiting);
   }
 
-  /** Events were lost: all calls ask again. */
+  /** Events were lost: all calls retry. */
   resync(): void {
     for (const [pendingId, waiting] of this.waiting) this.askAgain(pendingId, waiting);
   }

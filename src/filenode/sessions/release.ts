@@ -5,13 +5,14 @@ import type { NodeCore } from "../core.js";
 import { microseconds } from "./pauses.js";
 import type { OwnedSession } from "./sessions.js";
 
-/** An effect that is just ending makes the state ask for a moment more. */
+/** While an effect is finishing, the state asks for a retry. */
 const RETRY_MS = 5;
 const RETRIES_MAX = 200;
 
 /**
- * The owner's half of a planned transfer (semantics.md D2): no new calls, what runs is finished, and only then is the
- * session released to where the operation says. If anything goes wrong it stays here, and the leader thaws it.
+ * The owner's half of a planned transfer (semantics.md D2): no new calls, those in flight drain, and only
+ * then is the session released to the operation's target. If anything fails it stays here, and the leader
+ * unfreezes it.
  */
 export function sessionFrozen(core: NodeCore, record: v1.ISessionRecord): void {
   if (!core.owns(record)) return;
@@ -20,8 +21,8 @@ export function sessionFrozen(core: NodeCore, record: v1.ISessionRecord): void {
   if (session !== undefined) {
     if (session.frozenBy === operationId) return;
     session.frozenBy = operationId;
-    // Writes that wait for the end of an append or a cut are not what is waited for: they go back to their clients.
-    for (const handle of session.handles.values()) handle.openFile.tail.changed();
+    // Writes blocked by a write barrier are not drained: their clients are told to retry.
+    for (const handle of session.handles.values()) handle.openFile.barrier.changed();
   }
   if (operationId === "") return;
   release(core, record, session, operationId).catch((thrown: unknown) => {
@@ -33,8 +34,8 @@ export function sessionFrozen(core: NodeCore, record: v1.ISessionRecord): void {
   });
 }
 
-/** Throws FROZEN while a session is being handed over: its client asks again, and is told where to go when it has moved. */
-export function refuseWhileFrozen(core: NodeCore, session: OwnedSession): void {
+/** Throws FROZEN during a session's transfer: its client retries, and is redirected once it has moved. */
+export function rejectWhileFrozen(core: NodeCore, session: OwnedSession): void {
   if (session.frozenBy === "" && !core.leaving) return;
   const by = core.leaving ? `the stop of ${core.node}` : `operation ${session.frozenBy}`;
   throw new HoldfastError(ErrorCode.FROZEN, `session ${session.id} is being moved by ${by}`, {
@@ -93,11 +94,11 @@ async function itemOf(
 ): Promise<v1.IOperationItem> {
   // The entry that froze the session came after the operation's: what is known here is enough, and no round is waited for.
   const { coordinator } = core.options;
-  let answer = await coordinator.query({ operation: operationId, stale: true });
+  let result = await coordinator.query({ operation: operationId, stale: true });
   // Another coordinator may be asked than the one that told of the freeze, and be behind it.
-  if (answer.error) answer = await coordinator.query({ operation: operationId });
-  if (answer.error) throw HoldfastError.fromDetail(answer.error);
-  const items = answer.operations?.[0]?.items ?? [];
+  if (result.error) result = await coordinator.query({ operation: operationId });
+  if (result.error) throw HoldfastError.fromDetail(result.error);
+  const items = result.operations?.[0]?.items ?? [];
   const item = items.find(({ sessionId }) => sessionId === record.id);
   if (item !== undefined) return item;
   throw new HoldfastError(

@@ -12,23 +12,23 @@ import type { WritePipe } from "../files/write-pipe.js";
 /** A connection of a session's client. */
 export interface SessionChannel extends FileChannel {
   notify(response: v1.IFileResponse): void;
-  /** Files that are read in passing, by the id that stands for a handle. */
-  readonly passing: Map<string, PassingRead>;
+  /** Unlogged reads, by the id that stands for a handle. */
+  readonly unloggedReads: Map<string, UnloggedHandle>;
 }
 
-/** A file that is open to be read, with nothing of it on record. */
-export interface PassingRead {
+/** A file that is open for reading, without a committed handle. */
+export interface UnloggedHandle {
   /** For an ordinary open of it. */
   readonly request: v1.IOpenRequest;
   readonly path: string;
   readonly fileId: string;
   readonly file: VfsFile;
   readonly running: Running;
-  /** An ordinary handle in its place, since another client came that has to be asked. */
+  /** The ordinary handle that replaced it, after a conflicting client came. */
   recorded: Promise<v1.IHandleId> | null;
 }
 
-/** Counts calls under way; one can wait until there are none. */
+/** Counts calls in flight; one can wait until there are none. */
 export class Running {
   private count = 0;
   private readonly ended = new Signal();
@@ -46,7 +46,7 @@ export class Running {
     return this.count === 0;
   }
 
-  /** Resolves once nothing is under way. */
+  /** Resolves once nothing is in flight. */
   async drained(): Promise<void> {
     while (this.count > 0) await this.ended.next();
   }
@@ -55,25 +55,25 @@ export class Running {
 /** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
 export class OpenHandle {
   readonly key: string;
-  /** First use is recorded once; later ones wait for the same answer (semantics.md A4). */
+  /** First use is recorded once; later ones wait for the same result (semantics.md A4). */
   use: Promise<void> | null = null;
   /** The descriptor, opened at the first I/O. */
   file: Promise<VfsFile> | null = null;
   readonly sequence: ChannelSequence;
-  /** Revision of the latest answer to a lock call on it. */
+  /** Revision of the latest result of a lock call on it. */
   locksRevision = 0;
   readonly running = new Running();
   pipe: WritePipe | null = null;
   closed = false;
-  /** Closes of it that are under way: nothing new begins, or it would land after others have the file. */
+  /** Its closes in flight: no new I/O begins, or it would land after other clients have the file. */
   closing = 0;
-  /** One of them is in the name of an operator. */
+  /** One of them is on behalf of an operator. */
   forced = false;
   /** When its last write ended here, on the monotonic clock. */
   wroteMs = Number.NEGATIVE_INFINITY;
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
-  /** Each write is synced before its response. Otherwise only a flush syncs. */
+  /** Each write is fsynced before its response. Otherwise only a flush fsyncs. */
   writeThrough: boolean;
   /** Its rename and its delete need not wait for their outcomes (semantics.md C7). */
   respondsEarly = false;
@@ -118,25 +118,28 @@ export class OwnedSession {
   readonly handles = new Map<string, OpenHandle>();
   /** Resolves when what was inherited is resolved: before that the session cannot be used (semantics.md C5). */
   ready: Promise<void> = Promise.resolve();
-  /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is away. */
+  /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is disconnected. */
   readonly channels = new Set<SessionChannel>();
   readonly running = new Running();
-  /** Ends of it by its client that are under way: nothing new begins. */
+  /** Requests in flight by which its client ends it: no new call begins. */
   ending = 0;
-  /** Operation that is about to move the session away; empty: none. New calls are refused meanwhile. */
+  /** Operation that is about to move the session away; empty: none. New calls are rejected meanwhile. */
   frozenBy = "";
-  /** Of the client that opened it here. Below cluster level 4 the record has none. */
+  /** Of the client that opened it here. Below cluster version 4 the record has none. */
   login = "";
   /** The client that attached last. Null: none has since the session came to this node. */
   peer: PeerInfo | null = null;
-  /** It has sent content ahead of a name here. */
+  /** It has staged content at this node. */
   staged = false;
   /** Set when this node is not the owner any more. */
   gone = false;
-  /** The latest connection of its client; zero once the session is ended for another one: then that is not taken up. */
+  /**
+   * The latest connection of its client; zero once the session is ended for another one: then it is not
+   * resumed.
+   */
   connection: number;
-  /** Handles whose close is on its way to the state: they are not taken up. */
-  readonly refused = new Set<string>();
+  /** Handles whose close is in flight: they cannot be reconnected. */
+  readonly closesInFlight = new Set<string>();
   /** What its client left in earlier sessions, if it has asked for that to be closed. */
   orphans: Orphans | null = null;
 
@@ -156,7 +159,7 @@ export class OwnedSession {
     return this.record.principal ?? "";
   }
 
-  /** What its peer has brought, if anything. `NodeCore.identityOf(session)` always has an answer. */
+  /** The identity that came with its peer, if any. `NodeCore.identityOf(session)` always returns one. */
   get identity(): Identity | undefined {
     return this.peer?.identity;
   }
@@ -165,12 +168,12 @@ export class OwnedSession {
     return this.record.epoch ?? 0;
   }
 
-  /** Tells its client what it has not asked for. */
+  /** Sends its client an unsolicited message. */
   notify(notice: v1.INotice): void {
     for (const channel of this.channels) channel.notify({ id: 0, notice });
   }
 
-  /** Goes with every command: refused by the state unless all of it is current. */
+  /** Goes with every command: the state rejects it unless all of it is current. */
   fence(): v1.IFence {
     return {
       sessionId: this.id,

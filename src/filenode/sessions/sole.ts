@@ -6,7 +6,9 @@ import type { OpenHandle } from "./sessions.js";
 
 /** True if a command on this handle can be deferred now (semantics.md C8). `own`: requests in doubt that are the caller's. */
 export function mayDefer(core: NodeCore, handle: OpenHandle, own = 0): boolean {
-  return handle.sole && !handle.closed && handle.inDoubt <= own && core.deferred.hasRoom(handle.session.id);
+  return (
+    handle.sole && !handle.closed && handle.inDoubt <= own && core.deferred.hasCapacity(handle.session.id)
+  );
 }
 
 /** Responds to a recall. What is deferred for the handle precedes the release in its entry. */

@@ -4,8 +4,8 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 
 /**
- * A client of single calls notices only with its next one that its node has died, and until then its handles would keep everybody
- * out. So the protocol of such clients is asked to take them up for it.
+ * A client of unary RPCs notices its node's failure only at its next call, and until then its handles would
+ * block other clients. So its protocol is asked to reconnect them on its behalf.
  */
 export async function unattended(core: NodeCore, sessionId: number): Promise<void> {
   const { sessions, handles, leases } = await core.options.coordinator.query({ sessionId });

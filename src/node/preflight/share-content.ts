@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { type BigIntStats, constants, type Dirent } from "node:fs";
 import { access, lstat, opendir } from "node:fs/promises";
-import { EFFECTS_FOLDER, RESERVED_PREFIX } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY, RESERVED_PREFIX } from "../../vfs/paths.js";
 import { isForeign } from "../../vfs/ownership.js";
 import { errnoOf } from "../../wire/errno.js";
 import type { Finding } from "./share.js";
@@ -27,7 +27,7 @@ const KINDS = {
 type Kind = keyof typeof KINDS;
 
 /** Holdfast's own: workspaces, WebDAV properties, and the temporary names of operations in flight. */
-const OWN = new RegExp(`^\\${EFFECTS_FOLDER}($|-dav$|-e\\d|-put-)`);
+const OWN = new RegExp(`^\\${EFFECTS_DIRECTORY}($|-dav$|-e\\d|-put-)`);
 const SLASH = Buffer.from("/");
 
 /** Counts what a share holds and will not serve, or not fully, breadth first. To be run as the node's user. */

@@ -1,10 +1,10 @@
 import { readFile } from "node:fs/promises";
-import { ensureEffectsFolder } from "../../vfs/names.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { ensureEffectsDirectory } from "../../vfs/names.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { readIdentities } from "../../vfs/shares/identity.js";
 import { type Mount, mayCache, mountAdvice, mountProblem, mountWith } from "../../vfs/shares/mounts.js";
 import { watchOthers } from "../../vfs/shares/watch-others.js";
-import { sambaAclRefusal } from "../../vfs/shares/samba-acls.js";
+import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { tryStorage } from "../../vfs/shares/trial.js";
 import { PosixVfs } from "../../vfs/posix-vfs.js";
 import { liveScheduler } from "../../runtime/live-scheduler.js";
@@ -54,7 +54,7 @@ export async function checkShare(
           `no probe file of ${others.missing.join(" and ")} is visible here: run this on their hosts too; if you have, it is not the same share`,
         ),
       );
-    const acls = await sambaAclRefusal(share.path, share);
+    const acls = await sambaAclRejection(share.path, share);
     if (acls !== "") findings.push(found("fail", acls));
     return [...findings, ...(await checkContent(check, share.path))];
   } catch (error) {
@@ -94,10 +94,10 @@ async function watchTwice(vfs: PosixVfs, names: readonly string[]): ReturnType<t
 }
 
 async function meet(vfs: PosixVfs, { name, cluster }: NodeConfig): Promise<{ readonly missing: string[] }> {
-  await ensureEffectsFolder(vfs);
-  const own = `${EFFECTS_FOLDER}/${PROBE_PREFIX}${name}`;
+  await ensureEffectsDirectory(vfs);
+  const own = `${EFFECTS_DIRECTORY}/${PROBE_PREFIX}${name}`;
   if ((await vfs.stat(own)) === null) await (await vfs.create(own)).close();
-  const { names } = await vfs.list(EFFECTS_FOLDER, PROBE_PREFIX, 100);
+  const { names } = await vfs.list(EFFECTS_DIRECTORY, PROBE_PREFIX, 100);
   const met = new Set(names.map((each) => each.slice(PROBE_PREFIX.length)));
   return { missing: cluster.members.map((member) => member.name).filter((each) => !met.has(each)) };
 }

@@ -74,7 +74,7 @@ export class Survivor {
   }
 }
 
-/** The files that every fsynced batch writes: a journal segment, or RocksDB's SYNCED file. */
+/** The files that every fsynced batch writes: a write-ahead log segment, or RocksDB's SYNCED file. */
 const SYNCED = /^SYNCED$|\.journal$/;
 
 function lastWrite(directory: string): number {

@@ -99,7 +99,7 @@ export class ServerConnection implements Connection {
   }
 
   logRefusal(reason: string, { user = "", message }: { user?: string; message?: string } = {}): void {
-    this.server.refusals.note({ protocol: "smb", address: this.address, user, reason }, message);
+    this.server.rejections.note({ protocol: "smb", address: this.address, user, reason }, message);
   }
 
   /** Disconnects because of what the client has sent. */

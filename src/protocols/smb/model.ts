@@ -4,7 +4,7 @@
 import type { Login, SecurityContext } from "../../auth/mechanism.js";
 import type { DomainMechanisms } from "../../auth/mechanisms.js";
 import type { GuessGuard } from "../../auth/users/guess-guard.js";
-import type { RefusalLog } from "../../auth/users/refusal-log.js";
+import type { RejectionLog } from "../../auth/users/rejection-log.js";
 import type { Users } from "../../auth/users/users.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
@@ -35,7 +35,7 @@ export interface SmbServer {
   readonly minDialect?: number;
   /** False: SMB2_GLOBAL_CAP_MULTI_CHANNEL is not announced. */
   readonly multichannel?: boolean;
-  readonly refusals: RefusalLog;
+  readonly rejections: RejectionLog;
   readonly guid: Buffer;
   readonly clients: Clients;
   readonly disconnectedOpens: DisconnectedOpens;

@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import { RefusalLog } from "../../auth/users/refusal-log.js";
+import { RejectionLog } from "../../auth/users/rejection-log.js";
 import type { Runtime } from "../../runtime/api.js";
 import { readInto } from "../../runtime/read-into.js";
 import { sleep } from "../../runtime/wait.js";
@@ -19,7 +19,7 @@ const COPIED_MAX = 16 * 1024;
 
 /** SMB 2 and 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
-  parts: Omit<SmbServer, "guid" | "clients" | "disconnectedOpens" | "refusals" | "draining">,
+  parts: Omit<SmbServer, "guid" | "clients" | "disconnectedOpens" | "rejections" | "draining">,
   listener: Door,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
@@ -28,7 +28,7 @@ export function smbProtocol(
     guid,
     clients: new Clients(),
     disconnectedOpens: new DisconnectedOpens(),
-    refusals: new RefusalLog(parts.runtime),
+    rejections: new RejectionLog(parts.runtime),
     draining: false,
   };
   const sockets = new Map<ServerConnection, Socket>();

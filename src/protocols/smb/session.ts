@@ -1,5 +1,5 @@
 import { identityOfLogin, type Login } from "../../auth/mechanism.js";
-import { sealLogin } from "../../auth/users/logins.js";
+import { loginRecord } from "../../auth/users/logins.js";
 import type { Identity } from "../../auth/identity.js";
 import type { FileChannel } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
@@ -88,7 +88,7 @@ export class ServerSession implements Session {
       protocol: "smb",
       // An authenticated client may name any session of the same user as its previous one.
       previousOfPrincipal: true,
-      ...(user.by === "domain" ? {} : { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) }),
+      ...(user.by === "domain" ? {} : { login: (resumeToken: Uint8Array) => loginRecord(user, resumeToken) }),
     });
     const host = workstation === "" ? address : `${workstation} (${address})`;
     this.channel = server.node.connect(peer, ({ notice }) => {

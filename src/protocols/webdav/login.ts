@@ -68,7 +68,7 @@ export class HttpAuthenticator {
       return step;
     } catch (error) {
       if (!(error instanceof AuthenticationError)) throw error;
-      users.refusals.note({ protocol, address, user: error.user, reason: error.message });
+      users.rejections.note({ protocol, address, user: error.user, reason: error.message });
       // Without Negotiate this time, so that a client outside the domain goes on with a password.
       throw unauthorized(
         scheme === "negotiate" ? "the Kerberos ticket is not accepted" : "name or password is wrong",

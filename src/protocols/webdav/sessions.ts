@@ -7,7 +7,7 @@ import { FILE_PROTOCOL_VERSION } from "../../wire/file-protocol.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { Caller } from "../caller.js";
-import { sealLogin } from "../../auth/users/logins.js";
+import { loginRecord } from "../../auth/users/logins.js";
 
 /** A session of this adapter at the file node. */
 export interface DavSession {
@@ -156,7 +156,7 @@ export class Sessions {
       address,
       identity: user || isLocal ? identityOfLogin(user) : absentDomainUser(principal),
       ...(user && user.by !== "domain"
-        ? { login: (resumeToken: Uint8Array) => sealLogin(user, resumeToken) }
+        ? { login: (resumeToken: Uint8Array) => loginRecord(user, resumeToken) }
         : {}),
     };
     const channel = this.node.connect(peer, ({ notice }) => {

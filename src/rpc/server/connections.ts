@@ -13,7 +13,7 @@ import type { Caller } from "./exchange.js";
 /** Makes a TLS server that presents a certificate, and asks for one. */
 export type MakeTlsServer = (options: TlsOptions) => TlsServer;
 
-/** A connection is probed this long after its last probe was answered. */
+/** A connection is pinged this long after its last ping was acknowledged. */
 const PROBE_MS = 3_000;
 
 /**
@@ -47,7 +47,7 @@ export class Connections {
   ) {
     this.server = createServer({
       settings: { maxConcurrentStreams: bounds.streamsPerConnectionMax, initialWindowSize: WINDOW_BYTES },
-      // The library refuses new streams beyond it, those of other members too.
+      // The library rejects new streams beyond it, those of other members too.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
     });
     this.server.on("session", (session) => this.serve(session));
@@ -71,17 +71,17 @@ export class Connections {
   private sort(socket: Socket): void {
     const timer = setTimeout(() => socket.destroy(), PROBE_MS + this.bounds.connectionSilenceMsMax);
     let first = Buffer.alloc(0);
-    const look = (data: Buffer) => {
+    const sniff = (data: Buffer) => {
       first = Buffer.concat([first, data]);
       const isPreface = first.equals(PREFACE.subarray(0, first.length));
       if (isPreface && first.length < PREFACE.length) return;
       clearTimeout(timer);
-      socket.pause().off("data", look);
+      socket.pause().off("data", sniff);
       if (isPreface) return this.onTcp ? this.onTcp(socket, callerOf(socket as TLSSocket)) : socket.destroy();
       socket.unshift(first);
       this.server.emit("connection", socket);
     };
-    socket.on("data", look).on("close", () => clearTimeout(timer));
+    socket.on("data", sniff).on("close", () => clearTimeout(timer));
   }
 
   /** Resolves when the last has closed; each closes after its last call. */
@@ -103,11 +103,11 @@ export class Connections {
     });
   }
 
-  /** A client whose host has failed is noticed, and its streams with their memory go. */
+  /** Detects a client whose host has failed, and frees its streams. */
   private probe(session: ServerHttp2Session): () => void {
     const { socket } = session;
     let timer: NodeJS.Timeout;
-    // On a slow link the answer waits behind what the client has sent before.
+    // On a slow link the acknowledgement waits behind what the client has sent before.
     const wait = () => {
       const { bytesRead } = socket;
       timer = setTimeout(() => {

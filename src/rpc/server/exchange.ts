@@ -11,7 +11,7 @@ export type Ending = Partial<Pick<ServiceError, "code" | "details" | "metadata">
 
 /** A method that is served. */
 export interface Method extends MethodDefinition<unknown, unknown> {
-  readonly handle: (call: unknown, answer?: (error: Ending | null, reply?: unknown) => void) => void;
+  readonly handle: (call: unknown, callback?: (error: Ending | null, reply?: unknown) => void) => void;
 }
 
 /** The other end of a connection. */
@@ -45,10 +45,10 @@ const TOO_LATE = new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, "its deadline ha
   next: "ask whether it happened before it is asked for again, or give the call more time",
 });
 const CONTRACTS_NEXT = "compare the client's proto files with those of this version";
-/** What a stranger sends as a path may be long. */
+/** An unauthenticated caller's path may be long. */
 const PATH_SHOWN = 200;
 
-/** What is wrong with a request, in words that go on "the call of PATH is refused". */
+/** What is wrong with a request: the end of the error message that names the call. */
 export function invalid(why: string): HoldfastError {
   return new HoldfastError(ErrorCode.INVALID_ARGUMENT, why, {
     next: CONTRACTS_NEXT,
@@ -69,7 +69,7 @@ export abstract class Exchange extends EventEmitter {
   private timer: NodeJS.Timeout | undefined;
   private unpacking: Promise<void> = Promise.resolve();
   private full = false;
-  private answered = false;
+  private responded = false;
   private over = false;
 
   constructor(
@@ -154,8 +154,8 @@ export abstract class Exchange extends EventEmitter {
     } catch (error) {
       return this.reject(error);
     }
-    if (!this.answered) stream.respond(HEAD, WITH_TRAILERS);
-    this.answered = true;
+    if (!this.responded) stream.respond(HEAD, WITH_TRAILERS);
+    this.responded = true;
     if (writeMessage(stream, bytes)) sent();
     else stream.once("drain", sent);
   }
@@ -170,7 +170,7 @@ export abstract class Exchange extends EventEmitter {
   finish(ending: Ending = OK): void {
     const { stream } = this;
     if (this.isOver) return;
-    if (this.answered) {
+    if (this.responded) {
       stream.once("wantTrailers", () => stream.sendTrailers(trailers(ending)));
       stream.end();
     } else stream.respond({ ...HEAD, ...trailers(ending) }, { endStream: true });
@@ -254,7 +254,7 @@ export function unknownMethod(path: string): HoldfastError {
   );
 }
 
-/** Answers a call of a method that is not served here, and what is no gRPC call at all. */
+/** Responds to a call of an unknown method, and to a request that is not gRPC. */
 export function rejectCall(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
   stream.on("error", () => undefined);
   const error = unknownMethod(headers[":path"] ?? "");

@@ -17,34 +17,34 @@ interface Call {
   once(event: "cancelled", listener: () => void): void;
 }
 
-type Answer = Parameters<Method["handle"]>[1];
+type Respond = Parameters<Method["handle"]>[1];
 
-/** Holds each RPC to its row in the authorization table, and notes what operators do. */
+/** Checks each RPC against its row in the authorization table, and audits what operators do. */
 export class RpcGuard {
   /** Streams that not every client may use. */
   private readonly restricted = new Map<Call, () => HoldfastError | null>();
-  private lastPeerRefused = "";
+  private lastPeerRejection = "";
 
   constructor(
     private readonly policy: Policy,
     private readonly runtime: Pick<Runtime, "log" | "audit">,
   ) {}
 
-  serve(path: string, handle: Method["handle"], served: unknown, answer: Answer): void {
+  serve(path: string, handle: Method["handle"], served: unknown, respond: Respond): void {
     const call = served as Call;
     const [, service = "", method = ""] = path.split("/");
     const who = whoMay(RPCS[service], method);
     const audit = isProbe(method, call.request) ? undefined : this.runtime.audit;
     const subject = new Subject(provenName(call), call.getPeer(), this.policy, audit);
     call.subject = subject;
-    const refusal = subject.refusal(who, method);
-    if (refusal !== null) return this.reject(who, refusal, call, answer);
-    if (who !== "operator") return handle(call, answer);
+    const rejection = subject.refusal(who, method);
+    if (rejection !== null) return this.reject(who, rejection, call, respond);
+    if (who !== "operator") return handle(call, respond);
     const note = (error?: Ending | null) => audit?.note(entryOf(subject, method, call.request, error));
-    if (answer !== undefined)
+    if (respond !== undefined)
       return handle(call, (error, reply) => {
         note(error);
-        answer(error, reply);
+        respond(error, reply);
       });
     // Data leaves from here on, however the stream ends.
     note();
@@ -55,22 +55,25 @@ export class RpcGuard {
 
   /** The policy has changed: ends the streams of callers that are operators no more. */
   recheck(): void {
-    for (const [call, refusalNow] of this.restricted) {
-      const refusal = refusalNow();
-      if (refusal === null) continue;
+    for (const [call, currentRejection] of this.restricted) {
+      const rejection = currentRejection();
+      if (rejection === null) continue;
       this.restricted.delete(call);
-      call.emit("error", toServiceError(refusal));
+      call.emit("error", toServiceError(rejection));
     }
   }
 
-  private reject(who: Who, refusal: HoldfastError, call: Call, answer: Answer): void {
-    // A refused peer comes back ten times a second.
-    if (who === "peer" && refusal.message !== this.lastPeerRefused) {
-      this.lastPeerRefused = refusal.message;
-      this.runtime.log.warn({ peerAddress: call.getPeer(), reason: refusal.message }, "rejected a peer link");
+  private reject(who: Who, rejection: HoldfastError, call: Call, respond: Respond): void {
+    // A rejected peer retries ten times a second.
+    if (who === "peer" && rejection.message !== this.lastPeerRejection) {
+      this.lastPeerRejection = rejection.message;
+      this.runtime.log.warn(
+        { peerAddress: call.getPeer(), reason: rejection.message },
+        "rejected a peer link",
+      );
     }
-    if (answer === undefined) call.emit("error", toServiceError(refusal));
-    else answer(toServiceError(refusal));
+    if (respond === undefined) call.emit("error", toServiceError(rejection));
+    else respond(toServiceError(rejection));
   }
 }
 

@@ -19,7 +19,10 @@ import { Listeners } from "../listeners.js";
 /** What members say to each other, and to the coordinators among them. */
 const AMONG_MEMBERS = ["/holdfast.v1.Peer/", "/holdfast.v1.Coordinator/Heartbeat"];
 
-/** At the end connections get this long to close gracefully: last responses are in flight, and not every peer disconnects. */
+/**
+ * At shutdown connections get this long to close gracefully: last responses are in flight, and not every peer
+ * disconnects.
+ */
 const LINGER_MS = 200;
 
 interface ServerSettings {
@@ -81,13 +84,13 @@ export class GrpcServer {
     for (const name of ["", ...this.names]) this.health.setStatus(name, serving ? "SERVING" : "NOT_SERVING");
   }
 
-  /** Listens on the configured address; answers the port. Every call passes `guard` first. */
+  /** Listens on the configured address; returns the port. Every call passes `guard` first. */
   listen(guard?: RpcGuard): Promise<number> {
     this.guard = guard;
     return this.listeners.listen(this.config.listen.grpc, (socket) => this.connections.add(socket));
   }
 
-  /** Sends clients away: their streams end with the reason, while members go on talking to each other. */
+  /** Disconnects clients: their streams end with the reason, while those between members continue. */
   dismissClients(): void {
     this.endStreams((path) => !AMONG_MEMBERS.some((start) => path.startsWith(start)));
   }
@@ -95,21 +98,21 @@ export class GrpcServer {
   /** Takes no new connections, waits up to `graceMs` for calls that run, ends the streams, and closes what is left. */
   async close(graceMs: number): Promise<void> {
     this.listeners.close();
-    await within(realScheduler, graceMs, this.answered());
+    await within(realScheduler, graceMs, this.drained());
     this.endStreams(() => true);
     const closed = Promise.all([this.connections.close(), ...this.tcpCalls.values()]);
     await within(realScheduler, LINGER_MS, closed);
-    this.listeners.cut();
+    this.listeners.destroyConnections();
     await closed;
   }
 
-  /** Handlers stand under the name of their method, or under the same with a small first letter. */
+  /** Handlers are keyed by their method's name, or the same with a lowercase first letter. */
   private addMethods(definition: ServiceDefinition, handlers: UntypedServiceImplementation): void {
     for (const [name, method] of Object.entries(definition)) {
       const own = (handlers[name] ?? handlers[method.originalName ?? ""]) as Method["handle"] | undefined;
       if (own === undefined) continue;
-      const handle: Method["handle"] = (call, answer) =>
-        this.guard === undefined ? own(call, answer) : this.guard.serve(method.path, own, call, answer);
+      const handle: Method["handle"] = (call, respond) =>
+        this.guard === undefined ? own(call, respond) : this.guard.serve(method.path, own, call, respond);
       this.methods.set(method.path, { ...method, handle });
     }
   }
@@ -138,7 +141,7 @@ export class GrpcServer {
     socket.on("close", () => this.tcpCalls.delete(call));
   }
 
-  private async answered(): Promise<void> {
+  private async drained(): Promise<void> {
     if (this.unaryCalls > 0) await new Promise<void>((resolve) => (this.quiet = resolve));
   }
 
@@ -154,6 +157,6 @@ function loadContracts() {
   const files = ["coordinator", "files", "witness", "admin", "raft"].map(
     (name) => `holdfast/v1/${name}.proto`,
   );
-  // Under the names that stand in the files: a client that has only reflection shall write what the documentation says.
+  // Under the names in the .proto files, so that a client that uses reflection can follow the documentation.
   return loadSync(files, { includeDirs: [directory], longs: String, keepCase: true });
 }

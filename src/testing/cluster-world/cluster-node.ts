@@ -1,7 +1,7 @@
 import { coordinatorDefaults, createCoordinator, localCoordinatorClient } from "../../coordinator/index.js";
 import { Transfers } from "../../coordinator/transfers.js";
 import { Witness } from "../../coordinator/witness.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { DEFER_MS } from "../../filenode/options.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
@@ -324,7 +324,7 @@ export class ClusterNode {
 
   /** No owner touches a file once its lease is over (guarantees.md). Temporary names belong to no owner. */
   private changing(operation: string, path: string): void {
-    if (path === EFFECTS_FOLDER || path.startsWith(`${EFFECTS_FOLDER}/`)) return;
+    if (path === EFFECTS_DIRECTORY || path.startsWith(`${EFFECTS_DIRECTORY}/`)) return;
     if (this.lease !== null && this.lease.leftMs() > 0) return;
     this.parts.changedWithoutLease(this, operation, path);
   }

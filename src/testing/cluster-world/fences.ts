@@ -1,5 +1,5 @@
 import type { Vfs } from "../../vfs/api.js";
-import { EFFECTS_FOLDER } from "../../vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 import type { Prng } from "../sim/prng.js";
 import { Violation } from "../sim/simulation.js";
@@ -79,7 +79,7 @@ export class Fences {
     this.host(node).changes = changes;
     const watched = (vfs: Vfs) =>
       interceptVfs(vfs, ({ kind, path }, run) => {
-        if (kind !== "change" || path.startsWith(EFFECTS_FOLDER)) return run();
+        if (kind !== "change" || path.startsWith(EFFECTS_DIRECTORY)) return run();
         changes.count++;
         this.onChange(node);
         return run().finally(() => changes.count--);

@@ -7,20 +7,20 @@ import {
   writeIdentity,
 } from "./identity.js";
 
-/** What the cluster has on record of a share, and of itself. */
+/** The committed identities of a share and of the cluster. */
 export interface RegisteredShare {
   readonly uid: string;
   readonly name: string;
   readonly share: string;
-  /** Clusters that this one goes on for: what was theirs is its own. */
+  /** This cluster's predecessors: it inherits their shares. */
   readonly former?: readonly string[];
 }
 
 /** The cluster's records, as far as they concern one share. */
 export interface ShareRegister {
-  /** Null while the cluster keeps no identities of shares: some member's program does not know them. */
+  /** Null while the cluster keeps no identities of shares: some member's release lacks them. */
   cluster(): RegisteredShare | null;
-  /** Puts the share with this id in the place of another; answers why that was rejected, or nothing. */
+  /** Replaces another share with the one that has this id; returns why that was rejected, or nothing. */
   register(id: string, replaces: string): Promise<string>;
 }
 
@@ -32,12 +32,13 @@ export interface Question {
   readonly agreed: boolean;
 }
 
-/** Takes whatever stands there, as the word for `adopt`. */
+/** Accepts whatever is at the path, as the argument of `adopt`. */
 export const ADOPT_ALWAYS = "always";
 
 /**
- * Whether a directory is the share that the cluster has on record. A mount point without its mount, another export, and the
- * share of another cluster are not. The first one on record is that which most nodes see.
+ * Whether a directory is the share that the cluster has registered. A mount point without its mount, another
+ * export, and the share of another cluster are not. The first to be registered is the one that most nodes
+ * see.
  */
 export class Belonging {
   /** Under which id the directory that is in use was accepted; empty while nothing is committed. */
@@ -47,11 +48,14 @@ export class Belonging {
     private readonly env: {
       readonly node: string;
       readonly register: ShareRegister;
-      /** The identity that the operator gives up for what stands at the path; undefined: none. */
+      /** The identity that the operator gives up for what is at the path; undefined: none. */
       readonly adopt: string | undefined;
       newId(): string;
-      /** Nodes of the former cluster that still run, partitioned, see the new mark and serve no more by then. */
-      readonly othersLetGo?: () => Promise<void>;
+      /**
+       * Nodes of the former cluster that still run, partitioned, see the new identity file and stop serving
+       * by then.
+       */
+      readonly waitForFormerNodes?: () => Promise<void>;
     },
   ) {}
 
@@ -79,13 +83,14 @@ export class Belonging {
       ? this.take(vfs, cluster, question, others.length > 0)
       : this.settle(known, cluster.share));
     if (why !== "") return why;
-    // Behind the own mark: a directory without any looks like storage that is not mounted.
+    // After writing our identity file: a directory without any looks like storage that is not mounted.
     for (const other of others) await removeIdentity(vfs, other.cluster);
-    if (others.some((other) => cluster.former?.includes(other.cluster))) await this.env.othersLetGo?.();
+    if (others.some((other) => cluster.former?.includes(other.cluster)))
+      await this.env.waitForFormerNodes?.();
     return "";
   }
 
-  /** There is no mark of this cluster. `taken`: there was one of another, which gives it up. */
+  /** There is no identity file of this cluster. `taken`: there was one of another, which gives it up. */
   private async take(
     vfs: Vfs,
     cluster: RegisteredShare,
@@ -98,14 +103,14 @@ export class Belonging {
     // The directory of a share that is in use was cleared.
     if (share !== "" && share === this.accepted) return this.settle(await make(share, ""), share);
     if (share === "" && !taken && !question.agreed) return "";
-    // Most nodes write to this very directory, so the mark stands there: it is not seen yet.
+    // Most nodes write to this very directory, so the identity file exists: it is not visible yet.
     if (share !== "" && !taken && question.agreed) return "";
     if (share !== "" && !taken && !this.adopts(share))
       return `nothing of the share stands there: is the storage mounted? If this is new storage in its place, ${adoptHint(share)}`;
     return this.settle(await make(this.env.newId(), share), share);
   }
 
-  /** This cluster marks no directories yet, so whatever is marked is another's. */
+  /** This cluster writes no identity files yet, so any that exists is another's. */
   private async checkUnnamed(vfs: Vfs): Promise<string> {
     const [other] = await readIdentities(vfs);
     if (other === undefined) return "";
@@ -116,8 +121,8 @@ export class Belonging {
     if (found.id !== registered) {
       const mayReplace = found.replaces === registered || this.env.adopt === ADOPT_ALWAYS;
       if (!mayReplace) return notThisOne(found.id, registered);
-      const refused = await this.env.register.register(found.id, registered);
-      if (refused !== "") return refused;
+      const rejected = await this.env.register.register(found.id, registered);
+      if (rejected !== "") return rejected;
     }
     this.accepted = found.id;
     return "";

@@ -1,7 +1,7 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
-import { EFFECTS_FOLDER } from "../paths.js";
+import { EFFECTS_DIRECTORY } from "../paths.js";
 import { ProbeCounts, openOwn } from "./probe-counts.js";
 
 /** What a node says in its own file of the share's directory. */
@@ -34,10 +34,10 @@ interface Peer {
   moved: boolean;
   /** Our probe that it has to have seen in its statement after the next. */
   question: { readonly mine: number; readonly theirs: number } | null;
-  /** Answers, and how many of the latest came late. */
-  answers: number;
+  /** Responses, and how many of the latest were late. */
+  responses: number;
   late: number;
-  /** Answers in time since the last late one. */
+  /** Timely responses since the last late one. */
   inTime: number;
 }
 
@@ -45,11 +45,11 @@ interface Peer {
 const TEXT_BYTES = 2048;
 const PROBES_MAX = 100_000;
 const SILENT_MAX = 20;
-/** A mount that caches is late again and again; so many answers in time end the verdict. */
+/** A mount that caches is late again and again; so many timely responses clear the verdict. */
 const LATE_MIN = 2;
 const IN_TIME_MIN = 60;
-/** Answers from one process of another node after which its mount and ours are known well enough. */
-const ANSWERS_WANTED = 40;
+/** Responses from one process of another node after which its mount and ours are known well enough. */
+const RESPONSES_WANTED = 40;
 const PEERS_MAX = 8;
 
 /**
@@ -82,7 +82,7 @@ export class CoherenceProbe {
     this.counts.close();
   }
 
-  /** The share stands on another mount. */
+  /** The share is on another mount now. */
   remounted(): void {
     this.seenLate = [];
     this.begin();
@@ -109,7 +109,7 @@ export class CoherenceProbe {
     }
     this.judge();
     if (this.look === PROBES_MAX) this.begin();
-    const own = await vfs.stat(EFFECTS_FOLDER);
+    const own = await vfs.stat(EFFECTS_DIRECTORY);
     this.folder = own?.fileId.split("-")[0] ?? "";
     const those = (are: (peer: Peer) => boolean) =>
       [...this.peers].filter(([, peer]) => are(peer)).map(([name]) => name);
@@ -166,7 +166,7 @@ export class CoherenceProbe {
 
   /** True until enough is known of every node that is present. */
   get curious(): boolean {
-    return this.present().some((name) => (this.peers.get(name)?.answers ?? 0) < ANSWERS_WANTED);
+    return this.present().some((name) => (this.peers.get(name)?.responses ?? 0) < RESPONSES_WANTED);
   }
 
   private judge(): void {
@@ -188,7 +188,7 @@ export class CoherenceProbe {
         silent: 0,
         moved: known !== undefined,
         question: null,
-        answers: 0,
+        responses: 0,
         late: 0,
         inTime: 0,
       });
@@ -205,7 +205,7 @@ export class CoherenceProbe {
       const [life, seen] = statement.saw[this.node] ?? ["", 0];
       // It has not met this process yet: that is no response.
       if (life !== this.life) return;
-      known.answers += 1;
+      known.responses += 1;
       known.inTime = seen < question.mine ? 0 : known.inTime + 1;
       if (seen < question.mine) known.late += 1;
       else if (known.inTime >= IN_TIME_MIN) known.late = 0;
@@ -213,7 +213,7 @@ export class CoherenceProbe {
   }
 }
 
-/** Of many nodes the next ones by name: each is looked at by another one. */
+/** Of many nodes the next ones by name: each is probed by another one. */
 function neighbours(names: readonly string[], self: string): string[] {
   const sorted = [...new Set(names)].filter((name) => name !== self).sort();
   const at = sorted.findIndex((name) => name > self);
@@ -222,7 +222,7 @@ function neighbours(names: readonly string[], self: string): string[] {
 }
 
 function said(node: string): string {
-  return `${EFFECTS_FOLDER}/look-${node}`;
+  return `${EFFECTS_DIRECTORY}/look-${node}`;
 }
 
 /** What a node has said last; null: nothing that can be read. */

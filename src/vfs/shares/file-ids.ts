@@ -1,18 +1,18 @@
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../api.js";
 
-/** What the cluster has on record of a share's file identities. */
+/** The committed kind of a share's file ids. */
 export interface FileIdRegister {
   /** Null while the cluster keeps no record of it. */
   fileIds(): v1.FileIds | null;
-  /** Asks for what this host can do; what becomes of it stands in the record then. */
+  /** Proposes what this host supports; the result is then in the record. */
   choose(fileIds: v1.FileIds): Promise<void>;
 }
 
 /**
- * Sees to it that all nodes know a file by the same identity: locks and share modes would not meet otherwise. Answers why this
- * node may not serve for now; nothing when it may. `others`: whether others are told birth times; undefined while they
- * are not known.
+ * Ensures that all nodes use the same id for a file: otherwise locks and share modes would not conflict.
+ * Returns why this node may not serve for now; nothing when it may. `others`: whether other nodes get birth
+ * times; undefined while unknown.
  */
 export async function agreeOnFileIds(
   vfs: Vfs,

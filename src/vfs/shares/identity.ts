@@ -1,9 +1,9 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
-import { ensureEffectsFolder, removeIfThere, unless } from "../names.js";
-import { EFFECTS_FOLDER } from "../paths.js";
+import { ensureEffectsDirectory, removeIfThere, unless } from "../names.js";
+import { EFFECTS_DIRECTORY } from "../paths.js";
 
-/** What stands in a share's own directory for a cluster that it belongs to. */
+/** The identity file in a share's own directory, for a cluster that it belongs to. */
 export interface ShareIdentity {
   /** Random, of the cluster. */
   readonly cluster: string;
@@ -21,9 +21,9 @@ const BYTES_MAX = 4096;
 
 /** The owners of the directory: one cluster, unless another one has just taken it over. */
 export async function readIdentities(vfs: Vfs): Promise<ShareIdentity[]> {
-  if ((await vfs.stat(EFFECTS_FOLDER)) === null) return [];
+  if ((await vfs.stat(EFFECTS_DIRECTORY)) === null) return [];
   const found: ShareIdentity[] = [];
-  const { names } = await vfs.list(EFFECTS_FOLDER, PREFIX, 100);
+  const { names } = await vfs.list(EFFECTS_DIRECTORY, PREFIX, 100);
   for (const name of names) {
     if (!name.startsWith(PREFIX)) break;
     const identity = await readIdentity(vfs, name.slice(PREFIX.length));
@@ -48,11 +48,11 @@ export async function readIdentity(vfs: Vfs, cluster: string): Promise<ShareIden
   }
 }
 
-/** Makes the directory this cluster's, unless another node has done so; answers what stands there then. */
+/** Claims the directory for this cluster, unless another node has; returns the identity that it has then. */
 export async function writeIdentity(vfs: Vfs, node: string, identity: ShareIdentity): Promise<ShareIdentity> {
   const { cluster, ...fields } = identity;
-  const own = `${EFFECTS_FOLDER}/new-share-${node}`;
-  await ensureEffectsFolder(vfs);
+  const own = `${EFFECTS_DIRECTORY}/new-share-${node}`;
+  await ensureEffectsDirectory(vfs);
   await removeIfThere(vfs, own);
   const file = await vfs.create(own);
   try {
@@ -63,21 +63,21 @@ export async function writeIdentity(vfs: Vfs, node: string, identity: ShareIdent
   }
   await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, pathOf(cluster)));
   await vfs.unlink(own);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   return (await readIdentity(vfs, cluster)) ?? identity;
 }
 
 /** The directory does not belong to this cluster any more. */
 export async function removeIdentity(vfs: Vfs, cluster: string): Promise<void> {
   await removeIfThere(vfs, pathOf(cluster));
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
 }
 
 function pathOf(cluster: string): string {
-  return `${EFFECTS_FOLDER}/${PREFIX}${cluster}`;
+  return `${EFFECTS_DIRECTORY}/${PREFIX}${cluster}`;
 }
 
-// A damaged file is an identity still: an unknown one.
+// A corrupt file still counts as an identity: an unknown one.
 function fieldsOf(text: string): Omit<ShareIdentity, "cluster"> {
   let fields: Partial<Record<string, unknown>> = {};
   try {

@@ -22,13 +22,13 @@ export interface OpenedShare extends Vfs {
   close(): Promise<void>;
 }
 
-/** What a share keeper stands on. */
+/** The dependencies of a share keeper. */
 export interface ShareKeeperEnv {
   readonly node: string;
   readonly share: string;
   readonly path: string;
   readonly runtime: Runtime;
-  /** Opens what stands at the path now. */
+  /** Opens what is at the path now. */
   open(): Promise<OpenedShare>;
   /** The mount with this number; null where it is not known. */
   mount(id: string): Promise<Mount | null>;
@@ -42,11 +42,17 @@ export interface ShareKeeperEnv {
   readonly budget: ThreadBudget;
   /** The operator accepts that several nodes serve a mount that is not coherent. */
   readonly acceptIncoherent: boolean;
-  /** Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is taken up. */
-  contentRefusal?(): Promise<string>;
+  /**
+   * Why what the directory holds forbids serving it; empty if nothing does. Asked each time a directory is
+   * opened for use.
+   */
+  contentRejection?(): Promise<string>;
 }
 
-/** While the nodes get to know each other's mounts; while something is amiss, or not committed yet; and when all is well. */
+/**
+ * Probe intervals: while the nodes check each other's mounts; while there is a problem or something
+ * uncommitted; and when healthy.
+ */
 const CURIOUS_MS = 250;
 const POLL_MS = 1_000;
 const REST_MS = 3_000;
@@ -54,12 +60,12 @@ const FIRST_PROBE_MS = 2_000;
 /** A first check that takes longer is reported as a problem. */
 const SLOW_CHECK_MS = 10_000;
 const UNCHECKED = `its check has not finished in ${SLOW_CHECK_MS / 1_000} s: is there a quorum, or is the mount hung?`;
-/** So long nodes that are not there are waited for, before those that are agree which directory the share is. */
+/** How long absent nodes are waited for, before the others agree which directory the share is. */
 const AGREE_ALONE_MS = 10_000;
 
 /**
- * Sees to one share of this node: that what stands at its path is supported, and that the nodes see each other's
- * changes. Storage that is mounted late, or again, is taken up by itself.
+ * Monitors one share of this node: that its storage is supported, and cache coherent between nodes. A late
+ * mount or a remount is picked up automatically.
  */
 export class ShareKeeper {
   readonly share: string;
@@ -81,7 +87,7 @@ export class ShareKeeper {
   private tried = false;
   private timer: Timer | null = null;
   private stopped = false;
-  private refusal = UNCHECKED;
+  private rejection = UNCHECKED;
   private told = "";
   private readonly begunMs: number;
 
@@ -122,13 +128,15 @@ export class ShareKeeper {
 
   /** The first check of the share is in progress, and not overdue. */
   get checking(): boolean {
-    return this.refusal === UNCHECKED && this.env.runtime.clock.monotonicMs() - this.begunMs < SLOW_CHECK_MS;
+    return (
+      this.rejection === UNCHECKED && this.env.runtime.clock.monotonicMs() - this.begunMs < SLOW_CHECK_MS
+    );
   }
 
   /** Why this node does not serve the share; empty while it does. */
   get unserved(): string {
     if (this.checking) return `checking share ${this.share}`;
-    const why = this.refusal || this.leftToOthers();
+    const why = this.rejection || this.leftToOthers();
     return why === "" ? "" : `share ${this.env.share} (${this.env.path}): ${why}`;
   }
 
@@ -194,7 +202,7 @@ export class ShareKeeper {
   /** Nodes that serve another directory under the share's name, as long as nothing is committed that tells which is right. */
   private apart(): string[] {
     const { belonging, node } = this.env;
-    if (!belonging.known || belonging.accepted !== "" || this.refusal !== "" || !this.waited) return [];
+    if (!belonging.known || belonging.accepted !== "" || this.rejection !== "" || !this.waited) return [];
     const here = [node, ...this.coherence.present()];
     return this.env.serving().filter((name) => !here.includes(name));
   }
@@ -218,14 +226,15 @@ export class ShareKeeper {
 
   private async probeNow(): Promise<void> {
     try {
-      this.refusal = await this.examine();
-      if (this.refusal === "")
+      this.rejection = await this.examine();
+      if (this.rejection === "")
         await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
       else this.place = "";
     } catch (thrown) {
-      // Whether storage in use answers is the canary's affair. The next probe opens it again: what is held may be stale.
+      // The canary checks whether storage in use responds. The next probe reopens it: the open root may be
+      // stale.
       const { code, message } = HoldfastError.from(thrown);
-      if (this.refusal !== "") this.refusal = message;
+      if (this.rejection !== "") this.rejection = message;
       if (code !== ErrorCode.DISK_FULL) this.place = "";
       this.env.runtime.log.debug({ share: this.env.share, error: message }, "a probe of a share failed");
     }
@@ -233,7 +242,7 @@ export class ShareKeeper {
     this.tell();
   }
 
-  /** Why what stands at the path is not served; empty when it is, and then it is what operations go to. */
+  /** Why the directory at the path is not served; empty if it is, and then operations go to it. */
   private async examine(): Promise<string> {
     if (this.standing && !this.env.belonging.known) return "";
     const found = await this.env.open().catch((thrown: unknown) => HoldfastError.from(thrown));
@@ -257,7 +266,7 @@ export class ShareKeeper {
       const unlike = await agreeOnFileIds(found, this.env.fileIds, others);
       if (unlike !== "") return unlike;
       if (held && this.tried) return "";
-      const content = held ? "" : ((await this.env.contentRefusal?.()) ?? "");
+      const content = held ? "" : ((await this.env.contentRejection?.()) ?? "");
       if (content !== "") return content;
       const fitness = await tryStorage(found, this.env.node);
       this.tried = fitness !== "full";
@@ -286,7 +295,7 @@ export class ShareKeeper {
     }
   }
 
-  /** True when more than half of the nodes have this very directory before them. */
+  /** True when a majority of the nodes see this very directory. */
   private agreed(): boolean {
     const here = [this.env.node, ...this.coherence.present()];
     const most = (names: readonly string[]) =>
@@ -307,7 +316,7 @@ export class ShareKeeper {
     const share = this.env.share;
     if (this.unserved !== "")
       log.error(
-        { share, path: this.env.path, why: this.refusal || this.leftToOthers() },
+        { share, path: this.env.path, why: this.rejection || this.leftToOthers() },
         "the share is not served",
       );
     else if (present !== "")

@@ -41,14 +41,14 @@ export function mayCache({ type }: Mount): boolean {
   return type in UNCACHED || type.startsWith("fuse") || type === "9p" || type === "virtiofs";
 }
 
-/** The options that a mount lacks by what the kernel says of it, in words for an operator; empty when it is well. */
+/** The options that a mount lacks by what the kernel says of it, in words for an operator; empty if none. */
 export function mountProblem(mount: Mount): string {
   const missing = (UNCACHED[mount.type] ?? []).filter((option) => !mount.options.includes(option));
   if (missing.length === 0) return "";
   return `${named(mount)} caches what other nodes change: mount it with ${missing.join(",")}`;
 }
 
-/** What a FUSE file system caches stands in no list of mounts, and each spells its options in its own way. */
+/** The mount table does not show what a FUSE file system caches, and each has its own option names. */
 const FUSE_ADVICE: Readonly<Record<string, string>> = {
   "fuse.glusterfs":
     "attribute-timeout=0,entry-timeout=0,negative-timeout=0, and set performance.stat-prefetch, performance.quick-read, " +

@@ -1,7 +1,7 @@
 import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs, VfsFile } from "../api.js";
-import { EFFECTS_FOLDER } from "../paths.js";
+import { EFFECTS_DIRECTORY } from "../paths.js";
 
 const DIGITS = 12;
 
@@ -72,9 +72,9 @@ export function openOwn(vfs: Vfs, path: string): Promise<VfsFile> {
 }
 
 function growing(node: string): string {
-  return `${EFFECTS_FOLDER}/looks-${node}`;
+  return `${EFFECTS_DIRECTORY}/looks-${node}`;
 }
 
 function overwritten(node: string): string {
-  return `${EFFECTS_FOLDER}/bytes-${node}`;
+  return `${EFFECTS_DIRECTORY}/bytes-${node}`;
 }

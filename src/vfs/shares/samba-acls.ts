@@ -2,7 +2,7 @@ import { opendir } from "node:fs/promises";
 import { errnoOf } from "../../wire/errno.js";
 import { extendedAttributes, NTACL, SAMBA_NTACL } from "../extended-attributes.js";
 
-/** Entries of the first level that are looked at. */
+/** Top-level entries that are checked. */
 const ENTRIES_MAX = 1_000;
 
 /** The settings of a share that concern ACLs. */
@@ -15,11 +15,11 @@ export interface AclSettings {
  * Why the directory is not served with these settings; empty if nothing speaks against it. In both cases files would be open to
  * every user of the share: their ACLs would not be enforced, or could not be read.
  */
-export async function sambaAclRefusal(
+export async function sambaAclRejection(
   root: string,
   { acls, acceptSambaAcls }: AclSettings = {},
 ): Promise<string> {
-  if (acls) return storageRefusal(root);
+  if (acls) return storageRejection(root);
   const name = acceptSambaAcls ? null : await firstWithAcl(root);
   if (name === null) return "";
   return (
@@ -29,7 +29,7 @@ export async function sambaAclRefusal(
   );
 }
 
-async function storageRefusal(root: string): Promise<string> {
+async function storageRejection(root: string): Promise<string> {
   const system = await extendedAttributes();
   if (system === null) return "acls: true needs the optional package koffi";
   if (await system.areKept(root)) return "";

@@ -1,8 +1,8 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import type { Vfs, VfsFile } from "../api.js";
-import { ensureEffectsFolder, removeIfThere, unless } from "../names.js";
-import { EFFECTS_FOLDER } from "../paths.js";
+import { ensureEffectsDirectory, removeIfThere, unless } from "../names.js";
+import { EFFECTS_DIRECTORY } from "../paths.js";
 
 /** What a storage was found to be. `full`: it has no free space, so nothing can be told yet. */
 export type Fitness = { readonly fit: true } | { readonly fit: false; readonly why: string } | "full";
@@ -10,16 +10,17 @@ export type Fitness = { readonly fit: true } | { readonly fit: false; readonly w
 const CONTENT = new TextEncoder().encode("Holdfast tries what this storage can do.\n");
 
 /**
- * Tries in the share's own directory all that effects and takeovers stand on: a name that is given once, files that keep their
- * identities and differ in them, bytes overwritten under an open descriptor, a rename that replaces, an fsync. Leaves nothing behind. Throws where the storage fails altogether.
+ * Tries in the share's own directory all that effects and takeovers depend on: a name that is given once,
+ * files that keep their identities and differ in them, bytes overwritten under an open descriptor, a rename
+ * that replaces, an fsync. Leaves nothing behind. Throws where the storage fails altogether.
  */
 export async function tryStorage(vfs: Vfs, node: string): Promise<Fitness> {
-  const names = ["a", "b", "c"].map((part) => `${EFFECTS_FOLDER}/trial-${node}-${part}`);
+  const names = ["a", "b", "c"].map((part) => `${EFFECTS_DIRECTORY}/trial-${node}-${part}`);
   const clean = async () => {
     for (const name of names) await removeIfThere(vfs, name);
   };
   try {
-    await ensureEffectsFolder(vfs);
+    await ensureEffectsDirectory(vfs);
     await clean();
     const why = await firstProblem(vfs, names as [string, string, string]);
     return why === "" ? { fit: true } : { fit: false, why };
@@ -42,13 +43,13 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
   });
   if (await unless(ErrorCode.OBJECT_NAME_COLLISION, closed(vfs.create(first))))
     return "a file can be created twice under one name";
-  const refused = await vfs.link(first, second).then(
+  const rejected = await vfs.link(first, second).then(
     () => null,
     (thrown: unknown) => HoldfastError.from(thrown),
   );
-  if (refused?.code === ErrorCode.DISK_FULL) throw refused;
-  if (refused !== null)
-    return `it has no hard links, which new files need (exFAT, FAT and some SMB servers have none; ${refused.message})`;
+  if (rejected?.code === ErrorCode.DISK_FULL) throw rejected;
+  if (rejected !== null)
+    return `it has no hard links, which new files need (exFAT, FAT and some SMB servers have none; ${rejected.message})`;
   if (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(first, second)))
     return "a hard link replaces an existing name";
   const otherId = await withFile(vfs.create(third), async (file) => (await file.stat()).fileId);
@@ -56,7 +57,7 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
   if (withoutBirth(otherId) === withoutBirth(id))
     return `two files have the same inode number (${id}, ${otherId}), so a rename or a lock would hit the wrong one`;
   await vfs.rename(second, third);
-  await vfs.syncDirectory(EFFECTS_FOLDER);
+  await vfs.syncDirectory(EFFECTS_DIRECTORY);
   const [here, there, gone] = [await vfs.stat(first), await vfs.stat(third), await vfs.stat(second)];
   if (gone !== null || there === null) return "a rename does not replace an existing name";
   if (here?.fileId !== id || there.fileId !== id)

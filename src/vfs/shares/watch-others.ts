@@ -44,7 +44,7 @@ export async function watchOthers(
 
 /** Watches of each process of another node. A cache may expire just as the count changes, so one is not enough. */
 const WATCHES = 8;
-/** A node that starts again just then looks late once. */
+/** A node that restarts just then appears late once. */
 const LATE_MIN = 2;
 
 /** Finds caches whose timeout is shorter than a round of `CoherenceProbe`. What it has found holds for as long as the mount. */

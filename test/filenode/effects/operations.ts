@@ -3,7 +3,7 @@ import type { Vfs } from "../../../src/vfs/api.js";
 import type { MemoryInode, MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { birthplace } from "../../../src/filenode/effects/birth.js";
 import { digestOf } from "../../../src/filenode/effects/append.js";
-import { ensureEffectsFolder, stagedName } from "../../../src/vfs/names.js";
+import { ensureEffectsDirectory, stagedName } from "../../../src/vfs/names.js";
 import { cleanEffect, resolveEffect } from "../../../src/filenode/effects/index.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
@@ -63,7 +63,7 @@ export const operations: readonly Operation[] = [
     after: { d: null, "d/e": null, "d/e/f": "one", "d/e/g": "two" },
     record: async (vfs) => {
       const staged = stagedName(3, STAGED);
-      await ensureEffectsFolder(vfs);
+      await ensureEffectsDirectory(vfs);
       if ((await vfs.stat(staged)) === null)
         await build(vfs, { [staged]: null, [`${staged}/f`]: "one", [`${staged}/g`]: "two" });
       return { kind: K.EFFECT_MKDIR, path: "d/e", directory: true, sessionId: 3, description: STAGED };
@@ -254,7 +254,7 @@ function puts(): Operation[] {
         after,
         record: async (vfs) => {
           const staged = stagedName(3, STAGED);
-          await ensureEffectsFolder(vfs);
+          await ensureEffectsDirectory(vfs);
           if ((await vfs.stat(staged)) === null) {
             const file = await vfs.create(staged);
             await file.write(0, new TextEncoder().encode("new content"));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../../src/vfs/api.js";
-import { EFFECTS_FOLDER } from "../../../src/vfs/paths.js";
+import { EFFECTS_DIRECTORY } from "../../../src/vfs/paths.js";
 import { tryStorage } from "../../../src/vfs/shares/trial.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -24,7 +24,7 @@ async function tried(faults?: MemoryFaults, change: (vfs: Vfs) => Partial<Vfs> =
   const fitness = await tryStorage({ ...methods, ...change(vfs) } as unknown as Vfs, "n1");
   const plain = new MemoryVfs(share, "n1");
   const left =
-    (await plain.stat(EFFECTS_FOLDER)) === null ? [] : (await plain.list(EFFECTS_FOLDER, "", 10)).names;
+    (await plain.stat(EFFECTS_DIRECTORY)) === null ? [] : (await plain.list(EFFECTS_DIRECTORY, "", 10)).names;
   return { fitness, left };
 }
 

@@ -81,7 +81,7 @@ export const FILENODE_BUGS = {
     breaks: "a write goes behind the place where an append or a cut of the same node may still be taken back",
     patches: [
       [
-        "filenode/files/file-tail.js",
+        "filenode/files/write-barrier.js",
         "against(end, allowed = false) {",
         "against(end, allowed = false) { return null;",
       ],

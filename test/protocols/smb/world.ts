@@ -2,7 +2,7 @@ import type { ShareRight } from "../../../src/filenode/api.js";
 import type { MemoryFaults } from "../../../src/testing/memory/memory-vfs.js";
 import { Clients, DisconnectedOpens, type SmbServer } from "../../../src/protocols/smb/model.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
-import { RefusalLog } from "../../../src/auth/users/refusal-log.js";
+import { RejectionLog } from "../../../src/auth/users/rejection-log.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { SmbClient } from "./client.js";
@@ -20,7 +20,7 @@ export function smbServer(at: Pick<SmbServer, "name" | "runtime" | "node">, numb
     guid: Buffer.alloc(16, number),
     clients: new Clients(),
     disconnectedOpens: new DisconnectedOpens(),
-    refusals: new RefusalLog(at.runtime),
+    rejections: new RejectionLog(at.runtime),
     draining: false,
   };
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { inspect } from "node:util";
 import { followUsers, ignoredUsers } from "../../../src/node/open-users.js";
 import { UsersAdmin, type UsersAdminParts } from "../../../src/node/users-admin.js";
-import { byNtlm, sealLogin } from "../../../src/auth/users/logins.js";
+import { byNtlm, loginRecord } from "../../../src/auth/users/logins.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../../../src/auth/users/passwords.js";
 import { recordOf } from "../../../src/auth/users/records.js";
 import { Users } from "../../../src/auth/users/users.js";
@@ -60,17 +60,17 @@ describe("users in the cluster", () => {
   it("are imported without ending a session, and without bringing an old password back", async () => {
     const carla = users.find("carla") ?? assert.fail();
     const key = Buffer.alloc(16, 1);
-    const seal = sealLogin(byNtlm(carla, HASH), key);
+    const seal = loginRecord(byNtlm(carla, HASH), key);
     const request = { users: [recordOf(carla)] };
     assert.deepEqual(await admin.import(request), { kept: [] });
-    assert.ok(users.find("carla")?.inCluster && users.honoursSealed(seal, key));
+    assert.ok(users.find("carla")?.inCluster && users.isLoginRecordValid(seal, key));
     await passwd("carla", "new");
     assert.deepEqual(await admin.import(request), { kept: ["Carla"] });
-    assert.equal(users.honoursSealed(seal, key), false);
+    assert.equal(users.isLoginRecordValid(seal, key), false);
     await admin.import({ ...request, replace: true });
     assert.deepEqual(users.find("carla")?.ntHash, HASH);
     const without = await Users.open(undefined, world.time.runtime(2));
-    assert.ok(without.honoursSealed(seal, key), "a node without a file cannot judge a file's login");
+    assert.ok(without.isLoginRecordValid(seal, key), "a node without a file cannot judge a file's login");
   });
 
   it("do not get in by a password that was changed while it was being checked", async () => {

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { editUsersFile } from "../../../src/cli/commands/users-edit.js";
 import { ntHash } from "../../../src/auth/users/passwords.js";
 import { readUsersFile } from "../../../src/auth/users/read-file.js";
-import { LINES_MAX, LINES_PER_ADDRESS, RefusalLog } from "../../../src/auth/users/refusal-log.js";
+import { LINES_MAX, LINES_PER_ADDRESS, RejectionLog } from "../../../src/auth/users/rejection-log.js";
 import { parseUsers, withoutUser } from "../../../src/auth/users/users-file.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
@@ -99,14 +99,14 @@ describe("the log of refused logins", () => {
   it("is bounded for each address and for all, and counts what it leaves out", () => {
     let nowMs = 0;
     const log = memoryLog();
-    const refusals = new RefusalLog({ log, clock: { monotonicMs: () => nowMs, wallMs: () => nowMs } });
+    const rejections = new RejectionLog({ log, clock: { monotonicMs: () => nowMs, wallMs: () => nowMs } });
     const refusal = { protocol: "webdav", user: "anna", reason: "wrong password" };
-    for (let i = 0; i <= LINES_PER_ADDRESS; i++) refusals.note({ ...refusal, address: "192.0.2.1" });
+    for (let i = 0; i <= LINES_PER_ADDRESS; i++) rejections.note({ ...refusal, address: "192.0.2.1" });
     assert.equal(log.lines.length, LINES_PER_ADDRESS);
-    for (let i = 0; i < LINES_MAX; i++) refusals.note({ ...refusal, address: `2001:db8::${i}` });
+    for (let i = 0; i < LINES_MAX; i++) rejections.note({ ...refusal, address: `2001:db8::${i}` });
     assert.equal(log.lines.length, LINES_MAX);
     nowMs = 60_000;
-    refusals.note({ ...refusal, address: "::ffff:192.0.2.1" });
+    rejections.note({ ...refusal, address: "::ffff:192.0.2.1" });
     assert.deepEqual(log.lines.at(-1)?.fields, {
       ...refusal,
       address: "192.0.2.1",

@@ -2,8 +2,8 @@ import type { Clock } from "../../runtime/api.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 
-/** A client whose open was rejected since others have it, and has asked again perhaps. */
-export interface RefusedOpen {
+/** A client whose open was rejected because others have the file, and that may be retrying. */
+export interface RejectedOpen {
   readonly sessionId: number;
   readonly share: string;
   readonly path: string;
@@ -14,7 +14,7 @@ export interface RefusedOpen {
 }
 
 const KEPT = 256;
-/** A program that has not asked again for so long has given up. */
+/** A program that has not retried for this long has given up. */
 const FORGOTTEN_AFTER_MS = 60_000;
 
 const IN_THE_WAY: ReadonlySet<number> = new Set([
@@ -24,11 +24,11 @@ const IN_THE_WAY: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * The latest rejections of this node, in memory alone. Programs whose open is rejected ask again and again, which people call
- * waiting; the log knows only of calls that wait.
+ * This node's latest rejected opens, in memory only. Programs retry a rejected open, which users see as
+ * waiting; the log knows only of parked calls.
  */
-export class RefusedOpens {
-  private readonly latest = new Map<string, RefusedOpen>();
+export class RejectedOpens {
+  private readonly latest = new Map<string, RejectedOpen>();
 
   constructor(private readonly clock: Clock) {}
 
@@ -62,7 +62,7 @@ export class RefusedOpens {
     if (what && this.latest.size > 0) this.latest.delete(`${sessionId} ${what.share}:${what.path}`);
   }
 
-  list(): readonly RefusedOpen[] {
+  list(): readonly RejectedOpen[] {
     const sinceMs = this.clock.monotonicMs() - FORGOTTEN_AFTER_MS;
     return [...this.latest.values()].filter(({ lastMs }) => lastMs > sinceMs);
   }

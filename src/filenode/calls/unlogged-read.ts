@@ -6,7 +6,7 @@ import type { NodeCore } from "../core.js";
 import { resolve, wasAuthorized } from "../resolve.js";
 import { fileInfo } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import { type PassingRead, Running } from "../sessions/sessions.js";
+import { type UnloggedHandle, Running } from "../sessions/sessions.js";
 import { type Call, position, type Reply } from "./call.js";
 import { checkedLength, readCall } from "./io.js";
 import { closeCall, openCall } from "./open.js";
@@ -25,14 +25,14 @@ const QUIET_ACCESS =
   access.genericRead;
 
 /**
- * Opens a file for an unlogged read: most reads concern no other client, so nothing of them is committed. Where
- * another client has to be asked, or may be held off, it is an ordinary open.
+ * Opens a file for an unlogged read: most reads concern no other client, so nothing is committed. If it could
+ * conflict with another client, it is an ordinary open.
  */
-export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
+export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
-  const { passing } = call.channel;
+  const { unloggedReads } = call.channel;
   const ordinary = { ...request, inPassing: false };
-  if (!isQuiet(request) || passing.size >= UNLOGGED_MAX) return openCall(core, call, ordinary);
+  if (!isQuiet(request) || unloggedReads.size >= UNLOGGED_MAX) return openCall(core, call, ordinary);
   const wanted = { use: "read", access: request.desiredAccess ?? 0, allowsRoot: true } as const;
   const resolved = await resolve(core, call, request, wanted);
   const { vfs, share, path, stat, rights } = resolved;
@@ -43,7 +43,7 @@ export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpe
   try {
     const opened = await file.stat();
     const { fileId } = opened;
-    // Not by what this node has heard: another client may have been given a lease already.
+    // Not from this node's local state: another client may have been granted a lease already.
     if (
       wasAuthorized(resolved, opened) &&
       (await mayReadUnlogged(core, { share, path, fileId, shareMode: SHARES_ALL }, false))
@@ -54,7 +54,14 @@ export async function openInPassing(core: NodeCore, call: Call, request: v1.IOpe
       const asked = { ...ordinary, path, ignoreCase: false };
       core.admitReply(call.session);
       const running = new Running();
-      passing.set(idKey(id), { request: asked, path, fileId: now.fileId, file, running, recorded: null });
+      unloggedReads.set(idKey(id), {
+        request: asked,
+        path,
+        fileId: now.fileId,
+        file,
+        running,
+        recorded: null,
+      });
       return { open: replyOf(id, fileInfo(path, now)) };
     }
   } catch (error) {
@@ -87,20 +94,25 @@ function isQuiet(request: v1.IOpenRequest): boolean {
 }
 
 /** Serves a call on a handle that is not committed; null: the call is about another one. */
-export function callInPassing(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | null {
-  const { passing } = call.channel;
-  if (passing.size === 0) return null;
+export function callUnlogged(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | null {
+  const { unloggedReads } = call.channel;
+  if (unloggedReads.size === 0) return null;
   const key = idKey(
     request.stage?.copy?.persistent ?? (request.read ?? request.close ?? request.stat)?.handle?.persistent,
   );
-  const read = passing.get(key);
+  const read = unloggedReads.get(key);
   if (read === undefined) return null;
   if (!request.close) return use(core, call, read, request);
-  passing.delete(key);
+  unloggedReads.delete(key);
   return close(core, call, read);
 }
 
-async function use(core: NodeCore, call: Call, read: PassingRead, request: v1.IFileRequest): Promise<Reply> {
+async function use(
+  core: NodeCore,
+  call: Call,
+  read: UnloggedHandle,
+  request: v1.IFileRequest,
+): Promise<Reply> {
   core.admit(call.session);
   read.running.begin();
   try {
@@ -135,8 +147,11 @@ async function use(core: NodeCore, call: Call, read: PassingRead, request: v1.IF
   }
 }
 
-/** Opens the file after all, as other handles may have come since. Fails if the file has lost its name meanwhile. */
-async function record(core: NodeCore, call: Call, read: PassingRead): Promise<v1.IHandleId> {
+/**
+ * Converts it to a committed handle, as other handles may have been opened since. Fails if the file has lost
+ * its name meanwhile.
+ */
+async function record(core: NodeCore, call: Call, read: UnloggedHandle): Promise<v1.IHandleId> {
   const { open } = await openCall(core, { ...call, request: null, replay: false }, read.request);
   const handle = open?.handle ?? {};
   if (open?.info?.fileId === read.fileId) return handle;
@@ -146,7 +161,7 @@ async function record(core: NodeCore, call: Call, read: PassingRead): Promise<v1
   });
 }
 
-async function close(core: NodeCore, call: Call, read: PassingRead): Promise<Reply> {
+async function close(core: NodeCore, call: Call, read: UnloggedHandle): Promise<Reply> {
   await read.running.drained();
   await read.file.close();
   const handle = await read.recorded?.catch(() => undefined);
@@ -156,8 +171,8 @@ async function close(core: NodeCore, call: Call, read: PassingRead): Promise<Rep
 }
 
 /** The connection is gone. Committed handles end with it by themselves. */
-export function endPassing(passing: Map<string, PassingRead>): void {
-  for (const read of passing.values())
+export function closeUnlogged(unloggedReads: Map<string, UnloggedHandle>): void {
+  for (const read of unloggedReads.values())
     void read.running.drained().then(async () => read.file.close().catch(() => undefined));
-  passing.clear();
+  unloggedReads.clear();
 }

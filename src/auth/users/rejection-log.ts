@@ -9,7 +9,7 @@ const NAME_MAX = 80;
 const REASON_MAX = 200;
 
 /** A rejected login. */
-export interface Refusal {
+export interface Rejection {
   readonly protocol: string;
   readonly address: string;
   /** As the client sent it; empty without one. */
@@ -18,7 +18,7 @@ export interface Refusal {
 }
 
 /** Logs rejected logins at a bounded rate. */
-export class RefusalLog {
+export class RejectionLog {
   private readonly byAddress = new Map<string, number>();
   private lines = 0;
   private omitted = 0;
@@ -26,8 +26,8 @@ export class RefusalLog {
 
   constructor(private readonly runtime: Pick<Runtime, "clock" | "log" | "audit">) {}
 
-  /** `omitted` in a line counts the refusals since the line before that were not logged. */
-  note({ protocol, address, user, reason }: Refusal, message = "login refused"): void {
+  /** `omitted` in a line counts the rejections since the line before that were not logged. */
+  note({ protocol, address, user, reason }: Rejection, message = "login refused"): void {
     this.runtime.audit?.note({ protocol, user, address, action: "login", result: "refused", error: reason });
     const nowMs = this.runtime.clock.monotonicMs();
     if (nowMs >= this.windowEndMs) {

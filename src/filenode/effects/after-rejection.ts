@@ -4,29 +4,30 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { effectName, statIfThere } from "../../vfs/names.js";
 import { readNote } from "./notes.js";
-import { type Effect, type EffectOutcome, fateOf, orNobodyKnows, TakenBack } from "./outcome.js";
+import { type Effect, type EffectOutcome, fateOf, orOutcomeUnknown, TakenBack } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
 /**
- * Storage rejected a step of an effect. That does not say that nothing was done: a server that lost its own response rejects
- * the repeat, and of two steps the first may stand. So the share is inspected by file ids, as after a crash: what is done
- * is brought to its end by `again`, what is not is taken back. Only then the rejection is true.
+ * Storage rejected a step of an effect. It may still be partly done: a server that lost its own response
+ * rejects the retry, and the first of two steps may have succeeded. So the share is inspected by file ids, as
+ * after a crash: `again` completes what is done, and anything else is rolled back. Only then is the rejection
+ * final.
  */
-export async function afterRefusal(
+export async function afterRejection(
   vfs: Vfs,
   effect: Effect,
-  refusal: unknown,
+  rejection: unknown,
   again: () => Promise<EffectOutcome>,
 ): Promise<EffectOutcome> {
-  if (refusal instanceof TakenBack || fateOf(refusal) !== "recorded") throw refusal;
-  const look = () =>
+  if (rejection instanceof TakenBack || fateOf(rejection) !== "recorded") throw rejection;
+  const inspect = () =>
     isDone(vfs, effect).catch((error: unknown) => {
-      // Waiting does not help, and would block the path for good.
+      // Waiting does not help, and would block the path permanently.
       if (error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED) return false;
       throw error;
     });
-  if (await orNobodyKnows(effect, look)) return orNobodyKnows(effect, again);
-  throw refusal;
+  if (await orOutcomeUnknown(effect, inspect)) return orOutcomeUnknown(effect, again);
+  throw rejection;
 }
 
 async function isDone(vfs: Vfs, effect: Effect): Promise<boolean> {
@@ -66,7 +67,7 @@ async function stands(vfs: Vfs, path: string, fileId: string): Promise<boolean> 
   return fileId !== "" && (await idAt(vfs, path)) === fileId;
 }
 
-/** With both names there only the first half is done, and the old name could not go: the new one is taken away again. */
+/** If both names exist, only the link is done and the unlink failed: the new name is removed again. */
 async function isRenamed(vfs: Vfs, effect: Effect): Promise<boolean> {
   if (!(await stands(vfs, effect.targetPath, effect.fileId))) return false;
   if (!(await stands(vfs, effect.path, effect.fileId))) return true;
@@ -76,7 +77,7 @@ async function isRenamed(vfs: Vfs, effect: Effect): Promise<boolean> {
   return false;
 }
 
-/** A file that was to grow may have found free space for a part: it gets its old end back. */
+/** A file may have grown partly before space ran out: it is truncated to its old size. */
 async function isTruncated(vfs: Vfs, effect: Effect, length: number): Promise<boolean> {
   const stat = await vfs.stat(effect.path);
   if (stat === null || stat.fileId !== effect.fileId || stat.size === effect.sizeBefore) return false;
