@@ -79,7 +79,7 @@ export function dialTcp<Out>(target: TcpTarget, method: TwoWayMethod<Out>): Prom
       },
     };
     const socket = openSocket(place, parseAddress(address)?.host ?? address, context, onread);
-    const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, `no answer within ${target.connectMs} ms`);
+    const late = () => fail(ErrorCode.DEADLINE_EXCEEDED, `no response within ${target.connectMs} ms`);
     const timer = setTimeout(late, timerDelay(target.connectMs));
     signal.addEventListener("abort", giveUp);
     // What breaks a socket also closes it.

@@ -106,12 +106,16 @@ describe("calls by path and the leases of the directory", () => {
       assert.deepEqual([told(alice), told(bob)], [0, 1]);
     });
 
-    it(`${name} that names none, or one of somebody else, ends all`, async () => {
-      await alice.must(call(name === "remove" ? null : guidOf("bob's lease")), {
-        request: alice.requestId(),
-      });
+    it(`${name} that names none ends all`, async () => {
+      await alice.must(call(null), { request: alice.requestId() });
       await quiet();
       assert.deepEqual([told(alice), told(bob)], [1, 1]);
+    });
+
+    it(`${name} spares the lease that it names, whichever client holds it (MS-FSA 2.1.4.12)`, async () => {
+      await alice.must(call(guidOf("bob's lease")), { request: alice.requestId() });
+      await quiet();
+      assert.deepEqual([told(alice), told(bob)], [1, 0]);
     });
 
     it(`${name} under a known request id with another key is refused`, async () => {

@@ -83,10 +83,13 @@ describe("the first write through a handle", () => {
     assert.equal(told(), 1);
   });
 
-  it("ends a lease of the folder, whose listing shows the size", async () => {
+  it("leaves a lease of the directory, which the close ends", async () => {
     const open = await alice.openFile("d/f", plain);
     await leased("d", { wantDirectory: true });
-    assert.deepEqual(await write(open), ["breakLeases"]);
+    await write(open);
+    await quiet();
+    assert.equal(told(), 0);
+    await alice.must({ close: { handle: open.handle ?? null } });
     await quiet();
     assert.equal(told(), 1);
   });

@@ -11,6 +11,8 @@ const SCRIPT = fileURLToPath(new URL("../../../scripts/check-house-rules.mjs", i
 function problemsOf(files: Record<string, string>): string[] {
   const root = mkdtempSync(join(tmpdir(), "house-rules-"));
   try {
+    mkdirSync(join(root, "docs"));
+    for (const page of ["README.md", "CHANGELOG.md"]) writeFileSync(join(root, page), "");
     for (const [name, text] of Object.entries(files)) {
       const path = join(root, "src", name);
       mkdirSync(dirname(path), { recursive: true });
