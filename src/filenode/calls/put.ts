@@ -150,7 +150,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   if (handle !== undefined && handle.record.fileId !== handle.openFile.fileId) {
     // Another file has the name now, and the handle goes on with that.
     dropHandle(core, handle);
-    const open = { status: v1.OpenResult.Status.DONE, handle: handle.record };
+    const open = { status: v1.OpenResult.Status.DONE, handle: { ...handle.record, sole: false } };
     takeHandle(core, call.session, { open, revision: core.revision });
   }
   core.admitReply(call.session);

@@ -6,6 +6,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { deliverBreak, followHandle } from "./lease-rows.js";
 import { noteWriterGone } from "./tails.js";
+import { releaseSole } from "./sole.js";
 
 /**
  * Puts a disconnected handle into its client's hand again, in whichever of the client's sessions asks: a new volatile id,
@@ -25,6 +26,8 @@ export function resumeHandle(
     rehome(tx, handle, session);
   }
   handle.connection = session.r.connection;
+  // Its new connection has deferred nothing, and may never hear of a recall that was sent before.
+  releaseSole(tx, handle);
   handle.forgotten = false;
   handle.volatileId = tx.store.nextHandleNumber();
   if (!options.keepReplayEligible) handle.replayEligible = false;
