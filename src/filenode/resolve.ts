@@ -14,7 +14,7 @@ import { Permissions } from "./acls.js";
 import { findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
-import { isInSnapshot, streamsDirectory } from "../wire/paths.js";
+import { isInSnapshot, isRoot, streamsDirectory } from "../wire/paths.js";
 
 /** The right to a share that a call needs. */
 export type Use = "read" | "write";
@@ -173,6 +173,22 @@ async function resolveStream(
   const { share, vfs, permissions } = file;
   if (file.stat === null)
     throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${file.path}: no such file`);
+  // A symbolic link may lead there.
+  if (isRoot(file.path))
+    throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, "the root of a share has no streams");
+  // The right to delete that one directory gives must not reach what the file's other names have.
+  if (
+    permissions !== null &&
+    wanted.access & access.delete &&
+    !file.stat.directory &&
+    file.stat.linkCount > 1
+  ) {
+    if (!((await permissions.rightsTo({ path: file.path, directory: false })) & access.delete))
+      throw new HoldfastError(
+        ErrorCode.ACCESS_DENIED,
+        `${file.path} has hard links, and its own ACL denies deleting`,
+      );
+  }
   const directory = streamsDirectory(file.path);
   const { path, stat, parent } = await core.caseIndex.find(vfs, share, `${directory}/${name}`);
   parent.close();

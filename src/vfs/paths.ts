@@ -11,7 +11,7 @@ export const RESERVED_PREFIX = ".holdfast";
 /** The directory below a share's root in which effects in flight keep their temporary names (semantics.md C4). */
 export const EFFECTS_DIRECTORY = ".holdfast";
 
-const LOOKS_RESERVED = /^\.h.{7}$/iu;
+const LOOKS_RESERVED = /^\.h.{7}(?:$|-)/iu;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 function invalid(path: string, why: string): HoldfastError {
@@ -85,7 +85,7 @@ export async function rejectReservedAlias(vfs: Pick<Vfs, "stat">, path: string):
       });
       return stat?.fileId;
     };
-    const own = await idOf(EFFECTS_DIRECTORY);
+    const own = await idOf(RESERVED_PREFIX + part.slice(RESERVED_PREFIX.length).toUpperCase().toLowerCase());
     if (own !== undefined && own === (await idOf(part)))
       throw invalid(path, `has a case variant of "${EFFECTS_DIRECTORY}", which Holdfast reserves`);
   }

@@ -41,3 +41,8 @@ export function snapshotToken(ms: number): string {
   const [date = "", time = ""] = new Date(ms).toISOString().slice(0, 19).split("T");
   return `@GMT-${date.replaceAll("-", ".")}-${time.replaceAll(":", ".")}`;
 }
+
+/** True for the root of the share, now or in a snapshot. */
+export function isRoot(path: string): boolean {
+  return path === "" || (isInSnapshot(path) && path.split("/").length <= 2);
+}

@@ -1,5 +1,13 @@
 import assert from "node:assert/strict";
-import { existsSync, linkSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { decodeSambaDosInfo } from "../../src/vfs/metadata.js";
@@ -128,6 +136,26 @@ describe("named streams", () => {
     await put(alice, stream("d/f", "s"), "2");
     await alice.must({ remove: { share: "demo", path: "d", directory: true, tree: true } });
     await until("the streams are removed", 30_000, () => stored().length === 0);
+  });
+
+  it("stay when the create that overwrote their file is replayed", async () => {
+    const { alice, bob } = await share.start();
+    await put(bob, "a", "old");
+    const overwrite = alice.openRequest("a", { disposition: v1.Disposition.OVERWRITE });
+    await alice.must(overwrite);
+    await put(bob, stream("a", "s"), "since");
+    assert.equal((await alice.must(overwrite, { replay: true })).open?.replayed, true);
+    assert.equal(await get(bob, stream("a", "s")), "since");
+  });
+
+  it("are not reached through a link to the root, below which they are stored", async () => {
+    const { alice } = await share.start({ streams: true, followSymlinks: true });
+    await put(alice, stream("a", "s"), "kept");
+    symlinkSync(".", share.at("root"));
+    const path = stream("root", stored()[0]?.slice(0, 2) ?? "");
+    await alice.refused(ErrorCode.OBJECT_NAME_INVALID, {
+      remove: { share: "demo", path, directory: true, tree: true },
+    });
   });
 
   it("read what Samba left", async () => {

@@ -54,6 +54,9 @@ describe("symbolic links", () => {
     await alice.refused(ErrorCode.ACCESS_DENIED, {
       setInfo: { handle: through.handle ?? null, deleteOnClose: true },
     });
+    await alice.must({ close: { handle: through.handle ?? null } });
+    const ontoTarget = { share: "demo", path: "links/whole", targetPath: "2026/plan", replace: true };
+    await alice.refused(ErrorCode.ACCESS_DENIED, { rename: ontoTarget });
     await alice.must({ rename: { share: "demo", path: "links/whole", targetPath: "moved" } });
     assert.equal(readlinkSync(share.at("moved")), share.at("2026/plan"));
     await alice.must({ remove: { share: "demo", path: "links/plan" } });

@@ -47,6 +47,7 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
   });
   const stat = resolved.stat ?? missing(resolved.path);
   const reply: v1.IStatReply = { info: fileInfo(resolved.link ?? resolved.path, stat) };
+  if (resolved.link !== undefined) reply.info = { ...reply.info, link: true, realPath: resolved.path };
   if (request.descriptor) reply.descriptor = await descriptorFor(core, call, resolved, stat.directory);
   core.admitReply(call.session);
   return { stat: reply };

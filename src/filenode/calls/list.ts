@@ -6,7 +6,7 @@ import { permissionsOn, resolve, type Resolved } from "../resolve.js";
 import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { missing } from "./info.js";
-import { fileOfStream, isInSnapshot, streamsDirectory } from "../../wire/paths.js";
+import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
 /**
@@ -32,8 +32,7 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
 /** The named streams of an open file, or of the file that an open stream belongs to. */
 async function listStreams(core: NodeCore, { vfs, share, path }: OpenHandle): Promise<Reply> {
   const file = fileOfStream(path) ?? path;
-  const isRoot = file === "" || (isInSnapshot(file) && file.split("/").length <= 2);
-  if (isRoot || !core.featuresOf(share).streams) return { list: {} };
+  if (isRoot(file) || !core.featuresOf(share).streams) return { list: {} };
   const directory = streamsDirectory(file);
   const { names } = await vfs.list(directory, "", limits.streamsPerFileMax);
   const stats = await vfs.statAll(directory, names);

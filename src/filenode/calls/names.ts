@@ -62,6 +62,8 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   const handle = handleOf(call.session, request.handle);
   // A second name takes no right to the file itself.
   resolveShare(core, core.identityOf(call.session), handle.share, "write");
+  // As on Windows. A name in a directory of one's own would otherwise lend that directory's rights.
+  if (core.aclMode(handle.share) !== "off") needAccess(handle, access.writeAttributes, "link");
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
   const newName = newNameOf(core, call, request);
@@ -129,6 +131,13 @@ function newNameOf(
     // A case variant of its own name is a new name.
     const targetPath = path === source.path ? path.slice(0, -baseName(path).length) + baseName(asked) : path;
     const target = targetPath === path ? stat : await vfs.stat(targetPath);
+    if (replace && target !== null && core.featuresOf(source.share).followSymlinks) {
+      if ((await vfs.stat(source.path))?.link?.target === targetPath)
+        throw new HoldfastError(
+          ErrorCode.ACCESS_DENIED,
+          `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
+        );
+    }
     const targetFileId = await targetOf(vfs, call, source, targetPath, target, replace);
     const leaves = source.fileId !== "" && parentOf(targetPath) !== parentOf(source.path);
     return {

@@ -216,7 +216,7 @@ async function opened(
   core: NodeCore,
   call: Call,
   result: v1.ICommandResult,
-  { vfs, permissions, rights }: Resolved,
+  { share, vfs, permissions, rights }: Resolved,
   early: boolean,
 ): Promise<Reply> {
   const { session } = call;
@@ -237,13 +237,18 @@ async function opened(
   }
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state granted an open without a handle");
+  if (record.share !== share)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      `the create that is replayed was not in share ${share}`,
+    );
   // A replay gets the original response; whether the handle is still open shows at its next use.
   if (!result.repeated) {
     const handle = takenHandle(core, session, record);
     handle.writeThrough &&= writeThrough;
     handle.respondsEarly = early;
   }
-  if (!result.repeated) await removeReplacedStreams(core, record, vfs);
+  if (!result.repeated && !open.replayed) await removeReplacedStreams(core, record, vfs);
   const now = await statGranted(core, record, vfs);
   core.admitReply(call.session);
   const reply = openReply(record, open, now);

@@ -248,6 +248,7 @@ export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
     name,
     linkCount: stat.linkCount,
     ...(stat.archived ? { archived: true } : {}),
+    ...(stat.link ? { link: true } : {}),
   };
 }
 

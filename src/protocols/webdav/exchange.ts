@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
 import type { Login } from "../../auth/mechanism.js";
@@ -20,6 +21,7 @@ const DEPTHS = new Map(Object.entries({ 0: 0, 1: 1, infinity: Infinity }));
 /** What all requests share. */
 export interface Server {
   readonly runtime: Runtime;
+  readonly node: Pick<FileNode, "aclMode" | "featuresOf">;
   readonly view: ClusterView;
   readonly sessions: Sessions;
   readonly locks: LockKeeper;

@@ -139,7 +139,7 @@ class WebDav {
     const mayWrite = (user: Login, share: string) => node.rightOf(node.identityOf(user), share) === "write";
     const sharesOf = (user: Login) =>
       node.shareNames.filter((share) => node.rightOf(node.identityOf(user), share) !== "none");
-    this.server = { runtime, view, sessions, locks, properties, mayWrite, sharesOf };
+    this.server = { runtime, node, view, sessions, locks, properties, mayWrite, sharesOf };
     const { users, guard, domain } = parts;
     this.authenticator = new HttpAuthenticator({
       users,

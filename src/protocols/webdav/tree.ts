@@ -83,9 +83,27 @@ async function transferOf(exchange: Exchange, move: boolean): Promise<Transfer> 
   if (samePlace(from, to)) throw new DavError(403, "source and destination are the same");
   if ((isBelow(to, from) && depth > 0) || isBelow(from, to))
     throw new DavError(409, "source and destination contain one another");
+  if (!respells) await rejectAliases(exchange, { from, info, to, there, depth });
   await files.checkParent(to);
   if (there !== null && overwrite === "F") throw new DavError(412, "the destination already exists");
   return { from, info, to, there, depth };
+}
+
+/** Through symbolic links, source and destination may be the same or contain one another although their URLs do not. */
+async function rejectAliases(
+  { files, server }: Exchange,
+  { from, info, to, there, depth }: Transfer,
+): Promise<void> {
+  if (from.share !== to.share || !server.node.featuresOf(from.share).followSymlinks) return;
+  const real = (found: Info | null): Place => ({
+    share: from.share,
+    path: found?.realPath || found?.path || "",
+  });
+  const source = real(info);
+  const target =
+    there === null ? childOf(real((await files.find(parentOf(to))).info), nameOf(to)) : real(there);
+  if (samePlace(source, target) || (isBelow(target, source) && depth > 0) || isBelow(source, target))
+    throw new DavError(409, "through a symbolic link, source and destination contain one another");
 }
 
 async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly Failure[]> {
@@ -96,7 +114,7 @@ async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly 
     const failures = await copyTo(exchange, transfer);
     return failures.length > 0
       ? failures
-      : withoutLocks(exchange, [from], () => removeTree(exchange, from, info));
+      : withoutLocks(exchange, [from], () => removeCopied(exchange, transfer));
   }
   return withoutLocks(exchange, [from, to], async () => {
     const folder = info.directory || there?.directory;
@@ -110,7 +128,7 @@ async function moveTo(exchange: Exchange, transfer: Transfer): Promise<readonly 
       // As between two directories with a quota on CephFS. Nothing was renamed.
       if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;
       const notCopied = await copyTree(exchange, { ...transfer, there: replaced });
-      return notCopied.length > 0 ? notCopied : removeTree(exchange, from, info);
+      return notCopied.length > 0 ? notCopied : removeCopied(exchange, transfer);
     }
     await server.properties.move(from, to);
     return [];
@@ -134,7 +152,10 @@ async function copyTree(
   else await copyFile(exchange, from, to, there);
   await server.properties.copy(from, to, directory);
   if (!directory || depth === 0) return [];
-  return eachIn(exchange, from, (name, child) => {
+  return eachIn(exchange, from, async (name, child) => {
+    // It may lead to the destination, or to one of its own ancestors.
+    if (child.link && child.directory)
+      throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${name} is a symbolic link to a directory`);
     const inside = { from: childOf(from, name), to: childOf(to, name), there: null, info: child, depth };
     return copyTree(exchange, inside);
   });
@@ -158,13 +179,26 @@ async function copyFile(exchange: Exchange, from: Place, to: Place, there: Info 
   });
 }
 
-/** Removes a file, or a folder from below; answers what stays. Throws where that is the thing itself. */
-async function removeTree(exchange: Exchange, place: Place, info: Info): Promise<readonly Failure[]> {
+/** What access-based enumeration hides was not copied, and has to stay. */
+function removeCopied(exchange: Exchange, { from, info }: Transfer): Promise<readonly Failure[]> {
+  return removeTree(exchange, from, info, exchange.server.node.aclMode(from.share) === "access-based");
+}
+
+/** Removes a file, or a directory from below; answers what stays. Throws where that is the thing itself. */
+async function removeTree(
+  exchange: Exchange,
+  place: Place,
+  info: Info,
+  listedOnly = false,
+): Promise<readonly Failure[]> {
   const { files, server } = exchange;
   const directory = info.directory ?? false;
-  if (directory && (await removeWhole(exchange, place))) return [];
-  const failures = directory
-    ? await eachIn(exchange, place, (name, child) => removeTree(exchange, childOf(place, name), child))
+  const descends = directory && !info.link;
+  if (descends && !listedOnly && (await removeWhole(exchange, place))) return [];
+  const failures = descends
+    ? await eachIn(exchange, place, (name, child) =>
+        removeTree(exchange, childOf(place, name), child, listedOnly),
+      )
     : [];
   if (failures.length > 0) return failures;
   await files.change({ remove: { ...place, directory } });

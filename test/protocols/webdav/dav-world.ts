@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Vfs } from "../../../src/vfs/api.js";
+import type { ShareFeatures, Vfs } from "../../../src/vfs/api.js";
 import { createFileNode, type FileNodeImpl } from "../../../src/filenode/file-node.js";
-import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
+import { openShare } from "../../../src/vfs/open-share.js";
 import { layered } from "../../filenode/layered.js";
 import { clusterView } from "../../../src/node/dav.js";
 import type { Protocol } from "../../../src/protocols/api.js";
@@ -39,6 +39,7 @@ export interface DavOptions
   readonly shareName?: string;
   /** True without it. */
   readonly continuouslyAvailable?: boolean;
+  readonly features?: ShareFeatures;
   /** Stands between each node and the directory. */
   readonly storage?: (vfs: Vfs) => Vfs;
 }
@@ -146,10 +147,19 @@ export class DavWorld {
       },
     });
     const lease = new TestLease(incarnation);
-    const vfs = await PosixVfs.open(this.share, (error) => assert.fail(error));
+    const vfs = await openShare({ path: this.share, ...this.options.features }, realRandom, (error) =>
+      assert.fail(error),
+    );
     const shares = new Map([[this.shareName, layered(vfs, this.options.storage ?? ((plain) => plain))]]);
     const coordinator = this.coordinator.client();
-    const node = createFileNode({ node: name, runtime: this.runtime, coordinator, lease, shares });
+    const node = createFileNode({
+      features: () => this.options.features,
+      node: name,
+      runtime: this.runtime,
+      coordinator,
+      lease,
+      shares,
+    });
     await node.start();
     const { state } = this.coordinator;
     const replica = {
