@@ -89,7 +89,7 @@ async function main(): Promise<void> {
   const endings = {
     owner: "killed",
     "owner-leader": "killed, and it led",
-    restart: "restarted in order",
+    restart: "restarted gracefully",
   } as const;
   for (const [part, ending] of Object.entries(endings))
     if (wanted(part))
@@ -97,7 +97,7 @@ async function main(): Promise<void> {
   if (wanted("move")) report("planned transfer: longest gap of a busy client", await plannedMoves(moves));
   if (wanted("smb")) {
     const pauses = await addressMoves(kills);
-    if (pauses !== null) report("SMB clients, node with their address killed", pauses);
+    if (pauses !== null) report("SMB clients, node with the virtual IP killed", pauses);
   }
   if (wanted("calm")) await calm(calmSeconds);
   if (wanted("idle")) figures.idle(await idleNodes());

@@ -4,7 +4,7 @@ import { keepWriting, Pulse } from "./pulse.js";
 import { TestCluster, until } from "../../test/integration/cluster.js";
 
 /** How the node that serves a client ends. */
-export type Ending = "killed" | "killed, and it led" | "restarted in order";
+export type Ending = "killed" | "killed, and it led" | "restarted gracefully";
 
 const IN_FLIGHT = 64;
 const BYTES = 512;
@@ -30,9 +30,9 @@ export async function ownerEnds(count: number, ending: Ending): Promise<number[]
       await placeLeader(cluster, session.owner, ending === "killed, and it led");
       const owner = session.owner;
       pulse.longestMs = 0;
-      const ended = cluster.kill(owner, ending === "restarted in order" ? "SIGTERM" : "SIGKILL");
+      const ended = cluster.kill(owner, ending === "restarted gracefully" ? "SIGTERM" : "SIGKILL");
       await Promise.race([workers, until("another owner", WITHIN_MS, () => session.owner !== owner)]);
-      // A node that is restarted in order answers until then: only what comes now tells how long the pause was.
+      // A node that is restarted gracefully answers until then: only what comes now tells how long the pause was.
       const before = pulse.answers;
       await Promise.race([workers, until("it answers", WITHIN_MS, () => pulse.answers > before + 500)]);
       values.push(pulse.longestMs);

@@ -108,7 +108,9 @@ describe("a cluster in an Active Directory domain", function () {
       "put /etc/hosts h; ls h",
     ];
     const { code, stdout, stderr } = await lab().client.run(command, { env: { KRB5CCNAME: user.cache } });
-    return code === 0 ? "ok" : (/NT_STATUS_(\w+)/.exec(stdout + stderr)?.[1] ?? stdout + stderr);
+    // The exit code is that of the last command.
+    const isStored = code === 0 && !/opening remote file/.test(stdout + stderr);
+    return isStored ? "ok" : (/NT_STATUS_(\w+)/.exec(stdout + stderr)?.[1] ?? stdout + stderr);
   }
   const ticket = (cache: string) => ({ options: ["--use-kerberos=required", "-N"], cache });
   const ntlm = (user: string, password: string) => ({
