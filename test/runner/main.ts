@@ -83,6 +83,8 @@ await Promise.all([work(parallel, { lane: 0 }), work(parallel, { lane: 1 })]);
 const virtual = queueOf("virtual");
 await Promise.all([work(queueOf("chaos")).then(() => work(virtual)), work(virtual, { idle: true })]);
 await work(queueOf("alone"));
+const paired = queueOf("paired");
+await Promise.all([work(paired, { lane: 0 }), work(paired, { lane: 1 })]);
 
 console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", and was interrupted" : ""}.`);
 printLeftOut(jobs);

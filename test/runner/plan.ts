@@ -9,8 +9,9 @@ export type Tier = "fast" | "slow";
  * - `chaos`: one at a time; beside it run the `virtual` jobs, at idle priority.
  * - `virtual`: simulations in virtual time, whose results do not depend on the load.
  * - `alone`: asserts times, and has the machine to itself.
+ * - `paired`: labs with leases of several seconds, two at a time. They come last, when the guests' kernels have been downloaded.
  */
-export type Stage = "parallel" | "chaos" | "virtual" | "alone";
+export type Stage = "parallel" | "chaos" | "virtual" | "alone" | "paired";
 
 /** One process of a test run. */
 export interface Job {
@@ -45,6 +46,11 @@ const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/h
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
 /** These mount something, or build with the caller's npm settings. */
 const AS_CALLER = ["integration/alerts", "integration/caching-mounts", MIXED_PROGRAMS];
+/** These assert no times, and a stall of the machine costs them no lease. */
+const PAIRED = [
+  ...["deployment", "nfs", "ceph-kernel", "suites"].map((name) => `shared-storage/${name}.slow`),
+  "kernel/systemd.slow",
+];
 const MEASURING = "integration/flight-recorder";
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
@@ -53,6 +59,7 @@ const NAMED = [
   ...DISKS,
   ...FULL_STORES,
   ...AS_CALLER,
+  ...PAIRED,
   MEASURING,
   PRODUCT_SIMULATION,
 ];
@@ -62,6 +69,7 @@ const FIRST = [
   ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
   ...["filenode/crash", "integration/lifecycle", "integration/failover", "package", "torture/torture"],
   ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted"],
+  ...["shared-storage/deployment", "kernel/systemd"],
 ];
 /** Its many processes disturb the fewest others at the end. */
 const LAST = "protocols/smb/torture";
@@ -93,6 +101,7 @@ function placeOf(file: string): Omit<Job, "files"> {
     stage: "parallel",
     asCaller: NEEDS_ROOT.test(file) || AS_CALLER.includes(file),
   } as const;
+  if (PAIRED.includes(file)) return { ...slow, stage: "paired" };
   if (HOSTS.test(file) || file === MEASURING) return { ...slow, stage: "alone" };
   if (["chaos", "moving-address"].includes(slow.area)) return { ...slow, stage: "chaos" };
   if (["simulation", "explore"].includes(area)) return { ...slow, stage: "virtual" };

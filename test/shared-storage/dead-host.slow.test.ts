@@ -9,7 +9,8 @@ import { until } from "../until.js";
 import { fenced, mountAgain } from "./fences.js";
 import { davClient, libraryClient, smbClient, Writer } from "./writers.js";
 
-const RUNS = Number(process.env["RUNS"] ?? 10);
+/** Each costs about a minute in all. The README's figures are of RUNS=10. */
+const RUNS = Number(process.env["RUNS"] ?? 5);
 const P50_MS = 3_000;
 const MAX_MS = 6_000;
 const STALL_MS = 8_000;
