@@ -103,7 +103,14 @@ export class NodeCore {
     const { runtime, node, lease } = options;
     const coordinator = new DeferredCommands(options.coordinator, runtime.scheduler, options.deferMs ?? 0);
     this.deferred = coordinator;
-    this.options = { ...options, coordinator };
+    this.options = {
+      ...options,
+      coordinator,
+      // It changes while the node runs; a spread would keep its first value.
+      get rights() {
+        return options.rights;
+      },
+    };
     this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
     this.rejectedOpens = new RejectedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
