@@ -22,8 +22,10 @@ const ORDINARY: Readonly<Record<string, readonly string[] | null>> = {
 export const LISTED = ["EAGAIN", "ECONNABORTED", "EHOSTDOWN", "EDEADLK", "EBADF"];
 
 const isUnlock = ({ name, line }: Call) => name === "flock" && line.includes("LOCK_UN");
+/** Linux does not reclaim the handle of a listing, and `find_cifs_entry` turns any failure to continue one into ENOENT. */
+const isBrokenListing = ({ name, errno }: Call) => name === "getdents64" && errno === "ENOENT";
 const isInManual = (call: Call) =>
-  LISTED.includes(call.errno ?? "") || (call.errno === "EINVAL" && isUnlock(call));
+  LISTED.includes(call.errno ?? "") || (call.errno === "EINVAL" && isUnlock(call)) || isBrokenListing(call);
 
 /** A program that goes on after one of them finds names made or not, and SQLite writes to what it has opened read-only instead. */
 const CONSEQUENCES = ["ENOENT", "EEXIST", "ENOTEMPTY", "EBADF"];
