@@ -145,6 +145,8 @@ export async function executeToEnd(
     });
     const { end } = parked;
     if (end === undefined) return result;
+    // The session may have left while the command was in flight, and the event that ends the wait goes to its new owner.
+    if (call.session.gone) core.pending.sessionLeft(call.session.id);
     call.onParked?.();
     if (call.cancelled) await cancelParked(core, call, call.callerGone);
     const done = await apart(call, () => end);
