@@ -77,7 +77,8 @@ function checkComponent(path: string, component: string): void {
 export async function rejectReservedAlias(vfs: Pick<Vfs, "stat">, path: string): Promise<void> {
   const parts = path.split("/");
   for (const [i, part] of parts.entries()) {
-    if (!LOOKS_RESERVED.test(part)) continue;
+    // The exact form is valid here only where it names a snapshot.
+    if (!LOOKS_RESERVED.test(part) || part.startsWith(RESERVED_PREFIX)) continue;
     const idOf = async (name: string) => {
       const stat = await vfs.stat([...parts.slice(0, i), name].join("/")).catch((error: unknown) => {
         if (HoldfastError.from(error).code !== ErrorCode.OBJECT_PATH_NOT_FOUND) throw error;

@@ -46,9 +46,9 @@ const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/h
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
 /** These mount something, or build with the caller's npm settings. */
 const AS_CALLER = ["integration/alerts", "integration/caching-mounts", MIXED_PROGRAMS];
-/** These assert no times, and a stall of the machine costs them no lease. */
+/** These assert no times, and a stall of the machine costs them no lease. A whole lab in one guest is too slow for that. */
 const PAIRED = [
-  ...["deployment", "nfs", "ceph-kernel", "suites"].map((name) => `shared-storage/${name}.slow`),
+  ...["deployment", "suites"].map((name) => `shared-storage/${name}.slow`),
   "kernel/systemd.slow",
 ];
 const MEASURING = "integration/flight-recorder";
