@@ -62,8 +62,6 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
   const handle = handleOf(call.session, request.handle);
   // A second name takes no right to the file itself.
   resolveShare(core, core.identityOf(call.session), handle.share, "write");
-  // As on Windows. A name in a directory of one's own would otherwise lend that directory's rights.
-  if (core.aclMode(handle.share) !== "off") needAccess(handle, access.writeAttributes, "link");
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
   const newName = newNameOf(core, call, request);

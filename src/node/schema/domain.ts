@@ -23,6 +23,8 @@ export const domainSchema = z
       .array(principalEntry)
       .max(256)
       .optional()
-      .describe("Users and groups, written as in a share's `users`, who have all rights to every file, whatever its ACL says."),
+      .describe(
+        "Users and groups, written as in a share's `users`, who have all rights to every file, whatever its ACL says.",
+      ),
   })
   .refine(({ keytab, winbind }) => keytab !== undefined || winbind, "keytab, winbind: true, or both");
