@@ -1,8 +1,9 @@
 // Leases and oplocks are granted and broken by the replicated state (docs/semantics.md). This file sends the notifications.
 
+import { within } from "../../runtime/wait.js";
 import type { v1 } from "../../wire/index.js";
 import { LeaseBit } from "../../wire/lease-state.js";
-import type { Client, Connection, Open, Session } from "./model.js";
+import type { Client, Connection, Open, RequestInFlight, Session } from "./model.js";
 import type { Request } from "./request.js";
 import {
   SMB2_OPLOCK_LEVEL_BATCH,
@@ -10,6 +11,7 @@ import {
   SMB2_OPLOCK_LEVEL_II,
   SMB2_OPLOCK_LEVEL_NONE,
 } from "./wire/create.js";
+import { SMB2_CLOSE, SMB2_SET_INFO } from "./wire/header.js";
 import {
   LeaseBreakNotification,
   OplockBreak,
@@ -50,7 +52,7 @@ export function oplockLevelOf(state: number): number {
 export const AFTER_RECLAIM_MS = 250;
 
 /** The cluster breaks a lease or an oplock of this session's client. */
-export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak): void {
+export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak, mayWait = true): void {
   const { client } = session;
   const key = Buffer.from(notice.key ?? []);
   const name = key.toString("hex");
@@ -65,8 +67,35 @@ export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak): void {
   const epoch = notice.epoch ?? 0;
   if (lease === undefined || open === undefined) return;
   if (lease.notified?.epoch === epoch && client.connections.includes(lease.notified.on)) return;
+  const changing = mayWait && open.directory && !notice.breakTo ? changeInFlight(client) : undefined;
+  if (changing !== undefined)
+    return void within(scheduler, AFTER_CHANGE_MS, responseTo(changing)).then(() =>
+      onLeaseBreak(session, notice, false),
+    );
   const on = isOplockKey(key) ? sendOplockBreak(open, notice) : sendLeaseBreak(client, open, key, notice);
   lease.notified = { epoch, on, ackRequired: notice.ackRequired ?? false };
+}
+
+/** As on Windows, the response to a change precedes the break of a directory lease that it causes. It may wait for that break, though. */
+const AFTER_CHANGE_MS = 20;
+
+function changeInFlight({ connections }: Client): RequestInFlight | undefined {
+  return connections
+    .flatMap((connection) => connection.inFlight())
+    .find(
+      ({ header, isAsync }) =>
+        !isAsync && (header.Command === SMB2_SET_INFO || header.Command === SMB2_CLOSE),
+    );
+}
+
+function responseTo(request: RequestInFlight): Promise<void> {
+  const earlier = request.onResponse;
+  return new Promise((resolve) => {
+    request.onResponse = (response) => {
+      earlier?.(response);
+      resolve();
+    };
+  });
 }
 
 /** MS-SMB2 3.3.4.7 */

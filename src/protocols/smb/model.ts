@@ -111,6 +111,7 @@ export interface Connection {
   /** Rate-limited: an unauthenticated client can cause these lines. */
   logRefusal(reason: string, details?: { user?: string; message?: string }): void;
   send(message: readonly Uint8Array[]): void;
+  inFlight(): readonly RequestInFlight[];
   /** Sends an oplock or lease break notification. */
   notify(notification: Buffer, sessionId?: bigint): void;
   /** Removes a session that has ended, and cancels its requests. */
@@ -119,6 +120,13 @@ export interface Connection {
   closeGracefully(): Promise<void>;
   /** Disconnects. Durable and persistent handles wait for their client (3.3.7.1). */
   end(): void;
+}
+
+/** What others know of a request that has no final response yet (request.ts). */
+export interface RequestInFlight {
+  readonly header: { readonly Command: number };
+  readonly isAsync: boolean;
+  onResponse: ((response: readonly Uint8Array[]) => void) | null;
 }
 
 /** An authentication that takes more than one SESSION_SETUP. */

@@ -102,3 +102,18 @@ describe("SMB: interim responses", () => {
     );
   });
 });
+
+describe("SMB: the break of a directory lease", () => {
+  it("follows the response to the client's own change", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const lease = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(KEY, 3)]) };
+    await anna.create("d", { disposition: 2, options: 1, access: 0x1200a9 });
+    const { file } = await anna.create("d\\old", { disposition: 2, access: MAY_DELETE });
+    await anna.create("d", { disposition: 1, options: 1, access: 0x1200a9, ...lease });
+    messagesTo(anna);
+    await anna.ask(renameRequest(file, "d\\new"));
+    await quiet();
+    assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}`, `${SMB2_OPLOCK_BREAK}`]);
+  });
+});
