@@ -5,6 +5,7 @@ import { applyChange, inherit, OPEN_TO_ALL } from "../acl/inheritance.js";
 import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
 import { DirectoryRight, formatRights, mapGeneric } from "../acl/rights.js";
 import { type Identity, isAdministrator } from "../auth/identity.js";
+import { keepLast } from "../runtime/keep-last.js";
 import type { Vfs, VfsStat } from "../vfs/api.js";
 import { ABSENT } from "../vfs/names.js";
 import { parentOf } from "../vfs/paths.js";
@@ -19,8 +20,21 @@ const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
 /** What access-based enumeration requires of an entry. */
 const VISIBLE = access.readData | access.readEa | access.readAttributes;
 
-/** A stored descriptor; one that is corrupt grants nothing. */
+/** By their bytes, so an entry is never stale. Most files of a share have one of a few. */
+const decoded = new Map<string, Descriptor>();
+const DECODED_MAX = 256;
+const sidSets = new WeakMap<Identity["sids"], ReadonlySet<string>>();
+
+/** A stored descriptor; one that is corrupt grants nothing. The result is shared. */
 export function storedDescriptor(value: Uint8Array): Descriptor {
+  const key = Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("latin1");
+  const descriptor = decoded.get(key) ?? decodeOrDeny(value);
+  decoded.set(key, descriptor);
+  keepLast(decoded, DECODED_MAX);
+  return descriptor;
+}
+
+function decodeOrDeny(value: Uint8Array): Descriptor {
   try {
     return decodeNtacl(value);
   } catch (error) {
@@ -44,7 +58,8 @@ export class Permissions {
     private readonly identity: Identity,
     private readonly vfs: Vfs,
   ) {
-    this.sids = new Set(identity.sids);
+    this.sids = sidSets.get(identity.sids) ?? new Set(identity.sids);
+    sidSets.set(identity.sids, this.sids);
   }
 
   /** A file without a descriptor, such as one that a local program made, has what it would inherit. */

@@ -87,7 +87,8 @@ async function systemCalls(): Promise<ExtendedAttributes> {
   const getBy =
     ({ later }: typeof get) =>
     async (path: string, name: string, bytesMax = BYTES_MAX) => {
-      const value = Buffer.alloc(bytesMax);
+      // Only what the call has filled is returned.
+      const value = Buffer.allocUnsafe(bytesMax);
       return filled(value, await later(path, bytesOf(name), value, bytesMax), "getxattr");
     };
   return {

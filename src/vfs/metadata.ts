@@ -114,7 +114,7 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
   };
 }
 
-/** Most descriptors fit, and a buffer for the largest would have to be cleared at each open. */
+/** Most descriptors fit, and a buffer for the largest would have to be allocated at each open. */
 const USUAL_DESCRIPTOR_BYTES = 1024;
 
 function readLarge(system: ExtendedAttributes, path: string, attribute: string): Promise<Buffer | null> {
