@@ -120,6 +120,9 @@ export const COMMANDS: Rows = {
   ackLease: "member",
   breakLeases: "member",
   setBlob: "member",
+  requestDelegation: "member",
+  useDelegation: "member",
+  returnDelegation: "member",
   freezeSession: "member",
   moveSession: "member",
   notePauses: "member",
@@ -158,6 +161,7 @@ export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   slot: "member",
   handlesAwaiting: "member",
   nameChangesBy: "member",
+  preview: "member",
 };
 
 /** Calls of the file node, from every protocol. A client's concern its own session alone. */

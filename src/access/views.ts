@@ -35,7 +35,11 @@ export class View {
     this.mayRead(text) ? (text ?? "") : "(about a share that you may not use)";
 
   readonly session = (session: v1.ISessionRecord): v1.ISessionRecord => {
-    const shown = { ...session, resumeToken: NONE };
+    const { principal = null } = session;
+    const delegations = (session.delegations ?? []).filter(({ share = null }) =>
+      this.has({ share, principal }),
+    );
+    const shown = { ...session, resumeToken: NONE, delegations };
     return session.principal === this.subject.principal ? shown : this.withoutGuid(shown);
   };
 

@@ -70,6 +70,9 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     bytesProblem("outcome", c.outcome, limits.replyBytesMax) ??
     counted("held", c.held, limits.heldFilesMax, 0),
   setBlob: (c) => onHandle(c) ?? bytesProblem("blob", c.blob, limits.blobBytesMax),
+  requestDelegation: (c) => fenced(c) ?? labelProblem("share", c.share),
+  useDelegation: (c) => fenced(c) ?? optionalGuidProblem("parentKey", c.parentKey),
+  returnDelegation: fenced,
   claimKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
   storeKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),
   releaseKey: (c) => keyed(c) ?? ofNode(c),

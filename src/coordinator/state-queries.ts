@@ -28,6 +28,7 @@ function copies<T extends object>(records: readonly T[]): T[] {
 function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): v1.IStateAnswer {
   if (query.sessionId) return sessionAnswer(state, Number(query.sessionId), revision);
   if (query.handleId && query.handleId.length > 0) return handleAnswer(state, query.handleId, revision);
+  if (query.preview) return { revision, preview: state.previewOpen(query.preview) };
   if (query.key) return keyAnswer(state, query.key, revision);
   if (query.file) return fileAnswer(state, query.file, revision);
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
@@ -113,6 +114,7 @@ function fileAnswer(state: StateView, file: v1.IFileQuery, revision: number): v1
     handles,
     locks: fileLocks(state, share, path),
     leases: leasesOf(state, handles),
+    ...(file.name && state.isDelegated(share, file.name) ? { delegated: true } : {}),
     effects: [...state.effects()].filter(
       (effect) =>
         effect.share === share &&

@@ -12,6 +12,7 @@ import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/table.js";
 import { DeferredCommands } from "./sessions/deferred.js";
+import { Delegations } from "./sessions/delegations.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -40,6 +41,8 @@ export interface FileNodeOptions {
   readonly fence?: "none" | "copy-on-takeover";
   /** How long a deferred command waits for another to share its entry. Default 0: it is sent at once. */
   readonly deferMs?: number;
+  /** After how many opens in a directory a session requests its delegation (semantics.md C9). Default: never. */
+  readonly delegateAfter?: number;
   /** Share permissions; absent: all users may write. Read at each use. */
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
@@ -79,6 +82,7 @@ export class NodeCore {
   readonly listings: Listings;
   readonly caseIndex: CaseIndex;
   readonly changes = new ShareChanges();
+  readonly delegations = new Delegations(this);
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
   private readonly writeGates = new Map<string, KernelGate>();
@@ -237,6 +241,17 @@ export class NodeCore {
    */
   defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
     return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
+  }
+
+  /** The same for a command about these names. Under a delegation it may wait longer. */
+  deferAbout(
+    session: OwnedSession,
+    names: v1.IEffectRecord,
+    command: v1.ICommand,
+    take?: Take,
+  ): Promise<v1.ICommandResult> {
+    if (!this.delegations.covers(session, names)) return this.defer(session, command, take);
+    return this.applied((taken) => this.deferred.linger(session.id, command, taken), take);
   }
 
   private async applied(

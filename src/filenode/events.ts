@@ -30,6 +30,17 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
     core.changes.ended(effect ?? {});
     effectFinished(core, effect ?? {});
   },
+  [EventKind.delegationRecalled]: (core, { sessionId, delegation }) =>
+    core.delegations.recalled(sessionId ?? 0, delegation ?? {}),
+  [EventKind.delegationUsed]: (core, { effect }) => {
+    core.caseIndex.changed(effect ?? {});
+    core.changes.ended(effect ?? {});
+  },
+  [EventKind.delegationLost]: (core) => {
+    core.caseIndex.forget();
+    core.changes.lost();
+    core.pageCache.forget();
+  },
   [EventKind.nodeDown]: sweep,
   [EventKind.failover]: (core, { failover }) => {
     if (!failover?.operationId) core.pauses.takeover(failover?.id ?? 0);

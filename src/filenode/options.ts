@@ -24,12 +24,23 @@ export const filenodeLimits = {
   /** Commands that wait to be committed after their response. All of them may share one entry with another command. */
   deferredMax: 128,
   /** Those of one session are repeated in each of its entries until they are committed. */
-  deferredPerSessionMax: 16,
+  deferredPerSessionMax: 32,
   /** A session with this many handles gets no more sole ones: renaming a directory recalls all that are below it. */
   soleHandlesMax: 256,
+  /** Directories that one session has delegated to it; a further one replaces the one that was used least recently. */
+  delegationsPerSessionMax: 8,
+  /** Creates and changes of one session that run under its delegations at once. */
+  delegatedWorkMax: 32,
+  /** A session that has opened nothing under its delegations for so long returns them. */
+  delegationIdleMs: 1000,
+  /** A directory that was recalled or refused is not requested again for so long. */
+  delegationBackoffMs: 5000,
   /** How long a new stream waits for the calls in flight on the session's older stream. */
   drainMs: 2000,
 } as const;
 
 /** How long a node lets a deferred command wait for another to share its entry. Other clients may wait as long for it. */
 export const DEFER_MS = 5;
+
+/** A session that opens this many entries of a directory in a row requests its delegation. */
+export const DELEGATE_AFTER = 3;

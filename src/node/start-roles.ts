@@ -9,7 +9,7 @@ import {
   Witness,
   witnessHandlers,
 } from "../coordinator/index.js";
-import { DEFER_MS } from "../filenode/options.js";
+import { DEFER_MS, DELEGATE_AFTER } from "../filenode/options.js";
 import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
@@ -240,6 +240,7 @@ async function startFileNode(
   const { replica, security, users, domain, rights } = parts;
   const fileNode = createFileNode({
     deferMs: DEFER_MS,
+    delegateAfter: DELEGATE_AFTER,
     node: config.name,
     runtime,
     coordinator: client,

@@ -12,6 +12,7 @@ import {
   setMember,
 } from "./commands/cluster.js";
 import { setBlob, setDisposition } from "./commands/contents.js";
+import { requestDelegation, returnDelegation, useDelegation } from "./commands/delegations.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak } from "./commands/leases.js";
@@ -76,6 +77,9 @@ const HANDLERS: Handlers = {
   forceClose,
   setBlob,
   lockPrepared,
+  requestDelegation,
+  useDelegation,
+  returnDelegation,
   claimKey,
   storeKey,
   releaseKey,
@@ -107,7 +111,7 @@ export function dispatch(tx: Tx, command: Command): v1.ICommandResult {
 }
 
 function nameOf(command: Command): CommandName | null {
-  // Not "for in": it would list the 42 absent ones of a decoded command's prototype as well, at each command.
+  // Not "for in": it would list the absent ones of a decoded command's prototype as well, at each command.
   for (const name of Object.keys(command)) {
     if (Object.hasOwn(HANDLERS, name) && (command[name as CommandName] ?? null) !== null)
       return name as CommandName;

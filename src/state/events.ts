@@ -55,6 +55,12 @@ export const EventKind = {
   /** An effect must be performed or resolved: [its owner]. */
   effectNeeded: "effect-needed",
   effectFinished: "effect-finished",
+  /** A call depends on a delegated directory: [owner], who commits what it has deferred and returns it. Since cluster level 6. */
+  delegationRecalled: "delegation-recalled",
+  /** A file was created or modified under a delegation (`effect`, which has no id). */
+  delegationUsed: "delegation-used",
+  /** A delegation has ended with its owner, which may have changed files that no event tells of. */
+  delegationLost: "delegation-lost",
   /** Byte-range locks of a file changed: [each other node that has it open]. */
   fileLocks: "file-locks",
   /** A lock is about to be granted elsewhere: [each other node that has the file open]. */

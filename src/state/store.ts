@@ -78,8 +78,10 @@ export class Store {
   }
 
   /** Also orders closings: it only grows. */
-  nextHandleNumber(): number {
-    return this.cluster.r.nextHandleNumber++;
+  /** The first of `count` numbers. */
+  nextHandleNumber(count = 1): number {
+    this.cluster.r.nextHandleNumber += count;
+    return this.cluster.r.nextHandleNumber - count;
   }
 
   nextEffectId(): number {

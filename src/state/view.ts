@@ -1,6 +1,9 @@
+import type { Decoded } from "../wire/decoded.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { directoryOf } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
+import { previewOpen } from "./commands/delegations.js";
 import { type Id, idOf } from "./ids.js";
 import { preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
@@ -18,6 +21,7 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import { Tx } from "./tx.js";
 
 /** How much a state holds. */
 export type StateCounts = Readonly<Record<"sessions" | "handles" | "keys" | "locks", number>>;
@@ -146,6 +150,17 @@ export class View {
    */
   preparingLocks(share: string, fileId: string): Iterable<v1.IFileLock> {
     return preparingOn(this.store, share, fileId, null);
+  }
+
+  /** What an open comes to under its session's delegation of the directory; null: it has to go through the log. */
+  previewOpen(open: v1.IOpenHandle): v1.ICommandResult | null {
+    const whole = v1.OpenHandle.decode(v1.OpenHandle.encode(open).finish()) as Decoded<v1.IOpenHandle>;
+    return previewOpen(new Tx(this.store, 0, this.cluster().clusterTimeMs), whole);
+  }
+
+  /** True if some session has a delegation of the directory that holds this file. */
+  isDelegated(share: string, path: string): boolean {
+    return this.store.sessions.delegated.at(share, directoryOf(path)).length > 0;
   }
 
   key(key: string): v1.IResumeKeyRecord | undefined {

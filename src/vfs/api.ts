@@ -92,6 +92,8 @@ export interface OpenOptions {
   readonly write: boolean;
   /** Called when the storage says that the open file is stale: only another open can help. */
   readonly onStale?: () => void;
+  /** The caller has seen a regular file at the path, and checks by a stat of the result that it is the same one. */
+  readonly isVerified?: boolean;
 }
 
 /**

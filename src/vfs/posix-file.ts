@@ -1,4 +1,4 @@
-import { constants, fchmod, fstatSync, ftruncate } from "node:fs";
+import { type BigIntStats, constants, fchmod, fstatSync, ftruncate } from "node:fs";
 import type { DirectIo } from "./direct-io.js";
 import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
 import type { SetTimes } from "./exact-times.js";
@@ -44,6 +44,7 @@ export class PosixFile implements VfsFile {
   /** A second descriptor of the file, which uses the page cache. */
   private cachedFd: Promise<number> | null = null;
   private closed = false;
+  private onClosed: (() => void) | undefined;
   /** An fsync of the data alone might leave them behind. */
   private attributesSet = false;
 
@@ -57,7 +58,8 @@ export class PosixFile implements VfsFile {
     private readonly onStale: () => void = () => {},
     /** Null: the page cache of this storage can be trusted. */
     direct: DirectIo | null = null,
-    private readonly onClosed: () => void = () => {},
+    /** Told of the inode once that is known. Returns what to call when the descriptor has been closed. */
+    private readonly onOpen?: (inode: bigint) => () => void,
   ) {
     if (direct === null) return;
     // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
@@ -129,9 +131,13 @@ export class PosixFile implements VfsFile {
   }
 
   stat(): Promise<VfsStat> {
-    return this.run("stat", async () =>
-      toVfsStat(this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd)),
-    );
+    return this.run("stat", async () => toVfsStat(await this.stats()));
+  }
+
+  async stats(): Promise<BigIntStats> {
+    const stats = this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd);
+    if (!this.closed) this.onClosed ??= this.onOpen?.(stats.ino);
+    return stats;
   }
 
   async close(): Promise<void> {
@@ -139,7 +145,7 @@ export class PosixFile implements VfsFile {
     this.closed = true;
     await this.cachedFd?.then(closeFd, () => undefined);
     await closeFd(this.fd);
-    this.onClosed();
+    this.onClosed?.();
   }
 
   private async run<T>(operation: string, call: () => Promise<T>): Promise<T> {

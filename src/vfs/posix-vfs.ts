@@ -116,7 +116,11 @@ export class PosixVfs implements Vfs {
   open(path: string, options: OpenOptions): Promise<VfsFile> {
     const what = placeOf(path);
     const flags = (options.write ? constants.O_RDWR : constants.O_RDONLY) | OPEN_FLAGS;
+    const fileOf = (fd: number) => this.fileOf(fd, path, options.onStale);
     return this.lookup(path, what, async (name) => {
+      // After a failure the long way finds its cause.
+      const fd = options.isVerified ? await openFd(name, flags).catch(() => null) : null;
+      if (fd !== null) return fileOf(fd);
       // Checked before it is opened: opening a device or a pipe already does something.
       const before = await lstat(name, { bigint: true });
       checkKind(before, this.walk.device, what);
@@ -124,22 +128,12 @@ export class PosixVfs implements Vfs {
         await checkDirectory(name, before, options.write);
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${what}: it is a directory`);
       }
-      const fd = await (options.write ? openWritable(name, flags, before) : openFd(name, flags));
+      const file = fileOf(await (options.write ? openWritable(name, flags, before) : openFd(name, flags)));
       try {
-        const stats = await statFd(fd);
-        checkKind(stats, this.walk.device, what);
-        return new PosixFile(
-          fd,
-          path,
-          this.guard,
-          this.setTimes,
-          this.walk.isLocal,
-          options.onStale,
-          this.walk.direct,
-          this.walk.isLocal ? undefined : this.noteOpen(stats.ino),
-        );
+        checkKind(await file.stats(), this.walk.device, what);
+        return file;
       } catch (error) {
-        await closeFd(fd);
+        await file.close();
         throw error;
       }
     });
@@ -148,17 +142,15 @@ export class PosixVfs implements Vfs {
   create(path: string): Promise<VfsFile> {
     this.guard.check();
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | OPEN_FLAGS;
-    return this.at(path, `create ${path}`, async (name) => {
-      return new PosixFile(
-        await openFd(name, flags, 0o666),
-        path,
-        this.guard,
-        this.setTimes,
-        this.walk.isLocal,
-        undefined,
-        this.walk.direct,
-      );
-    });
+    return this.at(path, `create ${path}`, async (name) =>
+      this.fileOf(await openFd(name, flags, 0o666), path),
+    );
+  }
+
+  private fileOf(fd: number, path: string, onStale?: () => void): PosixFile {
+    const { isLocal, direct } = this.walk;
+    const onOpen = isLocal ? undefined : (inode: bigint) => this.noteOpen(inode);
+    return new PosixFile(fd, path, this.guard, this.setTimes, isLocal, onStale, direct, onOpen);
   }
 
   link(from: string, to: string): Promise<void> {

@@ -49,8 +49,12 @@ export const limits = {
   /** Handles of one session that close in the entry that ends its connection, its server or itself; more close in batches. */
   closesPerEntryMax: 1_000,
   handlesMax: 2_000_000,
-  /** Files that a node has open in a folder that it holds: they go on record in one entry (semantics.md C7). */
+  /** Open files in the outcome of an EFFECT_HOLD. */
   heldFilesMax: 64,
+  /** Directories that are delegated to one session (semantics.md C9). */
+  delegationsPerSessionMax: 16,
+  /** Volatile ids that a delegation reserves. Its owner returns it when they are used up. */
+  delegationNumbers: 16_384,
   locksPerHandleMax: 10_000,
   /** From cluster level 4 on. Each change of a file's locks looks at all of them, and tries all that wait again. */
   locksPerFileMax: 10_000,

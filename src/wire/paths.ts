@@ -29,6 +29,11 @@ export function fileOfStream(path: string): string | null {
   return baseName(directory) === STREAMS ? parentOf(directory) : null;
 }
 
+/** The directory that holds a file, or the file of a stream. */
+export function directoryOf(path: string): string {
+  return parentOf(fileOfStream(path) ?? path);
+}
+
 /** A share as it was at a time is `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. */
 export const SNAPSHOTS = ".holdfast-snapshots";
 

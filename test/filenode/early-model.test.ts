@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
@@ -7,19 +8,22 @@ import { DEFER_MS } from "./early-world.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
 // The model is the cluster at level 4, where every command is awaited. A random program of two clients at two nodes, with
-// failovers, must get the same responses at level 5, where deferred commands are sent as late as possible.
+// failovers, must get the same responses at level 6, where deferred commands are sent as late as possible, with directory
+// delegations and without.
 
 const RUNS = Number(process.env["RUNS"] ?? 25);
-const STEPS = 40;
+const STEPS = 60;
 const share = "demo";
-const FILES = ["a", "b", "d/a"];
+const FILES = ["a", "b", "c", "A", "d/a", "d/b"];
 const DIRECTORIES = ["d", "e"];
+const WRITES = access.writeData | access.writeAttributes;
 const D = v1.Disposition;
 const K = v1.HandleKind;
 
 interface Open {
   handle: v1.IHandleId | null;
   readonly createGuid: Uint8Array | null;
+  readonly lease: v1.ILeaseRequest | null;
   readonly isPersistent: boolean;
 }
 
@@ -35,18 +39,29 @@ class Run {
   private readonly players: Player[] = [];
   private readonly prng: Prng;
 
-  constructor(seed: number) {
+  /** Opens that the log has not granted. */
+  delegated = 0;
+
+  constructor(
+    private readonly seed: number,
+    private readonly settings: { readonly deferMs: number; readonly delegateAfter?: number },
+  ) {
     this.prng = new Prng([seed, 1, 2, 3]);
   }
 
   async play(level: number): Promise<string[]> {
     this.world.init(level);
+    // Only there are exclusive creates and durable ones delegated, and only elsewhere are handles persistent.
+    if (this.seed % 2 === 0) this.world.coordinator.apply({ defineShare: { share: { name: share } } });
     for (const n of [1, 2]) {
-      const node = await this.world.start(`n${n}`, { deferMs: DEFER_MS });
+      const node = await this.world.start(`n${n}`, this.settings);
       this.players.push({ node, client: await TestClient.make(n).open(node), opens: [] });
     }
+    let player = this.prng.pick(this.players);
     for (let step = 0; step < STEPS; step++) {
-      const player = this.prng.pick(this.players);
+      if (this.prng.chance(0.3)) player = this.prng.pick(this.players);
+      // Or the first recall would be the last.
+      player.node.node.core.delegations["contended"].clear();
       if (this.prng.chance(0.05)) await this.failOver(player);
       else if (player.opens.length > 0 && this.prng.chance(0.55)) await this.onHandle(player);
       else if (this.prng.chance(0.65)) await this.open(player, step);
@@ -62,14 +77,42 @@ class Run {
       const response = await Promise.race([asked, quiet()]);
       if (response) {
         const { error, open, stat, read } = response;
-        const { size, path, deletePending } = stat?.info ?? open?.info ?? {};
-        const told = [open?.createAction, open?.kind, size, path, deletePending, read?.data?.length];
-        this.told.push(`${Object.keys(request).join()}: ${ErrorCode[error?.code ?? 0]} ${told.join()}`);
+        const { size, path, deletePending, attributes } =
+          stat?.info ?? open?.info ?? response.close?.info ?? {};
+        const { createAction, kind, lease } = open ?? {};
+        const told = [
+          createAction,
+          kind,
+          lease?.state,
+          size,
+          path,
+          attributes,
+          !!deletePending,
+          read?.data?.length,
+        ];
+        const named = request.open ?? request.rename ?? request.remove ?? request.makeDirectory;
+        this.told.push(
+          `${client.guid[0]} ${Object.keys(request).join()} ${named?.path}: ${ErrorCode[error?.code ?? 0]} ${told.join()}`,
+        );
         return response;
       }
-      assert.ok(waits < 5, `no response after ${this.told.join("\n")}`);
-      this.world.time.advance(DEFER_MS);
+      assert.ok(
+        waits < 9,
+        `SEED=${this.seed}: no response to ${Object.keys(request).join()} after ${this.told.join("\n")}`,
+      );
+      if (!(await this.acknowledgeBreaks())) this.world.time.advance(waits < 5 ? DEFER_MS : LINGER_MS);
     }
+  }
+
+  /** False: there were none. */
+  private async acknowledgeBreaks(): Promise<boolean> {
+    const acknowledgments = this.players.flatMap(({ client }) =>
+      client.notices
+        .splice(0)
+        .flatMap(({ leaseBreak }) => (leaseBreak?.ackRequired ? [leaseBreak] : []))
+        .map(({ key, breakTo }) => client.ask({ ackLease: { key: key ?? null, state: breakTo ?? 0 } })),
+    );
+    return (await Promise.all(acknowledgments)).length > 0;
   }
 
   private async open(player: Player, step: number): Promise<void> {
@@ -82,14 +125,28 @@ class Run {
       createGuid,
       wantDirectory,
       unrecorded: true,
-      disposition: prng.pick([D.OPEN, D.OPEN_IF, D.OPEN_IF, D.CREATE]),
-      desiredAccess: access.readData | prng.pick([0, access.writeData | access.delete, access.delete]),
+      ignoreCase: true,
+      handleId: guidOf(`handle ${step}`),
+      lease:
+        !wantDirectory && prng.chance(0.5)
+          ? { key: guidOf(`lease ${prng.pick([step, step, 0])}`), state: 7 }
+          : null,
+      disposition: prng.pick([D.OPEN, D.OPEN_IF, D.OPEN_IF, D.CREATE, D.OVERWRITE_IF]),
+      desiredAccess: access.readData | prng.pick([0, WRITES, WRITES | access.delete, access.delete]),
       shareMode: prng.pick([{}, { read: true, write: true, delete: true }]),
       deleteOnClose: prng.chance(0.1),
     });
     const { open } = await this.ask(player, request);
-    if (open)
-      player.opens.push({ handle: open.handle ?? null, createGuid, isPersistent: kind === K.PERSISTENT });
+    if (!open) return;
+    const lease = open.lease ? (request.open?.lease ?? null) : null;
+    player.opens.push({
+      handle: open.handle ?? null,
+      createGuid,
+      lease,
+      isPersistent: open.kind === K.PERSISTENT,
+    });
+    if (this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0)) === undefined)
+      this.delegated++;
   }
 
   private async onHandle(player: Player): Promise<void> {
@@ -104,6 +161,8 @@ class Run {
       { rename: { handle, targetPath: prng.pick(["a", "b", "e"]), replace: prng.chance(0.5) } },
       { write: { handle, offset: prng.below(9), data: Uint8Array.of(1) } },
       { stat: { handle } },
+      { setInfo: { handle, endOfFile: prng.below(9) } },
+      { setInfo: { handle, attributes: prng.pick([0, 1, 2]) } },
     ]);
     await this.ask(player, request);
     if (request.close) player.opens = player.opens.filter((other) => other !== open);
@@ -126,7 +185,7 @@ class Run {
     const { world } = this;
     player.node.node.core.deferred.stop();
     player.node.lease.held = false;
-    player.node = await world.start(player.node.name, { deferMs: DEFER_MS });
+    player.node = await world.start(player.node.name, this.settings);
     await quiet();
     assert.equal((await player.client.resume(player.node)).error ?? null, null);
     player.opens = player.opens.filter(({ isPersistent }) => isPersistent);
@@ -134,6 +193,7 @@ class Run {
       const reconnect = {
         handleId: open.handle?.persistent ?? null,
         createGuid: open.createGuid,
+        lease: open.lease,
         persistent: true,
       };
       open.handle = (await this.ask(player, { reconnect })).open?.handle ?? null;
@@ -146,7 +206,16 @@ describe("deferred commands against a cluster that awaits each one", function ()
 
   it("clients get the same responses", async () => {
     const first = Number(process.env["SEED"] ?? 1);
-    for (let seed = first; seed < first + RUNS; seed++)
-      assert.deepEqual(await new Run(seed).play(5), await new Run(seed).play(4), `SEED=${seed} RUNS=1`);
+    let delegated = 0;
+    for (let seed = first; seed < first + RUNS; seed++) {
+      const expected = await new Run(seed, { deferMs: DEFER_MS }).play(4);
+      const run = new Run(seed, { deferMs: DEFER_MS, ...(seed % 5 > 0 && { delegateAfter: 1 }) });
+      const told = await run.play(6);
+      // The programs part ways at the first difference.
+      const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
+      assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
+      delegated += run.delegated;
+    }
+    assert.ok(RUNS < 10 || delegated >= RUNS / 2, `${delegated} opens under a delegation`);
   });
 });

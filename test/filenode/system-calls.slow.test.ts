@@ -11,7 +11,7 @@ const NODE = fileURLToPath(new URL("system-calls-node.js", import.meta.url));
 /** System calls on the share, besides those that open the parent directory; and how often that may be opened. */
 const BUDGETS = {
   create: { calls: 13, walks: 2 },
-  read: { calls: 12, walks: 3 },
+  read: { calls: 8, walks: 2 },
   rename: { calls: 10, walks: 1 },
   delete: { calls: 10, walks: 1 },
   mkdir: { calls: 8, walks: 1 },

@@ -107,6 +107,7 @@ export class World {
       features?: ShareFeatures;
       fence?: "copy-on-takeover";
       deferMs?: number;
+      delegateAfter?: number;
       coordinator?: CoordinatorClient;
       rights?: (principal: string, share: string) => ShareRight;
     } = {},
@@ -133,6 +134,7 @@ export class World {
       coordinator: options.coordinator ?? this.coordinator.client(),
       lease,
       deferMs: options.deferMs ?? 0,
+      ...(options.delegateAfter ? { delegateAfter: options.delegateAfter } : {}),
       shares: new Map([["demo", vfs]]),
       features: () => options.features,
       ...(options.fence ? { fence: options.fence } : {}),

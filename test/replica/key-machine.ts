@@ -151,6 +151,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     handlesBelow: () => [],
     handlesAwaiting: () => [],
     nameChangesBy: () => [],
+    previewOpen: () => null,
+    isDelegated: () => false,
     key: (key) => keys.get(key),
     keysOf: () => keys.values(),
     leases: () => [],

@@ -259,7 +259,12 @@ export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   // It only ends the replay of a create, and a failover ends that too.
   if (mayDefer(core, handle, 1)) {
     handle.record = { ...handle.record, replayEligible: false };
-    core.defer(handle.session, useCommand(handle)).catch(() => {});
+    const opening = handle.delegated?.command;
+    if (opening && core.deferred.isUnsent(opening)) opening.useDelegation.used = true;
+    else
+      core
+        .deferAbout(handle.session, { share: handle.share, path: handle.path }, useCommand(handle))
+        .catch(() => {});
     return NOTHING_TO_RECORD;
   }
   handle.use ??= recordUse(core, handle).then(
@@ -305,7 +310,9 @@ export async function executeOnce(
   const asked = call.mayBeCommitted;
   call.mayBeCommitted = true;
   try {
-    return await core.execute(command, call.deadlineMs, take);
+    return await core.delegations.logged(call.session, command, () =>
+      core.execute(command, call.deadlineMs, take),
+    );
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
     if (!asked || error.code !== ErrorCode.DISK_FULL || (call.request?.sequence ?? 0) === 0) throw error;

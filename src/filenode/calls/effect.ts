@@ -7,6 +7,7 @@ import { perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/outcome.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
+import { changeDelegated } from "./delegated.js";
 
 /** The file system operation that a call requests. */
 export interface EffectRequest {
@@ -27,6 +28,8 @@ export interface EffectRequest {
   readonly replace?: boolean;
   /** The response need not wait for the outcome, if the state agrees (semantics.md C7). */
   readonly early?: boolean;
+  /** It needs no intent under a delegation (semantics.md C9). */
+  readonly isIdempotent?: boolean;
   readonly directory?: boolean;
   readonly description?: Uint8Array;
   readonly attributes?: number;
@@ -84,6 +87,13 @@ export function overtaken(error: unknown): error is HoldfastError {
 
 /** One attempt: commits the intent, performs the effect and responds. */
 export async function effectOnce(core: NodeCore, call: Call, requested: EffectRequest): Promise<Reply> {
+  const { handle } = requested;
+  if (handle?.delegated) {
+    handle.delegated.stat = null;
+    if (requested.isIdempotent && (await changeDelegated(core, handle, effectRecord(call, requested))))
+      return { done: {} };
+    handle.delegated.hasEffects = true;
+  }
   const beginEffect: v1.IBeginEffect = {
     fence: call.session.fence(),
     request: call.request,

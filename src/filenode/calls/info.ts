@@ -160,6 +160,7 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
       file.barrier.narrow(hold, length);
       return {
         kind: v1.EffectKind.EFFECT_TRUNCATE,
+        isIdempotent: true,
         handle,
         share: handle.share,
         path: handle.path,
@@ -194,6 +195,7 @@ async function setAttributes(
   } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
+    isIdempotent: true,
     handle,
     share: handle.share,
     path: handle.path,

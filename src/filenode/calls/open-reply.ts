@@ -1,8 +1,10 @@
+import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { fileInfo } from "../files/handles.js";
+import { descriptor, fileInfo, openDescriptor } from "../files/handles.js";
+import type { OpenHandle } from "../sessions/sessions.js";
 
 /**
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
@@ -27,6 +29,40 @@ export async function statGranted(
     if (moved?.fileId === record.fileId) return moved;
   }
   return stat;
+}
+
+/**
+ * The same where `seen` is from just before the grant. If the file has not been written since, its DOS attributes are not read again.
+ * A handle that is only for reading gets its descriptor here, which saves a lookup.
+ */
+export async function statAgain(
+  core: NodeCore,
+  handle: OpenHandle,
+  vfs: Vfs,
+  seen: VfsStat,
+): Promise<VfsStat | null> {
+  const reads =
+    (handle.access & DATA) === access.readData && !seen.directory && !handle.closed && handle.file === null;
+  const now = await (reads ? openDescriptor(core, handle, vfs) : vfs.stat(handle.path, { bare: true })).catch(
+    () => null,
+  );
+  const isUnchanged =
+    now?.fileId === seen.fileId &&
+    now.size === seen.size &&
+    now.modifiedMs === seen.modifiedMs &&
+    now.modifiedTicks === seen.modifiedTicks;
+  return isUnchanged ? seen : statGranted(core, handle.record, vfs);
+}
+
+const DATA = access.readData | access.writeData | access.appendData | access.delete;
+
+/** The file at the close of a handle. One that was opened a moment ago under a delegation knows all but what it has written. */
+export async function statAtClose(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
+  const { delegated } = handle;
+  if (!delegated?.stat || !core.deferred.isUnsent(delegated.command)) return handle.vfs.stat(handle.path);
+  if (handle.unmodified) return delegated.stat;
+  const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
+  return { ...delegated.stat, size, modifiedMs, modifiedTicks, archived: false };
 }
 
 /** A client that took one of these for the outcome would give up a handle that the state has connected. */

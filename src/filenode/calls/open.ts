@@ -14,9 +14,10 @@ import { mayDefer } from "../sessions/sole.js";
 import { baseName } from "../../vfs/paths.js";
 import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
+import { closeUnrecorded, noteWritten, openDelegated } from "./delegated.js";
 import { overtaken } from "./effect.js";
 import { type Call, findHandle, needLevel, type Reply, executeToEnd } from "./call.js";
-import { openReply, statGranted } from "./open-reply.js";
+import { openReply, statAgain, statAtClose, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
@@ -59,12 +60,15 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     try {
       const permitted = stat === null ? request : await permittedOpen(vfs, path, stat, request);
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
-      if (recordsAsked && resolved.asked !== "" && command.openHandle)
-        command.openHandle.askedPath = resolved.asked;
-      if (early && command.openHandle) Object.assign(command.openHandle, { early, sole });
-      if (request.putsOnly && command.openHandle) command.openHandle.putsOnly = true;
+      if (recordsAsked && resolved.asked !== "") command.openHandle.askedPath = resolved.asked;
+      if (early) Object.assign(command.openHandle, { early, sole });
+      if (request.putsOnly) command.openHandle.putsOnly = true;
       if (resolved.permissions !== null || resolved.link !== undefined)
-        Object.assign(command.openHandle ?? {}, await aclFieldsOf(resolved, request));
+        Object.assign(command.openHandle, await aclFieldsOf(resolved, request));
+      const decided = request.handleId?.length
+        ? await openDelegated(core, call, command.openHandle, resolved)
+        : null;
+      if (decided !== null) return await opened(core, call, decided, resolved, early);
       if (stat === null || !TRUNCATING_DISPOSITIONS.has(request.disposition ?? 0))
         return await opened(core, call, await executeToEnd(core, call, command, take), resolved, early);
       return await withWriteBarrier(core, call, share, stat.fileId, async (file, hold) => {
@@ -182,7 +186,7 @@ function openCommand(
   path: string,
   handleId: Uint8Array,
   seen: v1.IObservedFile,
-): v1.ICommand {
+): { readonly openHandle: v1.IOpenHandle } {
   return {
     openHandle: {
       fence: call.session.fence(),
@@ -216,7 +220,7 @@ async function opened(
   core: NodeCore,
   call: Call,
   result: v1.ICommandResult,
-  { share, vfs, permissions, rights }: Resolved,
+  { share, vfs, stat, permissions, rights }: Resolved,
   early: boolean,
 ): Promise<Reply> {
   const { session } = call;
@@ -243,13 +247,17 @@ async function opened(
       `the create that is replayed was not in share ${share}`,
     );
   // A replay gets the original response; whether the handle is still open shows at its next use.
-  if (!result.repeated) {
-    const handle = takenHandle(core, session, record);
+  const handle = result.repeated ? null : takenHandle(core, session, record);
+  if (handle !== null) {
     handle.writeThrough &&= writeThrough;
     handle.respondsEarly = early;
   }
   if (!result.repeated && !open.replayed) await removeReplacedStreams(core, record, vfs);
-  const now = await statGranted(core, record, vfs);
+  const isJustSeen = stat !== null && !call.wasApart && record.createAction === v1.CreateAction.OPENED;
+  const now =
+    handle?.delegated?.stat ??
+    (await (handle && isJustSeen ? statAgain(core, handle, vfs, stat) : statGranted(core, record, vfs)));
+  if (handle?.delegated) handle.delegated.stat = now;
   core.admitReply(call.session);
   const reply = openReply(record, open, now);
   if (permissions !== null) reply.maximalAccess = rights;
@@ -383,9 +391,10 @@ function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHa
   // If it is rejected, the request is retried and has to find the handle.
   core.admitReply(session);
   dropHandle(core, handle);
+  if (closeUnrecorded(core, handle)) return;
   session.closesInFlight.add(key);
   const forget = () => session.closesInFlight.delete(key);
-  core.defer(session, { closeHandle }).then(forget, forget);
+  core.deferAbout(session, { share: handle.share, path: handle.path }, { closeHandle }).then(forget, forget);
 }
 
 /**
@@ -418,16 +427,12 @@ async function closeOnce(
   handle: OpenHandle | undefined,
 ): Promise<Reply> {
   let info: v1.IFileInfo | null = null;
-  let seen: v1.IObservedFile | null = null;
   if (handle !== undefined) {
     await handle.running.drained();
     await recallHandles(core, call, handle);
-    const revision = core.revision;
-    const needsStat = !request.briefly || !closesEarly(core, handle);
-    const stat = needsStat ? await handle.vfs.stat(handle.path).catch(unlessLeaseLost) : null;
+    const stat = request.briefly ? null : await statAtClose(core, handle).catch(unlessLeaseLost);
     if (stat !== null) info = entryInfo(baseName(handle.path), stat);
-    seen = observed(stat, revision);
-    if (!handle.unmodified) core.changes.written(handle.record);
+    if (!handle.unmodified) noteWritten(core, handle);
   } else if (call.request === null) {
     throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
   }
@@ -435,7 +440,6 @@ async function closeOnce(
     fence: call.session.fence(),
     handleId: request.handle?.persistent ?? null,
     closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
-    observed: seen,
     unmodified: handle?.unmodified ?? false,
   };
   if (handle !== undefined && closesEarly(core, handle)) {

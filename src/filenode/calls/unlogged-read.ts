@@ -140,6 +140,9 @@ async function use(
       offset,
       length,
     );
+    // A read from the page cache has brought the local state up to date. No event tells of writes under a delegation in time.
+    if (read.file.cached && !(await mayReadUnlogged(core, unlogged, true)))
+      return await use(core, call, read, request);
     core.admitReply(call.session);
     return { read: { data, endOfFile: data.length < length } };
   } finally {

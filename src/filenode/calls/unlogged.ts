@@ -33,7 +33,10 @@ export interface UnloggedRead {
  */
 export async function mayReadUnlogged(core: NodeCore, read: UnloggedRead, stale: boolean): Promise<boolean> {
   const file = { share: read.share, path: read.fileId, name: read.path };
-  const { error, handles, leases, effects, locks } = await core.options.coordinator.query({ stale, file });
+  const { error, handles, leases, effects, locks, delegated } = await core.options.coordinator.query({
+    stale,
+    file,
+  });
   if (error) throw HoldfastError.fromDetail(error);
   const reader = { access: access.readData, share: shareBits(read.shareMode) };
   const conflicts = (handle: v1.IHandleRecord) =>
@@ -47,6 +50,7 @@ export async function mayReadUnlogged(core: NodeCore, read: UnloggedRead, stale:
       share: shareBits(handle.shareMode),
     });
   return (
+    !delegated &&
     !effects?.length &&
     !leases?.some(({ state, breaking }) => breaking || ((state ?? 0) & WRITE_CACHING) !== 0) &&
     !locks?.some(({ exclusive }) => exclusive) &&

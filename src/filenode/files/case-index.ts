@@ -123,6 +123,11 @@ export class CaseIndex {
     }
   }
 
+  /** Names may have changed unnoticed. */
+  forget(): void {
+    this.directories.clear();
+  }
+
   private async namesOf(vfs: Vfs, share: string, path: string): Promise<Names> {
     const key = keyOf(share, path);
     let dir = this.directories.get(key);

@@ -4,7 +4,7 @@ import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
-import type { VfsFile, VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { idKey } from "../ids.js";
@@ -109,7 +109,29 @@ export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile>
   core.descriptors.delete(handle);
   core.descriptors.add(handle);
   if (handle.file !== null) return handle.file;
-  return holdDescriptor(core, handle, (onStale) => openExpected(handle, onStale));
+  return holdDescriptor(
+    core,
+    handle,
+    async (onStale) => (await openExpected(handle, handle.vfs, onStale)).file,
+  );
+}
+
+/** Opens the descriptor of a new handle now, and returns the stat of its file. `vfs` has the parent directory open. */
+export async function openDescriptor(core: NodeCore, handle: OpenHandle, vfs: Vfs): Promise<VfsStat | null> {
+  let stat: VfsStat | null = null;
+  core.descriptors.add(handle);
+  await holdDescriptor(core, handle, async (onStale) => {
+    const opened = await openExpected(handle, vfs, onStale);
+    stat = opened.stat;
+    return opened.file;
+  });
+  return stat;
+}
+
+/** Gives a new handle the descriptor with which its file was created. */
+export function keepDescriptor(core: NodeCore, handle: OpenHandle, file: VfsFile): void {
+  core.descriptors.add(handle);
+  void holdDescriptor(core, handle, () => Promise.resolve(syncingName(handle, file)));
 }
 
 /** A call that hits a stale descriptor is told to retry, and then finds the file reopened. */
@@ -144,13 +166,16 @@ function holdDescriptor(
   return file;
 }
 
-async function openExpected(handle: OpenHandle, onStale: () => void): Promise<VfsFile> {
+async function openExpected(handle: OpenHandle, vfs: Vfs, onStale: () => void) {
   const write = (handle.access & (access.writeData | access.appendData)) !== 0;
-  const file = await handle.vfs.open(handle.path, { write, onStale });
-  const stat = await file.stat();
+  const file = await vfs.open(handle.path, { write, onStale, isVerified: !handle.record.directory });
+  const stat = await file.stat().catch(async (error: unknown) => {
+    await file.close();
+    throw error;
+  });
   // In a new cluster, a host without birth times may have opened it before the nodes had agreed on file ids.
   const isSame = [stat.fileId, withoutBirth(stat.fileId)].includes(handle.record.fileId ?? "");
-  if (isSame) return isNamed(handle) ? file : syncingName(handle, file);
+  if (isSame) return { file: isNamed(handle) ? file : syncingName(handle, file), stat };
   await file.close();
   throw new HoldfastError(
     OPEN_FILE_REPLACED,

@@ -2,6 +2,7 @@ import type { CoordinatorClient, CoordinatorEvents, Take } from "../../coordinat
 import type { Scheduler, Timer } from "../../runtime/api.js";
 import { ErrorCode, errorDetail } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { crashPoint } from "../crash-points.js";
 import { filenodeLimits } from "../options.js";
 
@@ -13,9 +14,15 @@ interface Deferred {
   readonly settled: Promise<v1.ICommandResult>;
   /** Entries in flight that contain it. */
   carriers: number;
+  /** It has been in none yet. */
+  isUnsent: boolean;
+  /** It waits for `LINGER_MS` or a command of its own session, not for those of others. */
+  lingers: boolean;
 }
 
 const RETRY_MS = 50;
+/** Others hear so much later of a file that was created under a delegation. A handle that closes sooner needs no entry. */
+export const LINGER_MS = 50;
 
 /**
  * The coordinator, for a node that responds to some requests before their last command is committed (semantics.md C7, C8).
@@ -28,6 +35,7 @@ export class DeferredCommands implements CoordinatorClient {
   /** In the order in which they were deferred. */
   private readonly waiting = new Set<Deferred>();
   private timer: Timer | null = null;
+  private lingering: Timer | null = null;
 
   constructor(
     private readonly inner: CoordinatorClient,
@@ -43,23 +51,47 @@ export class DeferredCommands implements CoordinatorClient {
 
   /** Resolves with the state's result. The command may be applied more than once, also after later ones. */
   defer(sessionId: number, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
-    let settle: Take = () => {};
-    const settled = new Promise<v1.ICommandResult>((resolve) => {
-      settle = (result) => {
-        take?.(result);
-        resolve(result);
-      };
-    });
-    this.waiting.add({ sessionId, command, settle, settled, carriers: 0 });
+    const settled = this.add(sessionId, command, take, false);
     if (this.delayMs === 0) this.flush();
     else this.flushAfter(this.delayMs);
     return settled;
   }
 
+  /** The same for a command under a delegation, for which no other client waits (semantics.md C9). */
+  linger(sessionId: number, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
+    const settled = this.add(sessionId, command, take, true);
+    const unsent = this.of(sessionId).filter(({ isUnsent }) => isUnsent);
+    if (unsent.length > filenodeLimits.deferredPerSessionMax / 2) this.hurry(unsent);
+    this.lingering ??= this.scheduler.after(LINGER_MS, () => {
+      this.lingering = null;
+      this.hurry(this.waiting);
+    });
+    return settled;
+  }
+
+  /** True while a deferred command may be changed or withdrawn. */
+  isUnsent(command: v1.ICommand): boolean {
+    return this.find(command)?.isUnsent ?? false;
+  }
+
+  isWaiting(command: v1.ICommand): boolean {
+    return this.find(command) !== undefined;
+  }
+
+  /** Of a command that `isUnsent`. */
+  withdraw(command: v1.ICommand): void {
+    this.settle(this.find(command), {});
+  }
+
+  /** What the session has deferred, and the state has not applied yet. */
+  commandsOf(sessionId: number): v1.ICommand[] {
+    return this.of(sessionId).map(({ command }) => command);
+  }
+
   /** Resolves when the state has applied all that the session has deferred so far. */
   async committed(sessionId: number): Promise<void> {
     const own = this.of(sessionId);
-    if (own.length > 0) this.flush();
+    if (own.length > 0) this.hurry(own);
     await Promise.all(own.map(({ settled }) => settled));
   }
 
@@ -86,18 +118,47 @@ export class DeferredCommands implements CoordinatorClient {
     const error = errorDetail(ErrorCode.STOPPING, "the node is stopping");
     for (const deferred of this.waiting) this.settle(deferred, { error });
     this.timer?.cancel();
-    this.timer = null;
+    this.lingering?.cancel();
+    this.timer = this.lingering = null;
+  }
+
+  private add(sessionId: number, command: v1.ICommand, take: Take | undefined, lingers: boolean) {
+    let settle: Take = () => {};
+    const settled = new Promise<v1.ICommandResult>((resolve) => {
+      settle = (result) => {
+        take?.(result);
+        resolve(result);
+      };
+    });
+    this.waiting.add({ sessionId, command, settle, settled, carriers: 0, isUnsent: true, lingers });
+    return settled;
+  }
+
+  private find(command: v1.ICommand): Deferred | undefined {
+    for (const deferred of this.waiting) if (deferred.command === command) return deferred;
+    return undefined;
   }
 
   private of(sessionId: number): Deferred[] {
     return [...this.waiting].filter((deferred) => deferred.sessionId === sessionId);
   }
 
-  /** All of this session, and all of each session that has one to send. */
+  /** All of this session, and all of each session that has one to send, as far as an entry holds them. */
   private ridersFor(sessionId: number): Deferred[] {
     const sessions = new Set([sessionId]);
-    for (const deferred of this.waiting) if (deferred.carriers === 0) sessions.add(deferred.sessionId);
-    return [...this.waiting].filter((deferred) => sessions.has(deferred.sessionId));
+    for (const deferred of this.waiting) if (isDue(deferred)) sessions.add(deferred.sessionId);
+    const riders: Deferred[] = [];
+    for (const id of sessions) {
+      const own = this.of(id);
+      if (riders.length + own.length >= limits.batchCommandsMax) break;
+      riders.push(...own);
+    }
+    return riders;
+  }
+
+  private hurry(commands: Iterable<Deferred>): void {
+    for (const deferred of commands) deferred.lingers = false;
+    this.flush();
   }
 
   private flush(): void {
@@ -129,7 +190,11 @@ export class DeferredCommands implements CoordinatorClient {
     this.timer = null;
     const commands = [...riders.map((rider) => rider.command), ...(command === null ? [] : [command])];
     const last = (result: v1.ICommandResult) => result.batch?.results?.at(-1) ?? result;
-    for (const rider of riders) rider.carriers += 1;
+    for (const rider of riders) {
+      rider.carriers += 1;
+      rider.isUnsent = rider.lingers = false;
+    }
+    if ([...this.waiting].some(isDue)) this.flushAfter(this.delayMs);
     // Only a batch tells a rejection by the state from an entry that did not reach it.
     const result = await this.inner.execute({ batch: { commands } }, deadlineMs, (response) => {
       response.batch?.results?.forEach((each, i) => this.settle(riders[i], each));
@@ -143,6 +208,10 @@ export class DeferredCommands implements CoordinatorClient {
   private settle(deferred: Deferred | undefined, result: v1.ICommandResult): void {
     if (deferred !== undefined && this.waiting.delete(deferred)) deferred.settle(result);
   }
+}
+
+function isDue({ carriers, lingers }: Deferred): boolean {
+  return carriers === 0 && !lingers;
 }
 
 /** Zero for a command of the node itself. */

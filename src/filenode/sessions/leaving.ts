@@ -28,9 +28,12 @@ export async function prepareLeaving(core: NodeCore, nextOwner: NextOwner): Prom
   const { scheduler } = core.options.runtime;
   core.stopping = true;
   const effects = Promise.allSettled([...core.effects.running.values()].map(({ end }) => end));
+  const returned = Promise.all(
+    [...core.sessions.values()].map((session) => core.delegations.giveAllBack(session)),
+  );
   const told = await tellClients(core, nextOwner, (moveSoon) => ({ moveSoon }));
   const connecting = told.length > 0 && sleep(scheduler, limits.moveSoonMs);
-  await Promise.all([within(scheduler, EFFECTS_MS, effects), connecting]);
+  await Promise.all([within(scheduler, EFFECTS_MS, Promise.all([effects, returned])), connecting]);
 }
 
 /**

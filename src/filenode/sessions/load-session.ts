@@ -6,7 +6,7 @@ import { resolve } from "../effects/runs.js";
 import { fenceTakenOver } from "./fence-takeover.js";
 import { dropHandle, dropHandles } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import { OwnedSession } from "./sessions.js";
+import { type OpenHandle, OwnedSession } from "./sessions.js";
 import { releaseSole } from "./sole.js";
 
 const TAKEOVER_RETRY_MS = 200;
@@ -21,6 +21,7 @@ export function loadSession(core: NodeCore, record: v1.ISessionRecord): OwnedSes
   const present = core.sessions.get(id);
   if (present !== undefined && present.epoch === (record.epoch ?? 0) && !present.gone) {
     dropHandles(core, present);
+    core.delegations.forget(present);
     present.record = record;
     present.connection = record.connection ?? 0;
     return present;
@@ -47,18 +48,23 @@ export function connectedSession(core: NodeCore, id: number, connection: number)
 
 /**
  * Events were lost: handles of the session may have been closed, and other clients may have their files by
- * now. Leases may have been granted too, so the next write asks the state, and sole handles may have been
+ * now. Leases may have been granted too, so the next write asks the state, and sole handles and delegations may have been
  * recalled.
  */
 export async function dropClosed(core: NodeCore, session: OwnedSession): Promise<void> {
   if (session.handles.size === 0 && session.channels.size === 0) return;
+  const isUnrecorded = ({ delegated }: OpenHandle) =>
+    !!delegated && core.deferred.isWaiting(delegated.command);
+  const unrecorded = new Set([...session.handles.values()].filter(isUnrecorded));
   const result = await core.options.coordinator.query({ stale: true, sessionId: session.id });
+  for (const delegation of result.sessions?.[0]?.delegations ?? [])
+    core.delegations.recalled(session.id, delegation);
   const open = (result.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
   for (const record of open) if (record.recalled) void releaseSole(core, record);
   const keys = new Set(open.map(({ id }) => idKey(id)));
   for (const handle of session.handles.values()) {
     handle.openFile.leaseGrants += 1;
-    if (!keys.has(handle.key)) dropHandle(core, handle);
+    if (!keys.has(handle.key) && !unrecorded.has(handle) && !isUnrecorded(handle)) dropHandle(core, handle);
   }
 }
 
@@ -72,6 +78,7 @@ const IN_PLACE: ReadonlySet<v1.HandleState> = new Set([
 export function dropSession(core: NodeCore, session: OwnedSession): void {
   session.gone = true;
   core.pending.sessionLeft(session.id);
+  core.delegations.forget(session);
   dropHandles(core, session);
   if (core.sessions.get(session.id) !== session) return;
   core.sessions.delete(session.id);

@@ -2,7 +2,7 @@ import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
-import type { Vfs, VfsFile } from "../../vfs/api.js";
+import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
@@ -52,6 +52,33 @@ export class Running {
   }
 }
 
+/** A directory that is delegated to a session here (semantics.md C9). */
+export interface Delegation {
+  readonly id: number;
+  /** Share and path. */
+  readonly key: string;
+  nextNumber: number;
+  /** False from the moment that the node begins to return it. */
+  isHeld: boolean;
+  /** The node has found that it can fsync the directory. */
+  isSyncable: boolean;
+  /** Creates and changes under it. */
+  readonly running: Running;
+}
+
+/** How a handle came about that the log has not granted. */
+export interface DelegatedOpen {
+  readonly under: Delegation;
+  /** Records the handle. Until it is sent, it follows what happens to that. */
+  readonly command: { readonly useDelegation: v1.IUseDelegation };
+  /** For a repeat of the call. */
+  readonly result: v1.IOpenResult;
+  /** An effect of the handle has gone through the log, so its later ones do too. */
+  hasEffects: boolean;
+  /** As the client was told; null: attributes or times may have been set since. */
+  stat: VfsStat | null;
+}
+
 /** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
 export class OpenHandle {
   readonly key: string;
@@ -83,6 +110,8 @@ export class OpenHandle {
   inDoubt = 0;
   /** A delete pending was set through it at some time. */
   mayDelete = false;
+  /** Set if it was opened under a delegation. */
+  delegated: DelegatedOpen | null = null;
 
   constructor(
     readonly session: OwnedSession,
@@ -142,6 +171,8 @@ export class OwnedSession {
   readonly closesInFlight = new Set<string>();
   /** What its client left in earlier sessions, if it has asked for that to be closed. */
   orphans: Orphans | null = null;
+  /** See `Fence.generation`. Zero: it has never had a reason to request a delegation. */
+  generation = 0;
 
   constructor(
     public record: v1.ISessionRecord,
@@ -180,6 +211,7 @@ export class OwnedSession {
       epoch: this.epoch,
       node: this.node,
       nodeIncarnation: this.nodeIncarnation,
+      ...(this.generation > 0 && { generation: this.generation }),
     };
   }
 }

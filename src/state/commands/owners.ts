@@ -4,6 +4,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { bytesOf, idOf, shortHex } from "../ids.js";
+import { endDelegations } from "../steps/delegation-rows.js";
 import { enterSession } from "../steps/fence.js";
 import { noteItem } from "../steps/operations.js";
 import { awaitClients, moveSession } from "../steps/ownership.js";
@@ -39,6 +40,7 @@ export function moveSessionCommand(tx: Tx, command: Decoded<v1.IMoveSession>): v
       retryAfterMs: 5,
     });
   const before = r.epoch;
+  endDelegations(tx, session, command.forced);
   moveSession(tx, session, to.r.name, to.r.incarnation, `operation ${id || "without id"}`);
   handEffectsOver(tx, session, to);
   noteItem(tx, id, r.id, "moved", {
@@ -61,6 +63,7 @@ function sessionFor(tx: Tx, command: Decoded<v1.IMoveSession>): SessionRow | v1.
     epoch: fence?.epoch ?? 0,
     node: session?.r.owner ?? "",
     nodeIncarnation: session?.r.ownerIncarnation ?? 0,
+    generation: 0,
   };
   return enterSession(tx, byOwner, { whileFrozen: true, whileTakenOver: true });
 }

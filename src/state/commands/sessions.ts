@@ -143,7 +143,8 @@ function endFirst(
   replaced: readonly SessionRow[],
 ): v1.ICommandResult | null {
   for (const previous of replaced) moveIfWaiting(tx, previous);
-  const running = replaced.filter((previous) => previous.liveHandles > 0 && mayRun(tx, previous));
+  const mayWrite = (previous: SessionRow) => previous.liveHandles > 0 || previous.r.delegations.length > 0;
+  const running = replaced.filter((previous) => mayWrite(previous) && mayRun(tx, previous));
   for (const previous of running)
     tx.emitSession(
       EventKind.sessionEnding,

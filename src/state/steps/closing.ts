@@ -13,6 +13,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
 import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
+import { endDelegations } from "./delegation-rows.js";
 import { doomOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
 import { announceLocks, otherNodesOn } from "./file-locks.js";
@@ -228,6 +229,7 @@ function report(tx: Tx, handle: HandleRow, reason: CloseReason, text: string): v
 /** Closes all handles of a session and forgets it with all that belongs to it, tombstones and replies included. */
 export function endSession(tx: Tx, session: SessionRow, reason: CloseReason, text: string): void {
   const { store } = tx;
+  endDelegations(tx, session, false);
   for (const pending of store.pending.ofSession(session.r.id))
     finishPending(tx, pending, fail(ErrorCode.CANCELLED, text));
   for (const handle of [...session.handles].sort(byHandleId)) closeHandle(tx, handle, reason, text);

@@ -1,6 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import { fileOfStream, parentOf } from "../../wire/paths.js";
-import { idOf } from "../ids.js";
+import { type Id, idOf } from "../ids.js";
 import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { EffectRow } from "../tables/records.js";
@@ -25,7 +25,7 @@ const KINDS: ReadonlySet<v1.EffectKind> = new Set([
 /** Marks an effect that has just been announced as early, if it can be. `parentKey`: the directory lease that it leaves alone. */
 export function allowEarly(tx: Tx, { r }: EffectRow, parentKey = r.parentKey): void {
   if (levelOf(tx.store.cluster.r) < EARLY_LEVEL || !KINDS.has(r.kind)) return;
-  const { handles, leases } = tx.store;
+  const { handles } = tx.store;
   const isQuiet = (path: string): boolean => {
     const parent = parentOf(path);
     return (
@@ -34,17 +34,32 @@ export function allowEarly(tx: Tx, { r }: EffectRow, parentKey = r.parentKey): v
       // Other handles learn of a new path from the outcome.
       handles.paths.at(r.share, path).every(({ id }) => id === idOf(r.handleId)) &&
       // A new owner has to find the directory.
-      !handles.paths.at(r.share, parent).some(({ grantedAccess }) => (grantedAccess & Access.delete) !== 0) &&
+      !mayBeDeleted(tx, r.share, parent) &&
       // The outcome would send a lease break.
-      leases.paths
-        .at(r.share, parent)
-        .every(
-          (lease) =>
-            lease.r.state === 0 || (lease.client === idOf(r.clientGuid) && lease.key === idOf(parentKey)),
-        )
+      !isListingCached(tx, r.share, parent, idOf(r.clientGuid), idOf(parentKey))
     );
   };
   r.early = isQuiet(r.path) && (r.targetPath === "" || isQuiet(r.targetPath));
+}
+
+/** The directory is open with delete access. */
+export function mayBeDeleted(tx: Tx, share: string, directory: string): boolean {
+  return tx.store.handles.paths
+    .at(share, directory)
+    .some(({ grantedAccess }) => grantedAccess & Access.delete);
+}
+
+/** A change in the directory would break a lease, other than the one that this client names as its own. */
+export function isListingCached(
+  tx: Tx,
+  share: string,
+  directory: string,
+  client: Id,
+  parentKey: Id,
+): boolean {
+  return tx.store.leases.paths
+    .at(share, directory)
+    .some((lease) => lease.r.state !== 0 && (lease.client !== client || lease.key !== parentKey));
 }
 
 /** A parked call is at, above or below the path. It would starve if one deferred command followed another. */

@@ -15,6 +15,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
 import { followsFsa, parentKeyOf, passDelete } from "./changes.js";
+import { recallBeforeEffect } from "./delegations.js";
 import { allowEarly } from "./early.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
 import { addEffect } from "./effect-rows.js";
@@ -79,6 +80,8 @@ const RULES: Record<v1.EffectKind, Rule> = {
 /** Announces an effect: what conflicts is refused or waited for, then its owner may perform it. */
 export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult {
   const { effect, handle } = attempt;
+  const delegated = recallBeforeEffect(tx, attempt.command.fence, effect);
+  if (delegated !== null) return parkEffect(tx, attempt, delegated.waitFor);
   const before = effectBefore(tx, effect);
   if (before !== null) return parkEffect(tx, attempt, effectText(before));
   const from = tailFrom(effect);

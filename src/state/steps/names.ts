@@ -1,7 +1,8 @@
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
+import { directoryOf } from "../../wire/paths.js";
 import { levelOf } from "../level.js";
-import { type EffectRow, NameChangeRow, nameChangeRecord } from "../tables/records.js";
+import { type EffectRecord, NameChangeRow, nameChangeRecord } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
 /** Remembers that what stands at this path changed, so that a caller that looked before has to look again. */
@@ -9,8 +10,10 @@ export function noteNameChange(tx: Tx, share: string, path: string, below: boole
   note(tx, { share, path, below });
 }
 
+type Cause = Pick<EffectRecord, "share" | "clientGuid" | "kind" | "targetPath">;
+
 /** The same for a name that a client made, removed or moved: its replay of that request is known by it (semantics.md B7). */
-export function noteNameChangeBy(tx: Tx, { r }: EffectRow, path: string, below: boolean): void {
+export function noteNameChangeBy(tx: Tx, { r }: { readonly r: Cause }, path: string, below: boolean): void {
   const { share, clientGuid, kind, targetPath } = r;
   const by = clientGuid.length === 0 ? {} : { clientGuid, kind, targetPath, atMs: tx.nowMs };
   note(tx, { share, path, below, ...by });
@@ -35,7 +38,22 @@ function note(tx: Tx, change: v1.INameChangeRecord): void {
 /** True when the name may have changed after an observation at this revision. */
 export function changedSince(tx: Tx, share: string, path: string, revision: number): boolean {
   if (revision < tx.store.cluster.r.nameChangeFloor) return true;
-  return tx.store.names.latestAt(share, path) > revision;
+  const { names } = tx.store;
+  return (
+    Math.max(names.latestAt(share, path), names.latestMark(share, entriesMark(directoryOf(path)))) > revision
+  );
+}
+
+/**
+ * Any entry of a directory may have changed, in any case variant. Unlike a change of the directory's own name, this hides nothing
+ * that a replay is known by.
+ */
+export function noteEntriesChanged(tx: Tx, share: string, directory: string): void {
+  noteNameChange(tx, share, entriesMark(directory), false);
+}
+
+function entriesMark(directory: string): string {
+  return `\0entries:${directory}`;
 }
 
 /** Stands in the ring for the end of a file that a plain write may have moved. */

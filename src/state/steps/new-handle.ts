@@ -17,10 +17,22 @@ import { closedTail } from "./tails.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
 export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {
+  const handle = draftHandle(tx, session, command);
+  handle.volatileId = tx.store.nextHandleNumber();
+  tx.store.handles.add(handle);
+  tx.touchHandle(handle);
+  if (handle.timeoutMs > session.r.handleTimeoutMaxMs) {
+    session.r.handleTimeoutMaxMs = handle.timeoutMs;
+    tx.touchSession(session);
+  }
+  return handle;
+}
+
+/** The handle that an open asks for. It is in no table yet, and has no volatile id. */
+export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {
   const { store } = tx;
   const share = store.share(command.share);
   const handle = new HandleRow(idOf(command.handleId), session);
-  handle.volatileId = store.nextHandleNumber();
   handle.createGuid = idOf(command.createGuid);
   handle.client = session.client;
   handle.principal = session.r.principal;
@@ -42,12 +54,6 @@ export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpen
   handle.connection = session.r.connection;
   if (command.appInstance?.id?.length) handle.more().appInstance = copyInstance(command.appInstance);
   if (command.blob.length) handle.more().blob = new Uint8Array(command.blob);
-  store.handles.add(handle);
-  tx.touchHandle(handle);
-  if (handle.timeoutMs > session.r.handleTimeoutMaxMs) {
-    session.r.handleTimeoutMaxMs = handle.timeoutMs;
-    tx.touchSession(session);
-  }
   return handle;
 }
 
@@ -120,15 +126,24 @@ export function completeOpen(tx: Tx, handle: HandleRow, outcome: OpenOutcome): v
  */
 export function promiseOpen(tx: Tx, pending: HandleRow, directory: boolean): v1.IOpenResult {
   const handle = HandleRow.fromRecord(pending.toRecord(false), pending.session);
+  const request = pending.extras?.leaseRequest ?? null;
+  if (request !== null) handle.more().leaseRequest = null;
+  const promised = openAlone(tx, handle, directory, request);
+  if (request !== null) pending.more().leaseRequest = { ...request, state: promised.lease?.state ?? 0 };
+  return promised;
+}
+
+/** Opens a handle that is in no table, as the only one of its file. */
+export function openAlone(
+  tx: Tx,
+  handle: HandleRow,
+  directory: boolean,
+  request: v1.ILeaseRequest | null,
+): v1.IOpenResult {
   handle.state = v1.HandleState.HANDLE_OPEN;
   handle.effectId = 0;
   handle.directory = directory;
-  const request = pending.extras?.leaseRequest ?? null;
   const lease = request === null ? null : firstLease(tx, handle, request);
-  if (lease !== null) {
-    pending.more().leaseRequest = { ...request, state: lease.r.state };
-    handle.more().leaseRequest = null;
-  }
   settleKind(handle, lease?.r.state ?? 0);
   handle.replayEligible = isReplayEligible(handle);
   // A write breaks a level II oplock, its holder's own too.

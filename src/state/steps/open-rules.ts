@@ -12,6 +12,7 @@ import { fail, type Tx } from "../tx.js";
 import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
 import { closeAllDoomed, closeHandle } from "./closing.js";
+import { recallBeforeOpen } from "./delegations.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { presentFileId } from "./file-ids.js";
 import {
@@ -86,6 +87,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const share = command.share;
   const path = command.path;
   const fileId = command.observed?.exists ? command.observed.fileId : "";
+  const delegated = recallBeforeOpen(tx, command);
+  if (delegated !== null) return delegated;
   closeAllDoomed(
     tx,
     tx.store.handles.onFile(share, path, fileId, (handle) => handle.mayBeDoomed),
@@ -143,7 +146,7 @@ function closeOrphans(tx: Tx, session: SessionRow, share: string, path: string, 
 }
 
 /** What does not depend on other opens. */
-function plainRules(
+export function plainRules(
   tx: Tx,
   session: SessionRow,
   command: Decoded<v1.IOpenHandle>,

@@ -5,6 +5,7 @@ import { FailoverRow as Failover, failoverRecord } from "../tables/records.js";
 import { DISCONNECTS_KEPT, type SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { limits } from "../../wire/limits.js";
+import { endDelegations } from "./delegation-rows.js";
 import { closeFragile } from "./disconnecting.js";
 import { DOOMS } from "./doomed.js";
 import { tellOwner } from "./effect-rows.js";
@@ -73,6 +74,7 @@ function owesFence(tx: Tx, session: SessionRow, to: string): boolean {
 export function markDisconnected(tx: Tx, session: SessionRow): void {
   const r = session.r;
   if (!r.connected) return;
+  endDelegations(tx, session, !mayRun(tx, session));
   r.connected = false;
   r.disconnects = [...r.disconnects, { connection: r.connection, atMs: tx.nowMs }].slice(-DISCONNECTS_KEPT);
   r.deadlineMs = tx.nowMs + Math.max(r.timeoutMs, r.handleTimeoutMaxMs);

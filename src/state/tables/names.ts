@@ -27,6 +27,11 @@ export class NameTable {
     return this.#paths.at(share, from).some(({ r }) => r.targetPath === to);
   }
 
+  /** Revision of the latest change under a mark (steps/names.ts); zero when none is known. */
+  latestMark(share: string, mark: string): number {
+    return this.#paths.at(share, mark).reduce((latest, { r }) => Math.max(latest, r.revision), 0);
+  }
+
   /** Revision of the latest change that touched what stands at this path; zero when none is known. */
   latestAt(share: string, path: string): number {
     let latest = 0;

@@ -3,6 +3,7 @@ import { type Id, idOf } from "../ids.js";
 import { Kind, numberKey } from "../keys.js";
 import { type Full, maker } from "../record.js";
 import { Row } from "../row.js";
+import { PathIndex } from "./path-index.js";
 import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
 import type { HandleRow } from "./handle-row.js";
 
@@ -108,12 +109,15 @@ export class SessionRow extends Row {
 /** All sessions, findable by id, owner and client. */
 export class SessionTable {
   readonly byId = new Map<number, SessionRow>();
+  /** By the directories that are delegated to them. */
+  readonly delegated = new PathIndex<SessionRow>();
   readonly #owners = new SetIndex<string, SessionRow>();
   readonly #clients = new Map<Id, SessionRow | SessionRow[]>();
 
   add(row: SessionRow): void {
     this.byId.set(row.r.id, row);
     addTo(this.#clients, row.client, row);
+    for (const { share, path } of row.r.delegations) this.delegated.add(share ?? "", path ?? "", row);
     this.#owners.add(row.r.owner, row);
   }
 

@@ -288,6 +288,7 @@ export class ClusterNode {
       lease,
       shares: served,
       deferMs: DEFER_MS,
+      delegateAfter: 2,
     });
     const smb = smbDoor({
       name,

@@ -1,5 +1,6 @@
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import type { Rule } from "../log-oracle/rule.js";
 import type { Prng } from "../sim/prng.js";
 import { Violation } from "../sim/simulation.js";
 import type { ClusterWorld } from "./cluster-world.js";
@@ -30,6 +31,20 @@ export class FillBoard {
         );
     }
   }
+}
+
+const TALLIED: ReadonlySet<string> = new Set(["delegation-used", "delegation-recalled", "delegation-lost"]);
+
+/** Counts what becomes of directory delegations. */
+export function delegationTally({ sim }: ClusterWorld): Rule {
+  return {
+    begin:
+      () =>
+      ({ events }) => {
+        for (const { kind } of events)
+          if (kind && TALLIED.has(kind)) sim.tally.situation(kind.replace("-", " "));
+      },
+  };
 }
 
 /**
@@ -70,9 +85,12 @@ export class FillClient {
 
   private async make(n: number): Promise<void> {
     const { board } = this;
-    const { open, error } = await this.open(n, D.CREATE);
+    // On a continuously available share an exclusive create is never delegated.
+    const { open, error } = await this.open(n, n % 4 === 0 ? D.CREATE : D.OPEN_IF);
     if (error?.code === ErrorCode.OBJECT_NAME_COLLISION) return this.take(n);
+    if (error?.code === ErrorCode.SHARING_VIOLATION) return;
     if (!open?.handle) return this.client.leave();
+    if (open.createAction === v1.CreateAction.OPENED) return this.giveUp(n, open.handle);
     if (board.kept.has(n))
       throw new Violation("one create", `${FOLDER}/${n} was flushed and closed, and is made again`);
     // A loss of power may have taken the name back, and then the other one's handle has gone with its node.
@@ -103,9 +121,12 @@ export class FillClient {
   /** Somebody else has made it, and may still have it open. */
   private async take(n: number): Promise<void> {
     const { open } = await this.open(n, D.OPEN);
-    if (!open?.handle) return;
+    if (open?.handle) await this.giveUp(n, open.handle);
+  }
+
+  private async giveUp(n: number, handle: v1.IHandleId): Promise<void> {
     if (!this.board.kept.has(n)) this.board.taken.add(n);
-    await this.client.ask({ close: { handle: open.handle } });
+    await this.client.ask({ close: { handle } });
   }
 
   private open(n: number, disposition: v1.Disposition): Promise<v1.IFileResponse> {
@@ -118,6 +139,7 @@ export class FillClient {
         disposition,
         kind: v1.HandleKind.PLAIN,
         unrecorded: true,
+        handleId: this.prng.bytes(16),
       },
     });
   }

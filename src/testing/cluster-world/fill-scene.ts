@@ -84,12 +84,20 @@ async function fill(
         path: `${folder}/${n}`,
         desiredAccess: 0x187,
         shareMode: {},
-        disposition: D.CREATE,
+        // On a continuously available share an exclusive create is never delegated.
+        disposition: n % 4 === 0 ? D.CREATE : D.OPEN_IF,
         kind: v1.HandleKind.PLAIN,
         unrecorded: true,
+        handleId: stage.prng.bytes(16),
       },
     });
-    if (error?.code === ErrorCode.OBJECT_NAME_COLLISION) {
+    const isThere = open?.createAction === v1.CreateAction.OPENED;
+    if (isThere) await protocol.ask({ close: { handle: open.handle ?? null } });
+    if (
+      isThere ||
+      error?.code === ErrorCode.OBJECT_NAME_COLLISION ||
+      error?.code === ErrorCode.SHARING_VIOLATION
+    ) {
       told[n] = "taken";
       continue;
     }

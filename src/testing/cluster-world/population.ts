@@ -8,7 +8,7 @@ import { BurstClient } from "./burst-client.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import { EditBoard } from "./edit-board.js";
 import { EditClient } from "./edit-client.js";
-import { FillBoard, FillClient } from "./fill-client.js";
+import { delegationTally, FillBoard, FillClient } from "./fill-client.js";
 import { CrashPointFaults } from "./crash-point-faults.js";
 import { LockClient, type WayIn } from "./lock-client.js";
 import { LockHistory } from "./lock-history.js";
@@ -131,6 +131,7 @@ export class Population {
   /** As for openers: seeds without any go the way they went before. */
   private fillers(): void {
     const draw = this.world.sim.seeds.stream("fillers");
+    this.world.oracle.add(delegationTally(this.world));
     for (let n = draw.pick([0, 1, 2, 2]); n > 0; n--) {
       const id = this.nextId++;
       const prng = this.world.sim.seeds.stream(`filler ${id}`);

@@ -3,6 +3,7 @@ import { type Command } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { CreateRule } from "./create-rule.js";
+import { DelegationRule } from "./delegation-rule.js";
 import { DirectoryRule } from "./directory-rule.js";
 import { ExpiryRule } from "./expiry-rule.js";
 import { FenceRule } from "./fence-rule.js";
@@ -115,6 +116,7 @@ export function allRules(): Rule[] {
     new OpenRule(),
     new LeaseRule(),
     new DirectoryRule(),
+    new DelegationRule(),
     new ExpiryRule(),
     new TakeoverRule(),
     new PrincipalRule(),

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import type { NodeLease } from "../../../src/filenode/api.js";
 import { createFileNode, type FileNodeImpl } from "../../../src/filenode/file-node.js";
+import { DELEGATE_AFTER } from "../../../src/filenode/options.js";
 import type { Protocol } from "../../../src/protocols/api.js";
 import { smbProtocol } from "../../../src/protocols/smb/server.js";
 import { GuessGuard } from "../../../src/auth/users/guess-guard.js";
@@ -105,6 +106,7 @@ export class LoopbackNodes {
       lease,
       shares: new Map([["demo", this.onDisk?.vfs ?? new MemoryVfs(this.files, name)]]),
       features: () => this.onDisk?.features,
+      delegateAfter: DELEGATE_AFTER,
     });
     await node.start();
     const server = createServer({ noDelay: true });

@@ -1,0 +1,241 @@
+/** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
+import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import { guardedVfs } from "../../vfs/intercept.js";
+import { checkSyncable } from "../../vfs/permissions.js";
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { isInSnapshot } from "../../wire/paths.js";
+import { sameBytes } from "../../wire/same-bytes.js";
+import type { NodeCore } from "../core.js";
+import { performEffect } from "../effects/index.js";
+import { fateOf, outcomeOpen } from "../effects/outcome.js";
+import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
+import { idKey } from "../ids.js";
+import type { Resolved } from "../resolve.js";
+import type { Delegation, OpenHandle, OwnedSession } from "../sessions/sessions.js";
+import { mayDefer } from "../sessions/sole.js";
+import type { Call } from "./call.js";
+
+/**
+ * Decides an open by the local state, as the log would; throws where that would refuse it. Null: it has to go through the log.
+ * The client must have chosen the handle id: a repeat of its call is known by that.
+ */
+export async function openDelegated(
+  core: NodeCore,
+  { session, replay }: Call,
+  open: v1.IOpenHandle,
+  { share, path, stat, vfs }: Resolved,
+): Promise<v1.ICommandResult | null> {
+  if (replay) {
+    const first = session.handles.get(idKey(open.handleId))?.delegated;
+    return first ? { open: first.result, repeated: true } : null;
+  }
+  // Another name of the file may be in a directory that is not delegated.
+  const hasOneName = stat === null || stat.directory || stat.linkCount === 1;
+  if (!open.sole || !hasOneName || PROTECTED.has(open.kind ?? 0) || open.blob?.length) return null;
+  if (path === "" || Buffer.byteLength(path) > PATH_BYTES_MAX || isInSnapshot(path)) return null;
+  if (core.options.delegateAfter === undefined || !(await core.hasLevel(6))) return null;
+  const under = core.delegations.forOpen(session, share, path);
+  open.fence = session.fence();
+  if (under === undefined) return null;
+  if (
+    stat === null &&
+    open.disposition !== v1.Disposition.OPEN &&
+    !(await isSimpleCreate(core, under, open, vfs))
+  )
+    return null;
+  const { preview, revision } = await core.options.coordinator.query({ stale: true, preview: open });
+  // From here on nothing is awaited until the name is taken.
+  core.admit(session);
+  if (
+    !preview ||
+    (revision ?? 0) < core.revision ||
+    !core.delegations.isFree(session, under, { share, path })
+  )
+    return null;
+  if ((stat !== null && core.files.find(share, stat.fileId)) || meetsUnrecorded(core, session, open))
+    return null;
+  if (preview.error) throw HoldfastError.fromDetail(preview.error);
+  const granted = preview.open ?? {};
+  if (stat !== null) return grant(core, session, under, open, granted, stat.fileId, null);
+  return core.delegations.alone(session, under, { share, path }, async () => {
+    try {
+      const created = await create(core, session, vfs, share, path);
+      core.caseIndex.changed({ share, path });
+      return grant(core, session, under, open, granted, created.stat.fileId, created);
+    } catch (error) {
+      if (fateOf(error) !== "recorded") record(core, session, under, { path, created: true });
+      // The name was taken after it was looked at. The state knows whether by this session.
+      if (HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_COLLISION) return null;
+      throw error;
+    }
+  });
+}
+
+/** One system call makes the file: it gets no attributes, and is not fsynced. */
+async function isSimpleCreate(
+  core: NodeCore,
+  under: Delegation,
+  open: v1.IOpenHandle,
+  vfs: Vfs,
+): Promise<boolean> {
+  const { share, path = null, kind, fileAttributes } = open;
+  if (((fileAttributes ?? 0) & KEPT_ATTRIBUTES) !== 0) return false;
+  if (kind === v1.HandleKind.DURABLE && (await core.isContinuouslyAvailable(share ?? ""))) return false;
+  // A flush has to fsync the name.
+  under.isSyncable ||= await checkSyncable(vfs, { kind: v1.EffectKind.EFFECT_CREATE, path }).then(
+    () => true,
+    () => false,
+  );
+  return under.isSyncable;
+}
+
+interface Created {
+  readonly file: VfsFile;
+  readonly stat: VfsStat;
+}
+
+async function create(
+  core: NodeCore,
+  session: OwnedSession,
+  vfs: Vfs,
+  share: string,
+  path: string,
+): Promise<Created> {
+  const file = await core.writeGateOf(share).run(
+    () => core.admit(session),
+    () => vfs.create(path),
+  );
+  try {
+    return { file, stat: await file.stat() };
+  } catch (error) {
+    await file.close();
+    throw outcomeOpen(path, error);
+  }
+}
+
+/** A full batch of deferred commands has to fit in one entry. */
+const PATH_BYTES_MAX = 1024;
+const PROTECTED: ReadonlySet<v1.HandleKind> = new Set([v1.HandleKind.PERSISTENT, v1.HandleKind.RESILIENT]);
+
+/** The local state does not know yet that a handle has this name, lease key or create guid. */
+function meetsUnrecorded(core: NodeCore, session: OwnedSession, open: v1.IOpenHandle): boolean {
+  const isSame = (a?: Uint8Array | null, b?: Uint8Array | null) => !!a?.length && sameBytes(a, b);
+  return core.deferred.commandsOf(session.id).some(({ useDelegation }) => {
+    const other = useDelegation?.open;
+    if (!other) return false;
+    return (
+      (other.share === open.share && other.path === open.path) ||
+      isSame(other.handleId, open.handleId) ||
+      isSame(other.lease?.key, open.lease?.key) ||
+      isSame(other.createGuid, open.createGuid)
+    );
+  });
+}
+
+function grant(
+  core: NodeCore,
+  session: OwnedSession,
+  under: Delegation,
+  open: v1.IOpenHandle,
+  granted: v1.IOpenResult,
+  fileId: string,
+  created: Created | null,
+): v1.ICommandResult {
+  const { kind = null, timeoutMs = 0 } = granted.handle ?? {};
+  const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
+  takeHandle(core, session, { open: result, revision: core.revision });
+  const handle = session.handles.get(idKey(open.handleId));
+  const lease = open.lease ? { ...open.lease, state: granted.lease?.state ?? 0 } : null;
+  const use = {
+    path: open.path ?? "",
+    fileId,
+    parentKey: open.lease?.parentKey ?? null,
+    created: created !== null,
+    open: handle ? { ...open, request: null, askedPath: "", kind, timeoutMs, lease } : null,
+  };
+  const command = record(core, session, under, use, handle);
+  if (handle) handle.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };
+  if (handle && created) keepDescriptor(core, handle, created.file);
+  // The session has left meanwhile.
+  else void created?.file.close().catch(() => {});
+  return { open: result };
+}
+
+/** If the state refuses it, `handle` is closed. */
+function record(
+  core: NodeCore,
+  session: OwnedSession,
+  under: Delegation,
+  use: v1.IUseDelegation,
+  handle?: OpenHandle,
+) {
+  const command = {
+    useDelegation: { ...use, fence: session.fence(), id: under.id, number: under.nextNumber++ },
+  };
+  void core.deferred.linger(session.id, command).then(({ error }) => {
+    if (!error || !handle || handle.closed) return;
+    dropHandle(core, handle);
+    session.notify({ handleClosed: handle.record.id ?? null });
+  });
+  return command;
+}
+
+/**
+ * Truncates a file, or sets its attributes or times, if nobody else can have it. Both may be done twice, and the handle ends with
+ * its node, so they need no intent. False: it has to go through the log.
+ */
+export async function changeDelegated(
+  core: NodeCore,
+  handle: OpenHandle,
+  effect: v1.IEffectRecord,
+): Promise<boolean> {
+  const { session, delegated, share, path, openFile } = handle;
+  if (delegated === null || delegated.hasEffects || !mayDefer(core, handle, 1)) return false;
+  const { under } = delegated;
+  if (
+    openFile.leasesPossible(handle.record.leaseKey) ||
+    !core.delegations.isFree(session, under, { share, path })
+  )
+    return false;
+  const { fileId, parentKey } = delegated.command.useDelegation;
+  const gate = core.writeGateOf(share);
+  const vfs = guardedVfs(
+    handle.vfs,
+    (run) => gate.run(() => core.admit(session), run),
+    (run) => gate.run(() => {}, run),
+  );
+  await core.delegations.alone(session, under, { share, path }, async () => {
+    try {
+      await performEffect(vfs, effect);
+    } finally {
+      if (core.deferred.isUnsent(delegated.command)) delegated.command.useDelegation.modified = true;
+      else
+        record(core, session, under, {
+          path,
+          fileId: fileId ?? "",
+          parentKey: parentKey ?? null,
+          modified: true,
+        });
+    }
+  });
+  return true;
+}
+
+/** Tells watchers that a file was written. They must not hear of that before its creation. */
+export function noteWritten(core: NodeCore, handle: OpenHandle): void {
+  const command = handle.delegated?.command;
+  if (command && core.deferred.isUnsent(command)) command.useDelegation.modified = true;
+  else core.changes.written(handle.record);
+}
+
+/** Closes a handle that the log has not heard of, so that it never does. False: it is too late for that. */
+export function closeUnrecorded(core: NodeCore, handle: OpenHandle): boolean {
+  const command = handle.delegated?.command;
+  if (command === undefined || !core.deferred.isUnsent(command)) return false;
+  const use = command.useDelegation;
+  use.open = null;
+  if (!use.created && !use.modified) core.deferred.withdraw(command);
+  return true;
+}

@@ -1,0 +1,268 @@
+import type { Take } from "../../coordinator/api.js";
+import type { Runtime, Timer } from "../../runtime/api.js";
+import { keepLast } from "../../runtime/keep-last.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import { isBelow, parentOf } from "../../wire/paths.js";
+import { fateOf } from "../effects/outcome.js";
+import { filenodeLimits } from "../options.js";
+import type { DeferredCommands } from "./deferred.js";
+import { type Delegation, type OwnedSession, Running } from "./sessions.js";
+
+/** What delegations need of their file node. */
+interface Host {
+  readonly options: { readonly runtime: Runtime; readonly delegateAfter?: number };
+  readonly sessions: ReadonlyMap<number, OwnedSession>;
+  readonly deferred: DeferredCommands;
+  readonly stopping: boolean;
+  defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult>;
+}
+
+/** A name that something in flight is about. */
+interface Name {
+  readonly share: string;
+  readonly path: string;
+}
+
+interface Work extends Name {
+  readonly done: Promise<unknown>;
+}
+
+/** The delegations of one session, and what it has in flight. */
+class Delegate {
+  /** By key, the one that was used least recently first. */
+  readonly held = new Map<string, Delegation>();
+  /** The opens in each of the latest directories. */
+  readonly opens = new Map<string, { readonly count: number; readonly last: string }>();
+  readonly requested = new Set<string>();
+  /** Its opens and intents that wait for the log. */
+  readonly logged = new Set<Name>();
+  /** Its creates and changes under a delegation. */
+  readonly work = new Set<Work>();
+  idle: Timer | null = null;
+  wasUsed = false;
+}
+
+const CONTENDED_KEPT = 1024;
+
+/**
+ * The directories that are delegated to this node's sessions (semantics.md C9): when they are requested and returned, and that no
+ * name is decided both here and in the log at the same time.
+ */
+export class Delegations {
+  private readonly delegates = new WeakMap<OwnedSession, Delegate>();
+  /** Until when, on the monotonic clock, a directory is not requested. */
+  private readonly contended = new Map<string, number>();
+  /** By id, until their return is committed. */
+  private readonly returning = new Set<number>();
+
+  constructor(private readonly core: Host) {}
+
+  /** The delegation that covers a path. Without one, the open counts towards requesting it. */
+  forOpen(session: OwnedSession, share: string, path: string): Delegation | undefined {
+    const delegate = this.delegates.get(session) ?? new Delegate();
+    this.delegates.set(session, delegate);
+    session.generation ||= 1;
+    delegate.wasUsed = true;
+    delegate.idle ??= this.whenIdle(session, delegate);
+    const key = keyOf(share, parentOf(path));
+    const held = delegate.held.get(key);
+    if (held !== undefined) {
+      delegate.held.delete(key);
+      delegate.held.set(key, held);
+      // What runs under it needs a number too.
+      if (held.nextNumber + 2 * filenodeLimits.delegatedWorkMax < held.id + limits.delegationNumbers)
+        return held;
+      void this.giveBack(session, held);
+      return undefined;
+    }
+    const before = delegate.opens.get(key);
+    const count = (before?.count ?? 0) + (before?.last === path ? 0 : 1);
+    delegate.opens.set(key, { count, last: path });
+    keepLast(delegate.opens, filenodeLimits.delegationsPerSessionMax);
+    if (count >= (this.core.options.delegateAfter ?? Infinity))
+      this.request(session, delegate, share, parentOf(path));
+    return undefined;
+  }
+
+  /** True if any other session has to recall a delegation of this one before it gets at the effect's names. */
+  covers(session: OwnedSession, { share, path, targetPath, directory }: v1.IEffectRecord): boolean {
+    // Its effects also block what is below it.
+    if (directory) return false;
+    const held = this.delegates.get(session)?.held;
+    return [path, targetPath || path].every((name) => held?.has(keyOf(share ?? "", parentOf(name ?? ""))));
+  }
+
+  /** True if the node may decide about this name now. */
+  isFree(session: OwnedSession, delegation: Delegation, name: Name): boolean {
+    const delegate = this.delegates.get(session);
+    if (delegate === undefined || !delegation.isHeld || !this.core.deferred.hasCapacity(session.id))
+      return false;
+    if (delegation.nextNumber + delegate.work.size >= delegation.id + limits.delegationNumbers) return false;
+    const inFlight = [...delegate.logged, ...delegate.work];
+    return (
+      delegate.work.size < filenodeLimits.delegatedWorkMax && !inFlight.some((other) => meet(name, other))
+    );
+  }
+
+  /** Runs a change of the share for which `isFree` is true. The return of the delegation, and commands about the name, wait for it. */
+  async alone<T>(
+    session: OwnedSession,
+    delegation: Delegation,
+    name: Name,
+    change: () => Promise<T>,
+  ): Promise<T> {
+    const { work } = this.delegates.get(session) ?? new Delegate();
+    const done = change();
+    const own = { share: name.share, path: name.path, done };
+    work.add(own);
+    delegation.running.begin();
+    try {
+      return await done;
+    } finally {
+      work.delete(own);
+      delegation.running.end();
+    }
+  }
+
+  /** Executes a command of the session. The state does not recall the session's own delegations for it. */
+  logged<T>(session: OwnedSession, command: v1.ICommand, execute: () => Promise<T>): Promise<T> {
+    const delegate = this.delegates.get(session);
+    const names = delegate === undefined ? [] : namesOf(command);
+    return delegate === undefined || names.length === 0
+      ? execute()
+      : this.inOrder(session, delegate, names, execute);
+  }
+
+  private async inOrder<T>(
+    session: OwnedSession,
+    delegate: Delegate,
+    names: Name[],
+    execute: () => Promise<T>,
+  ): Promise<T> {
+    for (const name of names) delegate.logged.add(name);
+    try {
+      for (const work of [...delegate.work])
+        if (names.some((name) => meet(name, work))) await work.done.catch(() => {});
+      return await execute();
+    } catch (error) {
+      // It may be committed at any time from now on, and has to recall what is requested later.
+      if (fateOf(error) !== "recorded" || HoldfastError.from(error).code === ErrorCode.SERVER_UNAVAILABLE) {
+        session.generation += 1;
+        void this.giveAllBack(session);
+      }
+      throw error;
+    } finally {
+      for (const name of names) delegate.logged.delete(name);
+    }
+  }
+
+  /** Responds to a recall, also of a delegation whose grant this node has missed. */
+  recalled(sessionId: number, { id, share, path }: v1.IDelegation): void {
+    const session = this.core.sessions.get(sessionId);
+    if (session === undefined) return;
+    const key = keyOf(share ?? "", path ?? "");
+    this.backOff(key);
+    const held = this.delegates.get(session)?.held.get(key);
+    void this.giveBack(session, held !== undefined && held.id === id ? held : unused(id ?? 0, key), true);
+  }
+
+  /** Resolves when that is committed, with all that was done under them. */
+  async giveAllBack(session: OwnedSession): Promise<void> {
+    const held = [...(this.delegates.get(session)?.held.values() ?? [])];
+    await Promise.all(held.map((delegation) => this.giveBack(session, delegation, true)));
+  }
+
+  /** The state has ended them, with the session's connection. */
+  forget(session: OwnedSession): void {
+    const delegate = this.delegates.get(session);
+    if (delegate === undefined) return;
+    session.generation += 1;
+    for (const delegation of delegate.held.values()) delegation.isHeld = false;
+    delegate.held.clear();
+  }
+
+  private request(session: OwnedSession, delegate: Delegate, share: string, path: string): void {
+    const { core } = this;
+    const key = keyOf(share, path);
+    if (core.stopping || delegate.requested.has(key) || !core.deferred.hasCapacity(session.id)) return;
+    if (core.options.runtime.clock.monotonicMs() < (this.contended.get(key) ?? 0)) return;
+    const [oldest] = delegate.held.values();
+    if (oldest && delegate.held.size >= filenodeLimits.delegationsPerSessionMax)
+      void this.giveBack(session, oldest);
+    delegate.requested.add(key);
+    delegate.opens.delete(key);
+    const take = ({ delegation }: v1.ICommandResult) => {
+      const granted = { ...unused(delegation?.id ?? 0, key), isHeld: true };
+      delegate.held.set(key, granted);
+      // The grant may be an earlier one, whose return is under way.
+      const isFresh = delegation?.generation === session.generation && !this.returning.has(granted.id);
+      if (!isFresh || delegation?.nextNumber !== granted.id || core.stopping)
+        void this.giveBack(session, granted);
+    };
+    core
+      .defer(session, { requestDelegation: { fence: session.fence(), share, path } }, take)
+      .catch(() => this.backOff(key))
+      .finally(() => delegate.requested.delete(key));
+  }
+
+  private async giveBack(session: OwnedSession, delegation: Delegation, isAwaited = false): Promise<void> {
+    const { core } = this;
+    const { id, key } = delegation;
+    const delegate = this.delegates.get(session);
+    if (delegate?.held.get(key) === delegation) delegate.held.delete(key);
+    delegation.isHeld = false;
+    if (!this.returning.has(id)) {
+      this.returning.add(id);
+      if (!delegation.running.idle) await delegation.running.drained();
+      const command = { returnDelegation: { fence: session.fence(), id } };
+      // It is refused only if the session has left, which ends the delegation too.
+      void core.deferred.defer(session.id, command).then(() => this.returning.delete(id));
+    }
+    if (isAwaited) await core.deferred.committed(session.id);
+  }
+
+  private whenIdle(session: OwnedSession, delegate: Delegate): Timer {
+    return this.core.options.runtime.scheduler.after(
+      filenodeLimits.delegationIdleMs,
+      () => {
+        delegate.idle = delegate.wasUsed && !session.gone ? this.whenIdle(session, delegate) : null;
+        delegate.wasUsed = false;
+        if (delegate.idle !== null || session.gone) return;
+        delegate.opens.clear();
+        void this.giveAllBack(session);
+      },
+      "routine",
+    );
+  }
+
+  private backOff(key: string): void {
+    this.contended.delete(key);
+    this.contended.set(
+      key,
+      this.core.options.runtime.clock.monotonicMs() + filenodeLimits.delegationBackoffMs,
+    );
+    keepLast(this.contended, CONTENDED_KEPT);
+  }
+}
+
+function unused(id: number, key: string): Delegation {
+  return { id, key, nextNumber: id, isHeld: false, isSyncable: false, running: new Running() };
+}
+
+function keyOf(share: string, directory: string): string {
+  return `${share}\0${directory}`;
+}
+
+function namesOf({ openHandle, beginEffect }: v1.ICommand): Name[] {
+  const { share, path } = openHandle ?? beginEffect?.effect ?? {};
+  const targetPath = beginEffect?.effect?.targetPath;
+  if (!share) return [];
+  return [{ share, path: path ?? "" }, ...(targetPath ? [{ share, path: targetPath }] : [])];
+}
+
+/** The same name, or a directory and something in it. */
+function meet(a: Name, b: Name): boolean {
+  return a.share === b.share && (a.path === b.path || isBelow(a.path, b.path) || isBelow(b.path, a.path));
+}

@@ -1,0 +1,69 @@
+import type { Decoded } from "../../wire/decoded.js";
+import { v1 } from "../../wire/index.js";
+import { directoryOf } from "../../wire/paths.js";
+import { EventKind } from "../events.js";
+import { Access, specificAccess } from "../rules/access.js";
+import type { SessionRow } from "../tables/sessions.js";
+import type { Tx } from "../tx.js";
+import { updateDelegation } from "./delegation-rows.js";
+import { moveIfWaiting } from "./takeover.js";
+
+// While a directory is delegated to a session, its owner opens and creates files there without waiting for the log (semantics.md C9).
+// So a call that could meet such a handle recalls the delegation first. The owner orders the calls of that session itself.
+
+/** Null: nothing has to be waited for. */
+type Wait = { readonly waitFor: string } | null;
+
+/** Recalls what an open depends on. A lease or a delete of a directory depends on what happens in it. */
+export function recallBeforeOpen(tx: Tx, command: Decoded<v1.IOpenHandle>): Wait {
+  const { share, path, lease, desiredAccess, observed } = command;
+  const directories = path === "" ? [] : [directoryOf(path)];
+  if (observed?.directory && (lease?.key.length || specificAccess(desiredAccess) & Access.delete))
+    directories.push(path);
+  const holders = directories.flatMap((directory) => tx.store.sessions.delegated.at(share, directory));
+  return recall(tx, command.fence, share, holders, (directory) => directories.includes(directory));
+}
+
+/** Recalls what an effect depends on. A file that has a handle in the state is not opened under a delegation. */
+export function recallBeforeEffect(tx: Tx, fence: v1.IFence | null, effect: v1.IEffectRecord): Wait {
+  const { delegated } = tx.store.sessions;
+  const [share, path] = [effect.share ?? "", effect.path ?? ""];
+  const isOpen = !!effect.handleId?.length || effect.kind === v1.EffectKind.EFFECT_FENCE;
+  const names = [...(isOpen ? [] : [path]), ...(effect.targetPath ? [effect.targetPath] : [])];
+  const directories = names.map(directoryOf);
+  const holders = directories.flatMap((directory) => delegated.at(share, directory));
+  const moves = !!effect.directory && MOVES.has(effect.kind ?? 0);
+  if (moves) holders.push(...delegated.at(share, path), ...delegated.below(share, path));
+  const isMet = (directory: string) =>
+    directories.includes(directory) || (moves && `${directory}/`.startsWith(`${path}/`));
+  return recall(tx, fence, share, holders, isMet);
+}
+
+const MOVES: ReadonlySet<v1.EffectKind> = new Set([v1.EffectKind.EFFECT_RENAME, v1.EffectKind.EFFECT_DELETE]);
+
+function recall(
+  tx: Tx,
+  fence: v1.IFence | null,
+  share: string,
+  holders: readonly SessionRow[],
+  isMet: (directory: string) => boolean,
+): Wait {
+  let step: Wait = null;
+  for (const session of [...new Set(holders)].sort((a, b) => a.r.id - b.r.id)) {
+    moveIfWaiting(tx, session);
+    const { id, owner } = session.r;
+    for (const delegation of session.r.delegations) {
+      if (delegation.share !== share || !isMet(delegation.path ?? "")) continue;
+      if (fence?.sessionId === id && fence.generation === delegation.generation) continue;
+      const where = `${share}:${delegation.path}`;
+      step ??= { waitFor: `the recall of the delegation of ${where} at ${owner}` };
+      if (delegation.recalled) continue;
+      const recalled = updateDelegation(tx, session, delegation, { recalled: true });
+      tx.emit(EventKind.delegationRecalled, owner, `${where} is recalled`, {
+        sessionId: id,
+        delegation: recalled,
+      });
+    }
+  }
+  return step;
+}

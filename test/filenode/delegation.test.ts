@@ -1,0 +1,356 @@
+import assert from "node:assert/strict";
+import type { CoordinatorClient } from "../../src/coordinator/api.js";
+import type { ShareChange } from "../../src/filenode/api.js";
+import { filenodeLimits } from "../../src/filenode/options.js";
+import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
+import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
+import { v1 } from "../../src/wire/index.js";
+import { assertWaits, DEFER_MS, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
+import { guidOf, quiet, TestClient, World } from "./world.js";
+
+const share = "demo";
+const D = v1.Disposition;
+const { DURABLE } = v1.HandleKind;
+
+let ids = 0;
+/** As SMB sends it. */
+const plain = (more: Partial<v1.IOpenRequest> = {}) => ({
+  ...PLAIN,
+  handleId: guidOf(`handle ${++ids}`),
+  ignoreCase: true,
+  ...more,
+});
+const durable = (name: string) => plain(leased(name, DURABLE));
+
+const call = (client: TestClient, request: v1.IFileRequest) =>
+  client.must(request, { request: client.requestId() });
+const close = (client: TestClient, { handle }: v1.IOpenReply) =>
+  call(client, { close: { handle: handle ?? null } });
+
+/** Alice at n1 has the delegation of the directory d, which holds the file old. Bob is at n2. */
+async function delegatedWorld({
+  through = (inner: CoordinatorClient) => inner,
+  isAvailable = false,
+  level = 6,
+} = {}) {
+  const world = new World();
+  world.init(level);
+  world.coordinator.apply({ defineShare: { share: { name: share, continuouslyAvailable: isAvailable } } });
+  const inner = through(world.coordinator.client());
+  let isFrozen = false;
+  const execute: typeof inner.execute = (...call) =>
+    isFrozen ? new Promise(() => {}) : inner.execute(...call);
+  const coordinator = { ...inner, execute };
+  /** Nothing of n1 reaches the log any more. */
+  const freeze = () => void (isFrozen = true);
+  const n1 = await world.start("n1", { deferMs: DEFER_MS, delegateAfter: 2, coordinator });
+  const n2 = await world.start("n2", { deferMs: DEFER_MS });
+  const alice = await TestClient.make(1).open(n1);
+  const bob = await TestClient.make(2, "bob").open(n2);
+  await n1.vfs.makeDirectory("d");
+  const pass = async (ms: number) => {
+    world.time.advance(ms);
+    await quiet();
+  };
+  for (const path of ["d/first", "d/old"]) await close(alice, await alice.openFile(path, plain()));
+  await pass(LINGER_MS);
+  const delegations = () => world.coordinator.state.session(alice.info.sessionId ?? 0)?.delegations ?? [];
+  return { world, n1, n2, alice, bob, pass, delegations, freeze };
+}
+
+describe("directory delegation: awaited rounds of the log", () => {
+  let log: SteppedLog;
+  let w: Awaited<ReturnType<typeof delegatedWorld>>;
+
+  async function begin(options: Parameters<typeof delegatedWorld>[0] = {}): Promise<void> {
+    log = new SteppedLog();
+    w = await delegatedWorld({ through: log.through, ...options });
+    log.entries = 0;
+  }
+  beforeEach(() => begin());
+
+  const openAndClose = (path: string, more: Partial<v1.IOpenRequest>) =>
+    log.rounds(async () => close(w.alice, await w.alice.openFile(path, more)));
+
+  it("open, read and close of a durable handle with a lease: none, and no entry", async () => {
+    const rounds = await log.rounds(async () => {
+      const open = await w.alice.openFile("d/old", durable("a"));
+      assert.deepEqual([open.kind, open.lease?.state, open.lease?.epoch], [DURABLE, 7, 1]);
+      await w.alice.read(open, 0, 1);
+      await close(w.alice, open);
+    });
+    await w.pass(LINGER_MS);
+    assert.deepEqual([rounds, log.entries], [0, 0]);
+  });
+
+  it("create, set the end, write, set times and close: none, and one entry for ten files", async () => {
+    for (let n = 0; n < 10; n++) {
+      const rounds = await log.rounds(async () => {
+        const open = await w.alice.openFile(`d/${n}`, { ...durable(`${n}`), disposition: D.CREATE });
+        const handle = open.handle ?? null;
+        await call(w.alice, { setInfo: { handle, endOfFile: 9 } });
+        await w.alice.write(open, 0, "text");
+        await call(w.alice, { setInfo: { handle, modifiedMs: 1_000 } });
+        const info = (await close(w.alice, open)).close?.info;
+        assert.deepEqual(
+          [open.createAction, info?.size, info?.modifiedMs],
+          [v1.CreateAction.CREATED, 9, 1_000],
+        );
+      });
+      assert.equal(rounds, 0);
+    }
+    await w.pass(LINGER_MS);
+    assert.equal(log.entries, 1);
+  });
+
+  it("a close reports what was written", async () => {
+    const open = await w.alice.openFile("d/new", plain());
+    await w.alice.write(open, 0, "text");
+    assert.equal((await close(w.alice, open)).close?.info?.size, 4);
+  });
+
+  it("a name that does not exist: none", async () => {
+    const request = w.alice.openRequest("d/none", plain(READING));
+    assert.equal(await log.rounds(() => w.alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, request)), 0);
+  });
+
+  it("open, rename, close: one", async () => {
+    const rounds = await log.rounds(async () => {
+      const open = await w.alice.openFile("d/old", plain());
+      await call(w.alice, { rename: { handle: open.handle ?? null, targetPath: "d/new" } });
+      await close(w.alice, open);
+    });
+    assert.deepEqual([rounds, await w.n1.vfs.stat("d/old")], [1, null]);
+  });
+
+  it("delete on close: one", async () => {
+    assert.equal(await openAndClose("d/old", plain({ deleteOnClose: true })), 1);
+    assert.equal(await w.n1.vfs.stat("d/old"), null);
+  });
+
+  it("a file with a second name goes through the log", async () => {
+    await w.n1.vfs.link("d/old", "other");
+    assert.equal(await openAndClose("d/old", plain()), 1);
+  });
+
+  it("on a continuously available share, so do persistent handles and exclusive creates", async () => {
+    await begin({ isAvailable: true });
+    assert.equal(await openAndClose("d/a", plain()), 0);
+    assert.equal(await openAndClose("d/b", plain({ disposition: D.CREATE })), 1);
+    assert.equal(await openAndClose("d/old", plain(leased("p"))), 2);
+  });
+
+  it("below cluster version 6 none is requested", async () => {
+    await begin({ level: 5 });
+    assert.deepEqual([w.delegations(), await openAndClose("d/old", plain())], [[], 1]);
+  });
+});
+
+describe("directory delegation", () => {
+  let w: Awaited<ReturnType<typeof delegatedWorld>>;
+  beforeEach(async () => {
+    w = await delegatedWorld();
+  });
+
+  const exclusive = () => w.alice.openFile("d/old", plain({ shareMode: {} }));
+
+  it("another client meets the share mode of a handle that the log did not know", async () => {
+    const open = await exclusive();
+    await w.bob.refused(ErrorCode.SHARING_VIOLATION, w.bob.openRequest("d/old", plain()));
+    assert.deepEqual(w.delegations(), []);
+    await close(w.alice, open);
+    await w.bob.openFile("d/old", plain());
+  });
+
+  it("so does the same session", async () => {
+    await exclusive();
+    await w.alice.refused(ErrorCode.SHARING_VIOLATION, w.alice.openRequest("d/old", plain()));
+    assert.equal(w.delegations().length, 1);
+  });
+
+  for (const [what, request, code] of [
+    ["a delete by path", { remove: { share, path: "d/old" } }, ErrorCode.SHARING_VIOLATION],
+    ["a rename of the directory", { rename: { share, path: "d", targetPath: "e" } }, ErrorCode.ACCESS_DENIED],
+    [
+      "a rename over the file",
+      { rename: { share, path: "f", targetPath: "d/old", replace: true } },
+      ErrorCode.ACCESS_DENIED,
+    ],
+  ] as const)
+    it(`and ${what}`, async () => {
+      await (await w.n1.vfs.create("f")).close();
+      await exclusive();
+      await w.bob.refused(code, request, { request: w.bob.requestId() });
+    });
+
+  it("its lease is broken, and no read passes it by", async () => {
+    const open = await w.alice.openFile("d/old", durable("a"));
+    assert.ok(!(await w.bob.must({ fetch: { share, path: "d/old" } })).fetched?.whole);
+    const reading = w.bob.openFile("d/old", plain({ ...READING, inPassing: true }));
+    await assertWaits(reading);
+    assert.equal(w.alice.notices.at(-1)?.leaseBreak?.breakTo, 3);
+    await w.alice.must({ ackLease: { key: open.lease?.key ?? null, state: 3 } });
+    await reading;
+  });
+
+  it("a lease key is for one file", async () => {
+    await w.alice.openFile("d/old", durable("a"));
+    const again = { ...durable("a"), createGuid: guidOf("b") };
+    await w.alice.refused(ErrorCode.INVALID_PARAMETER, w.alice.openRequest("d/first", again));
+  });
+
+  it("a directory lease recalls it, and is broken by the next create", async () => {
+    const lease = { key: guidOf("d"), state: 3, version: 2 };
+    await w.bob.openFile("d", plain({ ...READING, lease }));
+    assert.deepEqual(w.delegations(), []);
+    await w.alice.openFile("d/new", plain());
+    assert.equal(w.bob.notices.at(-1)?.leaseBreak?.breakTo, 0);
+  });
+
+  it("another node finds a new file by a case variant, and each node tells its watchers in order", async () => {
+    const changes: (ShareChange | null)[] = [];
+    for (const { node } of [w.n1, w.n2]) node.onChange((change) => changes.push(change));
+    await w.bob.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, {
+      stat: { share, path: "d/NEW", ignoreCase: true },
+    });
+    const open = await w.alice.openFile("d/new", plain());
+    await w.alice.write(open, 0, "text");
+    await close(w.alice, open);
+    assert.equal((await w.bob.openFile("d/NEW", plain())).info?.path, "d/new");
+    assert.deepEqual(
+      changes.map((change) => `${change?.action} ${change?.path}`),
+      ["added d/new", "modified d/new", "added d/new", "modified d/new"],
+    );
+  });
+
+  it("a durable handle survives its connection", async () => {
+    const wish = durable("a");
+    const { handle } = await w.alice.openFile("d/old", wish);
+    w.alice.hangUp();
+    await quiet();
+    assert.deepEqual(w.delegations(), []);
+    await w.alice.resume(w.n1);
+    const reconnect = {
+      handleId: handle?.persistent ?? null,
+      createGuid: wish.createGuid,
+      lease: wish.lease ?? null,
+    };
+    assert.equal((await call(w.alice, { reconnect })).open?.lease?.state, 7);
+  });
+
+  it("a repeat of the open gets the same handle", async () => {
+    const request = w.alice.openRequest("d/new", plain({ disposition: D.CREATE, shareMode: {} }));
+    const first = await w.alice.must(request);
+    const again = await w.alice.must(request, { replay: true });
+    assert.deepEqual(
+      [again.open?.handle, again.open?.createAction],
+      [first.open?.handle, v1.CreateAction.CREATED],
+    );
+  });
+
+  it("ends with its node: files stay, handles do not, and other nodes read the directory again", async () => {
+    await w.bob.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, {
+      stat: { share, path: "d/NEW", ignoreCase: true },
+    });
+    await w.alice.write(await w.alice.openFile("d/new", plain({ shareMode: {} })), 0, "text");
+    w.freeze();
+    const opening = w.bob.openFile("d/NEW", plain());
+    await assertWaits(opening);
+    w.world.kill(w.n1);
+    assert.deepEqual([(await opening).info?.path, (await opening).info?.size], ["d/new", 4]);
+  });
+
+  it("does not hide a rename from its replay", async () => {
+    await w.alice.openFile("d/new", plain());
+    await call(w.alice, { rename: { share, path: "d/old", targetPath: "d/renamed" } });
+    await w.pass(LINGER_MS);
+    w.world.kill(w.n1);
+    await w.alice.resume(w.n2);
+    const { resolve } = await w.alice.must({ resolve: { share, path: "d/old" } });
+    assert.equal(resolve?.change?.targetPath, "d/renamed");
+  });
+
+  it("a handle stays when its node has missed events", async () => {
+    const open = await exclusive();
+    w.world.coordinator.resync();
+    await quiet();
+    await w.alice.write(open, 0, "text");
+    await w.bob.refused(ErrorCode.SHARING_VIOLATION, w.bob.openRequest("d/old", plain()));
+  });
+
+  it("is returned when its session is idle", async () => {
+    assert.equal(w.delegations().length, 1);
+    for (let i = 0; i < 2; i++) await w.pass(filenodeLimits.delegationIdleMs);
+    assert.deepEqual(w.delegations(), []);
+  });
+
+  it("is not requested again right after a recall", async () => {
+    const work = async () => {
+      for (const path of ["d/first", "d/old", "d/first"])
+        await close(w.alice, await w.alice.openFile(path, plain()));
+      return w.delegations().length;
+    };
+    await close(w.bob, await w.bob.openFile("d/old", plain()));
+    assert.equal(await work(), 0);
+    await w.pass(filenodeLimits.delegationBackoffMs);
+    assert.equal(await work(), 1);
+  });
+
+  it("a session keeps those that it has used last", async () => {
+    const { delegationsPerSessionMax } = filenodeLimits;
+    for (let n = 0; n < delegationsPerSessionMax; n++) {
+      await w.n1.vfs.makeDirectory(`${n}`);
+      for (const name of ["a", "b"]) await close(w.alice, await w.alice.openFile(`${n}/${name}`, plain()));
+    }
+    const paths = w.delegations().map(({ path }) => path);
+    assert.deepEqual([paths.length, paths.includes("d")], [delegationsPerSessionMax, false]);
+  });
+});
+
+describe("directory delegation, and commands of its own session that are slow", () => {
+  /** Keeps the next entry with an open of d/old from the log. `fails`: the node is told that its outcome is unknown. */
+  function late(fails: boolean) {
+    const held = { isArmed: false, commit: async (): Promise<unknown> => assert.fail("nothing is held") };
+    const through = (inner: CoordinatorClient): CoordinatorClient => ({
+      ...inner,
+      execute: (command, deadlineMs, take) => {
+        if (!held.isArmed || !command.openHandle) return inner.execute(command, deadlineMs, take);
+        held.isArmed = false;
+        return new Promise((resolve) => {
+          held.commit = () => inner.execute(command, deadlineMs, fails ? undefined : take).then(resolve);
+          if (fails) resolve({ error: errorDetail(ErrorCode.OUTCOME_UNKNOWN, "no response") });
+        });
+      },
+    });
+    return { held, through };
+  }
+
+  const logged = { ...PLAIN, shareMode: {} };
+
+  it("the node does not decide about a name that the log is deciding about", async () => {
+    const { held, through } = late(false);
+    const w = await delegatedWorld({ through });
+    held.isArmed = true;
+    const first = w.alice.ask(w.alice.openRequest("d/old", logged));
+    await quiet();
+    const second = await w.alice.openFile("d/old", plain({ shareMode: {} }));
+    await held.commit();
+    assert.equal((await first).error?.code, ErrorCode.SHARING_VIOLATION);
+    await w.pass(LINGER_MS);
+    await w.alice.write(second, 0, "text");
+  });
+
+  it("one whose outcome was unknown recalls later delegations", async () => {
+    const { held, through } = late(true);
+    const w = await delegatedWorld({ through });
+    held.isArmed = true;
+    await w.alice.refused(ErrorCode.OUTCOME_UNKNOWN, w.alice.openRequest("d/old", logged));
+    for (const path of ["d/a", "d/b"]) await close(w.alice, await w.alice.openFile(path, plain()));
+    assert.equal(w.delegations().length, 1);
+    const open = await w.alice.openFile("d/old", plain({ shareMode: {} }));
+    await held.commit();
+    await w.pass(LINGER_MS);
+    await w.alice.write(open, 0, "text");
+    assert.equal([...w.world.coordinator.state.handlesOfFile(share, "d/old")].length, 1);
+  });
+});
