@@ -65,7 +65,7 @@ bench: build ## measure durable operations per second against etcd, and file thr
 	@JSON="$(JSON)" $(NODE) dist/bench/main.js
 	@$(NODE) dist/bench/files/main.js
 
-bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,listing,kernel,ceph ROUNDS=n MARKDOWN=file JSON=file
+bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel,ceph ROUNDS=n MARKDOWN=file JSON=file
 	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" JSON="$(JSON)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/files/main.js
 
 bench-clients: build ## measure many SMB clients, and CPU time per operation; ONLY=cost|clients CLIENTS=n FILES=n MARKDOWN=file

@@ -23,7 +23,7 @@ export interface HoldfastCluster {
   readonly leader: Child;
   readonly followers: readonly Child[];
   /** Where SMB clients reach a node, if there are users; 0 is the leader. Share "office" is not continuously available. */
-  smb(node: number, share?: "demo" | "office"): SmbPlace;
+  smb(node: number, share?: string): SmbPlace;
   /** Where the leader serves WebDAV, to the people of the users file. */
   readonly webdav: string;
   stop(): Promise<void>;
@@ -33,22 +33,24 @@ const bin = fileURLToPath(new URL("../../bin/holdfast.js", import.meta.url));
 
 /**
  * Starts three nodes and waits until one leads and all are ready. `profile`: folder for CPU profiles; `users`: file of the people who may
- * come over SMB and WebDAV.
+ * come over SMB and WebDAV; `more`: further shares.
  */
 export async function startHoldfast(
   folder: string,
   profile: string | null,
   users?: string,
+  more: readonly { readonly name: string }[] = [],
 ): Promise<HoldfastCluster> {
   const offsets = [0, 100, 200, 300].flatMap((offset) => [offset, offset + 1, offset + 2]);
   const nodes = localNodes(folder, await freeBasePort(offsets));
   const share = join(folder, "share");
-  const office = { name: "office", path: join(folder, "office"), continuouslyAvailable: false };
-  for (const path of [share, office.path]) mkdirSync(path, { recursive: true });
+  const office = { name: "office", continuouslyAvailable: false };
+  const others = [office, ...more].map((other) => ({ ...other, path: join(folder, other.name) }));
+  for (const path of [share, ...others.map((other) => other.path)]) mkdirSync(path, { recursive: true });
   for (const node of nodes) {
     mkdirSync(node.data, { recursive: true });
     const config = parse(localConfig(node, nodes, share, {}, users)) as { shares: object[] };
-    writeFileSync(node.config, stringify({ ...config, shares: [...config.shares, office] }));
+    writeFileSync(node.config, stringify({ ...config, shares: [...config.shares, ...others] }));
   }
   const profiling = profile === null ? [] : ["--cpu-prof", `--cpu-prof-dir=${profile}`];
   const flags = [...NODE_FLAGS, ...profiling];

@@ -1,6 +1,6 @@
 /**
  * `make bench-files`: Holdfast beside Samba, a plain grpc-js stream and `cp`. All take turns, round by round. Environment: ONLY (parts,
- * comma-separated: large, folder, smb, windows, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in folder and smb,
+ * comma-separated: large, folder, smb, windows, acls, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in folder and smb,
  * 1000 in windows, 300 in kernel and ceph), ENTRIES (sizes of listed directories: 10000,100000), PROFILE (directory for CPU profiles of
  * nodes and clients), JSON (file for every run), MARKDOWN (document in which each part rewrites its tables).
  */
@@ -14,6 +14,7 @@ import { figure, publish, table } from "../markdown.js";
 import { Child, waitFor } from "../processes.js";
 import { machine, machineText } from "../report.js";
 import { usersFile } from "../users.js";
+import { ACL_HEAD, ACL_SHARES, aclRows } from "./acls.js";
 import { clientCost, comparison, Rounds, type Series } from "./figures.js";
 import { cephRows, kernelRows } from "./in-lab.js";
 import { listings } from "./listings.js";
@@ -21,7 +22,7 @@ import { type Run, run } from "./run.js";
 import { type Samba, smbclient, startSamba } from "./samba.js";
 import { headFor, windowsRows } from "./windows.js";
 
-const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "listing"];
+const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "acls", "listing"];
 const PARTS = [...LOOPBACK_PARTS, "kernel", "ceph"];
 
 const megabytes = Number(process.env["MEGABYTES"] || 1_000);
@@ -61,7 +62,12 @@ function report(part: string, ...tables: string[][]): void {
 
 async function onLoopback(): Promise<void> {
   folder = mkdtempSync(join(tmpdir(), "holdfast-files-"));
-  cluster = await startHoldfast(join(folder, "holdfast"), profile, await usersFile(folder));
+  cluster = await startHoldfast(
+    join(folder, "holdfast"),
+    profile,
+    await usersFile(folder),
+    parts.has("acls") ? ACL_SHARES : [],
+  );
   let samba: Samba | null = null;
   try {
     samba = await startSamba(join(folder, "samba"));
@@ -74,6 +80,7 @@ async function onLoopback(): Promise<void> {
       const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
       report("windows", table(headFor(filesOr(1_000)), await windowsRows(rounds, targets, filesOr(1_000))));
     }
+    if (parts.has("acls")) publish("acls", [[machineText(where)], table(ACL_HEAD, await aclRows(cluster))]);
     if (parts.has("listing"))
       report(
         "listing",

@@ -47,6 +47,8 @@ function decodeOrDeny(value: Uint8Array): Descriptor {
 export interface Entry {
   readonly path: string;
   readonly directory: boolean;
+  /** Its attribute, if the caller has just read that. */
+  readonly stored?: Uint8Array | null | undefined;
 }
 
 /** Lives for one call. Nothing is cached for longer: another node may change a descriptor at any time. */
@@ -63,12 +65,12 @@ export class Permissions {
   }
 
   /** A file without a descriptor, such as one that a local program made, has what it would inherit. */
-  async descriptorOf({ path, directory }: Entry): Promise<Descriptor> {
+  async descriptorOf({ path, directory, stored }: Entry): Promise<Descriptor> {
     const file = fileOfStream(path);
     if (file !== null)
       return this.descriptorOf({ path: file, directory: !!(await this.vfs.stat(file))?.directory });
     const read = async () => {
-      const value = await readDescriptor(this.vfs, path);
+      const value = stored === undefined ? await readDescriptor(this.vfs, path) : stored;
       if (value !== null) return storedDescriptor(value);
       if (path === "") return OPEN_TO_ALL;
       const parent = await this.descriptorOf(parentEntry(path));

@@ -123,7 +123,10 @@ async function resolveFile(
   wanted: Wanted,
   followsLast: boolean,
 ): Promise<Resolved> {
-  const find = ignoreCase ? (path: string) => core.caseIndex.find(start, share, path) : findingExactly(start);
+  const options = core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
+  const find = ignoreCase
+    ? (path: string) => core.caseIndex.find(start, share, path, options)
+    : findingExactly(start, options);
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
     const { path, stat, parent, link }: Followed = await (core.featuresOf(share).followSymlinks
@@ -251,7 +254,11 @@ async function authorizeFile(
   if (wanted.creates !== undefined && (stat === null || wanted.replaces))
     await permissions.checkAdding({ path, directory: wanted.creates === "directory" });
   if (stat === null) return access.all;
-  return permissions.check({ path, directory: stat.directory }, wanted.access, await wanted.holds?.(path));
+  return permissions.check(
+    { path, directory: stat.directory, stored: stat.descriptor },
+    wanted.access,
+    await wanted.holds?.(path),
+  );
 }
 
 /** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */

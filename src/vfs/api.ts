@@ -24,6 +24,8 @@ export interface VfsStat {
   readonly openHere?: true;
   /** Of a symbolic link, where a share has them: what it leads to, whose size and times these are. Null: nothing that is served. */
   readonly link?: { readonly target: string; readonly fileId: string } | null;
+  /** See `StatOptions.withDescriptor`. Null: it has none. Absent: it was not read. */
+  readonly descriptor?: Uint8Array | null;
 }
 
 /** What a share offers besides files and directories. */
@@ -85,6 +87,8 @@ export interface VfsFile {
 export interface StatOptions {
   /** What metadata.ts keeps may be left out, which saves a system call. */
   readonly bare?: boolean;
+  /** The caller will need the security descriptor. It may come with the stat, which saves waiting for the storage once. */
+  readonly withDescriptor?: boolean;
 }
 
 /** How a file is opened. */

@@ -52,7 +52,7 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
   return {
     ...root,
     stat(path, options) {
-      if (options?.bare) return root.stat(path, options);
+      if (options?.bare || options?.withDescriptor) return root.stat(path, options);
       const shared = waiting.get(path);
       if (shared !== undefined) return shared;
       let begun = false;

@@ -3,7 +3,7 @@ import type { Runtime } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
-import type { OpenDirectory, Vfs, VfsStat } from "../../vfs/api.js";
+import type { OpenDirectory, StatOptions, Vfs, VfsStat } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 
@@ -49,9 +49,9 @@ export class CaseIndex {
    * An exact match wins over a case variant. If neither exists, the result is the path for a new file: its directories as the
    * share has them, its last component as asked. Throws OBJECT_PATH_NOT_FOUND if a directory is missing.
    */
-  async find(vfs: Vfs, share: string, path: string): Promise<Found> {
+  async find(vfs: Vfs, share: string, path: string, options?: StatOptions): Promise<Found> {
     const exact = await openDirectory(vfs, parentOf(path))
-      .then((parent) => this.findIn(parent, share, path))
+      .then((parent) => this.findIn(parent, share, path, options))
       .catch(noPath);
     return exact ?? this.walk(vfs, share, path.split("/"));
   }
@@ -79,17 +79,22 @@ export class CaseIndex {
   }
 
   /** Closes `parent` if it throws. */
-  private async findIn(parent: OpenDirectory, share: string, path: string): Promise<Found> {
+  private async findIn(
+    parent: OpenDirectory,
+    share: string,
+    path: string,
+    options?: StatOptions,
+  ): Promise<Found> {
     try {
-      return { ...(await this.entry(parent.vfs, share, path)), parent };
+      return { ...(await this.entry(parent.vfs, share, path, options)), parent };
     } catch (error) {
       parent.close();
       throw error;
     }
   }
 
-  private async entry(vfs: Vfs, share: string, path: string): Promise<Entry> {
-    const stat = await vfs.stat(path);
+  private async entry(vfs: Vfs, share: string, path: string, options?: StatOptions): Promise<Entry> {
+    const stat = await vfs.stat(path, options);
     if (stat !== null || path === "") return { path, stat };
     await this.noteEarlyEffects();
     const [directory, name] = [parentOf(path), baseName(path)];

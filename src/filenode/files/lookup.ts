@@ -1,5 +1,5 @@
 /** The steps of `resolve()` that turn a client's text into a file: syntax, case and symbolic links. They authorize nothing. */
-import type { OpenDirectory, ShareFeatures, Vfs } from "../../vfs/api.js";
+import type { OpenDirectory, ShareFeatures, StatOptions, Vfs } from "../../vfs/api.js";
 import { openDirectory } from "../../vfs/directory.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
 import { LINKS_MAX } from "../../vfs/symlinks.js";
@@ -32,11 +32,11 @@ export function parsePath(text: string, features: ShareFeatures, allowsRoot: boo
 /** Finds a path as it is, or in any case. The caller closes the parent. */
 export type Find = (path: string) => Promise<Found>;
 
-export function findingExactly(vfs: Vfs): Find {
+export function findingExactly(vfs: Vfs, options?: StatOptions): Find {
   return async (path) => {
     const parent: OpenDirectory = await openDirectory(vfs, parentOf(path));
     try {
-      return { path, stat: await parent.vfs.stat(path), parent };
+      return { path, stat: await parent.vfs.stat(path, options), parent };
     } catch (error) {
       parent.close();
       throw error;
