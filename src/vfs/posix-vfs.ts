@@ -103,18 +103,12 @@ export class PosixVfs implements Vfs {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
         const plain = toVfsStat(stats);
-        // After a failure the caller asks again, and gets the error.
-        const reading = options?.withDescriptor
-          ? this.extended?.readDescriptor(name).catch(() => undefined)
-          : undefined;
-        let whole = plain;
-        try {
-          if (!options?.bare) whole = await this.withMetadata(name, plain);
-        } finally {
-          // Its name is valid only until this function returns.
-          const descriptor = reading && (await reading);
-          if (descriptor !== undefined) whole = { ...whole, descriptor };
-        }
+        const [marked, descriptor] = await Promise.all([
+          options?.bare ? plain : this.withMetadata(name, plain),
+          // After a failure the caller asks again, and gets the error.
+          options?.withDescriptor ? this.extended?.readDescriptor(name).catch(() => undefined) : undefined,
+        ]);
+        const whole = descriptor === undefined ? marked : { ...marked, descriptor };
         const stat: VfsStat = this.openInodes.has(stats.ino) ? { ...whole, openHere: true } : whole;
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });

@@ -340,6 +340,49 @@ describe("directory delegation, and commands of its own session that are slow", 
     await w.alice.write(second, 0, "text");
   });
 
+  it("a handle stays when the result of its record and the return is lost", async () => {
+    let loses = false;
+    const through = (inner: CoordinatorClient): CoordinatorClient => ({
+      ...inner,
+      execute: async (command, deadlineMs, take) => {
+        if (!loses) return inner.execute(command, deadlineMs, take);
+        loses = false;
+        await inner.execute(command);
+        return { error: errorDetail(ErrorCode.OUTCOME_UNKNOWN, "no response") };
+      },
+    });
+    const w = await delegatedWorld({ through });
+    const open = await w.alice.openFile("d/old", plain());
+    loses = true;
+    await w.bob.openFile("d/first", plain());
+    await w.pass(LINGER_MS);
+    assert.deepEqual([loses, w.n1.node.core.deferred.commandsOf(w.alice.info.sessionId ?? 0)], [false, []]);
+    await w.alice.write(open, 0, "text");
+  });
+
+  it("a file that got a second name after the node looked at it is not opened alone", async () => {
+    const w = await delegatedWorld();
+    const { revision } = w.world.coordinator;
+    const fileId = (await w.n1.vfs.stat("d/old"))?.fileId ?? "";
+    const fence = { sessionId: w.alice.info.sessionId ?? 0 };
+    const observed = { exists: true, fileId, revision };
+    const preview = () =>
+      w.world.coordinator.state.previewOpen({
+        fence,
+        share,
+        path: "d/old",
+        handleId: guidOf("h"),
+        disposition: D.OPEN,
+        observed,
+      });
+    assert.ok(preview()?.open);
+    const open = await w.alice.openFile("d/old", plain());
+    await call(w.alice, { link: { handle: open.handle ?? null, targetPath: "other" } });
+    await close(w.alice, open);
+    await w.pass(LINGER_MS);
+    assert.deepEqual([w.delegations().length, preview()], [1, null]);
+  });
+
   it("one whose outcome was unknown recalls later delegations", async () => {
     const { held, through } = late(true);
     const w = await delegatedWorld({ through });

@@ -147,13 +147,20 @@ function grant(
   const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
   takeHandle(core, session, { open: result, revision: core.revision });
   const handle = session.handles.get(idKey(open.handleId));
-  const lease = open.lease ? { ...open.lease, state: granted.lease?.state ?? 0 } : null;
+  // The request's memory may be reused before this is sent.
+  const copy = (id: Uint8Array | null | undefined) => new Uint8Array(id ?? []);
+  const [createGuid, key, parentKey] = [
+    copy(open.createGuid),
+    copy(open.lease?.key),
+    copy(open.lease?.parentKey),
+  ];
+  const lease = open.lease ? { ...open.lease, key, parentKey, state: granted.lease?.state ?? 0 } : null;
   const use = {
     path: open.path ?? "",
     fileId,
-    parentKey: open.lease?.parentKey ?? null,
+    parentKey,
     created: created !== null,
-    open: handle ? { ...open, request: null, askedPath: "", kind, timeoutMs, lease } : null,
+    open: handle ? { ...open, request: null, askedPath: "", createGuid, kind, timeoutMs, lease } : null,
   };
   const command = record(core, session, under, use, handle);
   if (handle) handle.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };

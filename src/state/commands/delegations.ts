@@ -68,8 +68,11 @@ export function useDelegation(tx: Tx, command: Decoded<v1.IUseDelegation>): v1.I
   if (!(session instanceof SessionRow)) return failed(session);
   const { id, number, path, created, modified } = command;
   const delegation = session.r.delegations.find((each) => each.id === id);
-  if (delegation === undefined) return fail(ErrorCode.PRECONDITION_FAILED, `delegation ${id} has ended`);
-  if (number < (delegation.nextNumber ?? 0)) return {};
+  if (delegation === undefined || number < (delegation.nextNumber ?? 0)) {
+    // The result of the first copy may have been lost.
+    if (command.open === null || tx.store.handles.byId.has(idOf(command.open.handleId))) return {};
+    return fail(ErrorCode.PRECONDITION_FAILED, `the open of ${path} under delegation ${id} was not recorded`);
+  }
   const problem = firstProblem(
     pathProblem("path", path),
     optionalGuidProblem("parent lease key", command.parentKey),
