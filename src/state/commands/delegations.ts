@@ -11,7 +11,7 @@ import { addDelegation, delegationOf, endDelegation, updateDelegation } from "..
 import { isAwaited, isListingCached, mayBeDeleted } from "../steps/early.js";
 import { enterSession } from "../steps/fence.js";
 import { presentFileId } from "../steps/file-ids.js";
-import { changedSince, noteNameChangeBy } from "../steps/names.js";
+import { changedSince, linkedSince, noteNameChangeBy } from "../steps/names.js";
 import { completeOpen, draftHandle, newHandle, openAlone } from "../steps/new-handle.js";
 import { outcomeOf, plainRules } from "../steps/open-rules.js";
 import { openStreams } from "../steps/streams.js";
@@ -198,6 +198,7 @@ function concernsNobody(tx: Tx, session: SessionRow, open: Decoded<v1.IOpenHandl
     pending.ofFile(share, fileId).length === 0 &&
     !isAwaited(tx, share, path) &&
     presentFileId(tx, share, fileId) === fileId &&
+    !linkedSince(tx, share, fileId, observed?.revision ?? 0) &&
     !changedSince(tx, share, path, observed?.revision ?? 0)
   );
 }

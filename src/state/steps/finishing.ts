@@ -1,8 +1,7 @@
 import { decodeCommand } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
-import { isBelow, parentOf } from "../../wire/paths.js";
+import { isBelow } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
@@ -13,7 +12,7 @@ import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
 import { endHold } from "./folder-hold.js";
-import { appendMark, noteEntriesChanged, noteNameChange, noteNameChangeBy } from "./names.js";
+import { appendMark, noteLinked, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";
 import { storeFinalAnswer } from "./reply-cache.js";
@@ -171,9 +170,7 @@ function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 function finishName(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
   const path = r.targetPath || r.path;
-  // A node that has seen the file with one name must not open it under a delegation.
-  if (r.targetPath !== "" && levelOf(tx.store.cluster.r) >= 6)
-    noteEntriesChanged(tx, r.share, parentOf(r.path));
+  if (r.kind === v1.EffectKind.EFFECT_LINK) noteLinked(tx, r.share, r.fileId);
   noteNameChangeBy(tx, effect, path, false);
   noteChangedBy(tx, effect, path);
   return plainDone(tx, effect, outcome);

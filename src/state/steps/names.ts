@@ -79,3 +79,16 @@ export function flushedSince(tx: Tx, share: string, fileId: string, revision: nu
 function flushMark(fileId: string): string {
   return `\0flushed:${fileId}`;
 }
+
+/** A file has got another name: a node that saw it with one must not open it under a delegation. */
+export function noteLinked(tx: Tx, share: string, fileId: string): void {
+  if (levelOf(tx.store.cluster.r) >= 6) noteNameChange(tx, share, linkMark(fileId), false);
+}
+
+export function linkedSince(tx: Tx, share: string, fileId: string, revision: number): boolean {
+  return tx.store.names.latestMark(share, linkMark(fileId)) > revision;
+}
+
+function linkMark(fileId: string): string {
+  return `\0linked:${fileId}`;
+}
