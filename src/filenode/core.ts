@@ -243,15 +243,11 @@ export class NodeCore {
     return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
   }
 
-  /** The same for a command about these names. Under a delegation it may wait longer. */
-  deferAbout(
-    session: OwnedSession,
-    names: v1.IEffectRecord,
-    command: v1.ICommand,
-    take?: Take,
-  ): Promise<v1.ICommandResult> {
-    if (!this.delegations.covers(session, names)) return this.defer(session, command, take);
-    return this.applied((taken) => this.deferred.linger(session.id, command, taken), take);
+  /** The same for the use or the close of a sole handle. Under a delegation it may wait longer. */
+  deferFor(handle: OpenHandle, command: v1.ICommand): Promise<v1.ICommandResult> {
+    const { session } = handle;
+    if (!this.delegations.covers(session, handle)) return this.defer(session, command);
+    return this.applied((taken) => this.deferred.linger(session.id, command, taken));
   }
 
   private async applied(

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
@@ -100,7 +99,7 @@ class Run {
         waits < 9,
         `SEED=${this.seed}: no response to ${Object.keys(request).join()} after ${this.told.join("\n")}`,
       );
-      if (!(await this.acknowledgeBreaks())) this.world.time.advance(waits < 5 ? DEFER_MS : LINGER_MS);
+      if (!(await this.acknowledgeBreaks())) this.world.time.advance(DEFER_MS);
     }
   }
 

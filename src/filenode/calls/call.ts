@@ -261,10 +261,7 @@ export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
     handle.record = { ...handle.record, replayEligible: false };
     const opening = handle.delegated?.command;
     if (opening && core.deferred.isUnsent(opening)) opening.useDelegation.used = true;
-    else
-      core
-        .deferAbout(handle.session, { share: handle.share, path: handle.path }, useCommand(handle))
-        .catch(() => {});
+    else core.deferFor(handle, useCommand(handle)).catch(() => {});
     return NOTHING_TO_RECORD;
   }
   handle.use ??= recordUse(core, handle).then(

@@ -394,7 +394,7 @@ function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHa
   if (closeUnrecorded(core, handle)) return;
   session.closesInFlight.add(key);
   const forget = () => session.closesInFlight.delete(key);
-  core.deferAbout(session, { share: handle.share, path: handle.path }, { closeHandle }).then(forget, forget);
+  core.deferFor(handle, { closeHandle }).then(forget, forget);
 }
 
 /**

@@ -275,7 +275,7 @@ async function commitOutcome(
   try {
     const result = await (deferredFor === null
       ? core.execute({ finishEffect }, undefined, takeAll)
-      : core.deferAbout(deferredFor, record, { finishEffect }, takeAll));
+      : core.defer(deferredFor, { finishEffect }, takeAll));
     core.effects.performed.delete(id);
     return result;
   } catch (thrown) {

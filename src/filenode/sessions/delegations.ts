@@ -86,12 +86,9 @@ export class Delegations {
     return undefined;
   }
 
-  /** True if any other session has to recall a delegation of this one before it gets at the effect's names. */
-  covers(session: OwnedSession, { share, path, targetPath, directory }: v1.IEffectRecord): boolean {
-    // Its effects also block what is below it.
-    if (directory) return false;
-    const held = this.delegates.get(session)?.held;
-    return [path, targetPath || path].every((name) => held?.has(keyOf(share ?? "", parentOf(name ?? ""))));
+  /** True if the session has the delegation of the directory that holds this name. */
+  covers(session: OwnedSession, { share, path }: Name): boolean {
+    return this.delegates.get(session)?.held.has(keyOf(share, parentOf(path))) ?? false;
   }
 
   /** True if the node may decide about this name now. */
