@@ -223,6 +223,18 @@ describe("directory delegation", () => {
     );
   });
 
+  it("a watcher does not hear of what its session has done before", async () => {
+    const open = await w.alice.openFile("d/new", plain());
+    const changes: (ShareChange | null)[] = [];
+    w.n1.node.onChange((change) => changes.push(change), w.alice.info.sessionId ?? 0);
+    await call(w.alice, { setInfo: { handle: open.handle ?? null, modifiedMs: 1_000 } });
+    await w.pass(LINGER_MS);
+    assert.deepEqual(
+      changes.map((change) => change?.action),
+      ["modified"],
+    );
+  });
+
   it("a durable handle survives its connection", async () => {
     const wish = durable("a");
     const { handle } = await w.alice.openFile("d/old", wish);
