@@ -36,9 +36,9 @@ export interface FileNode {
   onUnattended(listener: (peer: PeerInfo, attach: v1.IAttachRequest) => void): void;
   /**
    * Reports changes in the shares, through any protocol and node; null: some were missed. The returned
-   * function unsubscribes. What the session `sessionId` has done before is left out, even if it is committed later.
+   * function unsubscribes.
    */
-  onChange(listener: (change: ShareChange | null) => void, sessionId?: number): () => void;
+  onChange(listener: (change: ShareChange | null) => void): () => void;
 }
 
 /** A change in a directory. */

@@ -81,7 +81,7 @@ export class NodeCore {
   readonly rejectedOpens: RejectedOpens;
   readonly listings: Listings;
   readonly caseIndex: CaseIndex;
-  readonly changes = new ShareChanges();
+  readonly changes: ShareChanges;
   readonly delegations = new Delegations(this);
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
@@ -107,6 +107,7 @@ export class NodeCore {
     const { runtime, node, lease } = options;
     const coordinator = new DeferredCommands(options.coordinator, runtime.scheduler, options.deferMs ?? 0);
     this.deferred = coordinator;
+    this.changes = new ShareChanges(coordinator);
     this.options = {
       ...options,
       coordinator,

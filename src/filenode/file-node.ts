@@ -113,22 +113,8 @@ export class FileNodeImpl implements FileNode {
     return this.core.rightOf(who, share);
   }
 
-  onChange(listener: Parameters<FileNode["onChange"]>[0], sessionId = 0): () => void {
-    const { changes, deferred } = this.core;
-    const earlier = deferred
-      .commandsOf(sessionId)
-      .flatMap(({ useDelegation: use }) => [
-        ...(use?.created ? [`added ${use.path}`] : []),
-        ...(use?.modified ? [`modified ${use.path}`] : []),
-      ]);
-    if (earlier.length === 0) return changes.listen(listener);
-    // Sent now, so that they take in no later change.
-    void deferred.committed(sessionId).then(() => earlier.splice(0));
-    return changes.listen((change) => {
-      const at = earlier.indexOf(`${change?.action} ${change?.path}`);
-      if (at < 0) listener(change);
-      else earlier.splice(at, 1);
-    });
+  onChange(listener: Parameters<FileNode["onChange"]>[0]): () => void {
+    return this.core.changes.listen(listener);
   }
 
   onUnattended(listener: NodeCore["onUnattended"]): void {

@@ -223,10 +223,10 @@ describe("directory delegation", () => {
     );
   });
 
-  it("a watcher does not hear of what its session has done before", async () => {
+  it("a watcher does not hear of what any session of its node has done before", async () => {
     const open = await w.alice.openFile("d/new", plain());
     const changes: (ShareChange | null)[] = [];
-    w.n1.node.onChange((change) => changes.push(change), w.alice.info.sessionId ?? 0);
+    w.n1.node.onChange((change) => changes.push(change));
     await call(w.alice, { setInfo: { handle: open.handle ?? null, modifiedMs: 1_000 } });
     await w.pass(LINGER_MS);
     assert.deepEqual(

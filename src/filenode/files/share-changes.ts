@@ -1,6 +1,7 @@
 import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import type { ShareChange } from "../api.js";
+import type { DeferredCommands } from "../sessions/deferred.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { fileOfStream } from "../../wire/paths.js";
 
@@ -25,10 +26,21 @@ type Listener = (change: ShareChange | null) => void;
  * once.
  */
 export class ShareChanges {
-  private readonly listeners = new Set<Listener>();
+  /** Each with the changes that were made before it began to listen, and are not committed yet. */
+  private readonly listeners = new Map<Listener, string[]>();
+
+  constructor(private readonly deferred: DeferredCommands) {}
 
   listen(listener: Listener): () => void {
-    this.listeners.add(listener);
+    const earlier = this.deferred
+      .commandsOf()
+      .flatMap(({ useDelegation: use }) => [
+        ...(use?.created ? [keyOf("added", use)] : []),
+        ...(use?.modified ? [keyOf("modified", use)] : []),
+      ]);
+    // They are sent now, so that they take in no later change.
+    if (earlier.length > 0) void this.deferred.committed().then(() => earlier.splice(0));
+    this.listeners.set(listener, earlier);
     return () => this.listeners.delete(listener);
   }
 
@@ -44,13 +56,14 @@ export class ShareChanges {
     // A directory that is removed with all that is in it takes a hidden name.
     const hidden = action === "renamed" && targetPath?.startsWith(`${EFFECTS_DIRECTORY}/`);
     const linked = kind === v1.EffectKind.EFFECT_LINK;
-    this.tell({
+    const change = {
       action: hidden ? "removed" : action,
       share: share ?? "",
       path: (linked ? targetPath : path) ?? "",
       target: targetPath ?? "",
       directory: directory || kind === v1.EffectKind.EFFECT_MKDIR,
-    });
+    };
+    this.tell(change, keyOf(action, { path: change.path, fileId: fileId ?? "" }));
   }
 
   /** A file was written to. */
@@ -73,11 +86,19 @@ export class ShareChanges {
     this.tell(null);
   }
 
-  private tell(told: ShareChange | null): void {
+  private tell(told: ShareChange | null, key = ""): void {
     // Whatever happens to a stream modifies its file.
     const file = fileOfStream(told?.path ?? "");
     const change =
       told && file !== null ? { ...told, action: "modified" as const, path: file, target: "" } : told;
-    for (const listener of this.listeners) listener(change);
+    for (const [listener, earlier] of this.listeners) {
+      const at = earlier.indexOf(key);
+      if (at < 0) listener(change);
+      else earlier.splice(at, 1);
+    }
   }
+}
+
+function keyOf(action: ShareChange["action"], { fileId, path }: v1.IUseDelegation): string {
+  return `${action}\0${fileId}\0${path}`;
 }

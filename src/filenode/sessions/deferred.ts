@@ -83,13 +83,13 @@ export class DeferredCommands implements CoordinatorClient {
     this.settle(this.find(command), {});
   }
 
-  /** What the session has deferred, and the state has not applied yet. */
-  commandsOf(sessionId: number): v1.ICommand[] {
+  /** What the session has deferred, and the state has not applied yet. Without a session: of all. */
+  commandsOf(sessionId?: number): v1.ICommand[] {
     return this.of(sessionId).map(({ command }) => command);
   }
 
-  /** Resolves when the state has applied all that the session has deferred so far. */
-  async committed(sessionId: number): Promise<void> {
+  /** Resolves when the state has applied what `commandsOf` returns now. */
+  async committed(sessionId?: number): Promise<void> {
     const own = this.of(sessionId);
     if (own.length > 0) this.hurry(own);
     await Promise.all(own.map(({ settled }) => settled));
@@ -139,8 +139,8 @@ export class DeferredCommands implements CoordinatorClient {
     return undefined;
   }
 
-  private of(sessionId: number): Deferred[] {
-    return [...this.waiting].filter((deferred) => deferred.sessionId === sessionId);
+  private of(sessionId?: number): Deferred[] {
+    return [...this.waiting].filter((each) => sessionId === undefined || each.sessionId === sessionId);
   }
 
   /** All of this session, and all of each session that has one to send, as far as an entry holds them. */
