@@ -1,25 +1,20 @@
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
+import { resolve, type Resolved, type Wanted } from "../resolve.js";
 import { perform, performEarly } from "../effects/runs.js";
-import { dropHandle, entryInfo, observed, takeHandle, takenHandle } from "../files/handles.js";
-import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { mayDefer } from "../sessions/sole.js";
-import { baseName } from "../../vfs/paths.js";
+import { observed, takeHandle, takenHandle } from "../files/handles.js";
 import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
-import { closeUnrecorded, noteWritten, openDelegated } from "./delegated.js";
+import { openDelegated } from "./delegated.js";
 import { overtaken } from "./effect.js";
-import { type Call, findHandle, needLevel, type Reply, executeToEnd } from "./call.js";
-import { openReply, statAgain, statAtClose, statGranted } from "./open-reply.js";
+import { type Call, needLevel, type Reply, executeToEnd } from "./call.js";
+import { openReply, statAgain, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
-import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
@@ -27,6 +22,7 @@ import { fileOfStream, isInSnapshot, parentOf, streamsDirectory } from "../../wi
 import { writeProtected } from "../../vfs/previous-versions.js";
 import { parsePath } from "../files/lookup.js";
 import { removeIfThere } from "../../vfs/names.js";
+import { closeCall } from "./close.js";
 
 /**
  * Opens a file: one round through the log, two if the file has to be truncated or replaced. The state decides
@@ -269,195 +265,4 @@ function isWriteThrough(core: NodeCore, { kind, share }: v1.IHandleRecord): bool
   return kind === v1.HandleKind.DURABLE
     ? core.isContinuouslyAvailable(share ?? "")
     : kind !== v1.HandleKind.PLAIN;
-}
-
-/** Reconnects a handle on this connection, with a new volatile id (semantics.md A6). */
-export async function reconnectCall(
-  core: NodeCore,
-  call: Call,
-  request: v1.IReconnectRequest,
-): Promise<Reply> {
-  core.admit(call.session);
-  const reclaim = () => reconnect(core, call, request);
-  return call.session.orphans?.reclaiming(request.handleId, reclaim) ?? reclaim();
-}
-
-async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<Reply> {
-  await mayTakeUp(core, call.session, request);
-  if (request.byId) await needLevel(core, 2, "handles that are named by their id alone");
-  const path = await pathKnown(core, call.session, request);
-  const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);
-  const result = await core.execute(
-    { reconnectHandle: { ...command, request: call.request } },
-    call.deadlineMs,
-    (response) => takeHandle(core, call.session, response),
-  );
-  return reconnected(core, call.session, result);
-}
-
-/** The state compares names byte by byte: it gets the path as it has it, or had it before this client renamed the file. */
-async function pathKnown(
-  core: NodeCore,
-  session: OwnedSession,
-  request: v1.IReconnectRequest,
-): Promise<string> {
-  const asked = request.path ?? "";
-  if (!request.ignoreCase || asked === "") return asked;
-  const { handles } = await core.options.coordinator.query({
-    stale: true,
-    handleId: request.handleId ?? null,
-  });
-  const [handle] = handles ?? [];
-  if (handle === undefined) return asked;
-  if (isSamePath(handle.path ?? "", asked)) return handle.path ?? "";
-  return (await lastChangeOf(core, session, handle.share ?? "", asked))?.path ?? asked;
-}
-
-/** Permissions may have changed since the handle was opened. */
-async function mayTakeUp(
-  core: NodeCore,
-  session: OwnedSession,
-  request: v1.IReconnectRequest,
-): Promise<void> {
-  if (core.options.rights === undefined) return;
-  const { handles } = await core.options.coordinator.query({
-    stale: true,
-    handleId: request.handleId ?? null,
-  });
-  const handle = handles?.[0];
-  if (handle === undefined) return;
-  const use = useOf({ desiredAccess: handle.grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
-  resolveShare(core, core.identityOf(session), handle.share ?? "", use);
-}
-
-/** What the state is asked for a reconnect. */
-export function reconnectCommand(
-  session: OwnedSession,
-  request: v1.IReconnectRequest,
-  channelSequence: number,
-): v1.IReconnectHandle {
-  return {
-    fence: session.fence(),
-    handleId: request.handleId ?? null,
-    volatileId: request.volatileId ?? 0,
-    createGuid: request.createGuid ?? null,
-    persistent: request.persistent ?? false,
-    lease: request.lease ?? null,
-    path: request.path ?? "",
-    channelSequence,
-    ...(request.byId ? { byId: true } : {}),
-  };
-}
-
-/** The response for a handle that the state has granted or reconnected. */
-export async function reconnected(
-  core: NodeCore,
-  session: OwnedSession,
-  result: v1.ICommandResult,
-): Promise<Reply> {
-  const open = result.open ?? {};
-  const record = open.handle;
-  if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state reconnected a handle without a record");
-  const { vfs } = takenHandle(core, session, record);
-  const stat = await statGranted(core, record, vfs);
-  core.admitReply(session);
-  return { open: openReply(record, open, stat) };
-}
-
-/**
- * Closes a handle, after its calls in flight. A close whose response was lost is replayed when the handle is
- * gone here; the state knows it by its request id and the handle's tombstone (semantics.md B5).
- */
-export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
-  core.admit(call.session);
-  const handle = findHandle(call.session, request.handle);
-  if (handle === undefined) return closeOnce(core, call, request, handle);
-  handle.closing += 1;
-  try {
-    return await closeOnce(core, call, request, handle);
-  } finally {
-    handle.closing -= 1;
-  }
-}
-
-/** True if nothing depends on the close: no other handle, no lock, no delete, and no client after a failover. */
-function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
-  return mayDefer(core, handle) && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
-}
-
-/** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */
-function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHandle): void {
-  const { session, key } = handle;
-  // If it is rejected, the request is retried and has to find the handle.
-  core.admitReply(session);
-  dropHandle(core, handle);
-  if (closeUnrecorded(core, handle)) return;
-  session.closesInFlight.add(key);
-  const forget = () => session.closesInFlight.delete(key);
-  core.deferFor(handle, { closeHandle }).then(forget, forget);
-}
-
-/**
- * A delete-on-close file stays while other clients cache a handle of it: their handle leases are broken first
- * (semantics.md F4).
- */
-async function recallHandles(
-  core: NodeCore,
-  call: Call,
-  { record, openFile, sole }: OpenHandle,
-): Promise<void> {
-  if (!record.deleteOnCloseInitial || sole || !openFile.leasesPossible(record.leaseKey)) return;
-  const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
-  await executeToEnd(core, call, { breakLeases });
-}
-
-/**
- * A handle closes whatever error the storage gives; but a node that has lost its storage leaves that to the
- * next owner.
- */
-function unlessLeaseLost(error: unknown): null {
-  if (error instanceof HoldfastError && error.code === ErrorCode.LEASE_LOST) throw error;
-  return null;
-}
-
-async function closeOnce(
-  core: NodeCore,
-  call: Call,
-  request: v1.ICloseRequest,
-  handle: OpenHandle | undefined,
-): Promise<Reply> {
-  let info: v1.IFileInfo | null = null;
-  if (handle !== undefined) {
-    await handle.running.drained();
-    await recallHandles(core, call, handle);
-    const stat = request.briefly ? null : await statAtClose(core, handle).catch(unlessLeaseLost);
-    if (stat !== null) info = entryInfo(baseName(handle.path), stat);
-    if (!handle.unmodified) noteWritten(core, handle);
-  } else if (call.request === null) {
-    throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
-  }
-  const closeHandle = {
-    fence: call.session.fence(),
-    handleId: request.handle?.persistent ?? null,
-    closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
-    unmodified: handle?.unmodified ?? false,
-  };
-  if (handle !== undefined && closesEarly(core, handle)) {
-    deferClose(core, handle, closeHandle);
-    return { close: { info } };
-  }
-  const early = handle?.respondsEarly ? { early: true } : {};
-  const result = await core.execute(
-    { closeHandle: { ...closeHandle, ...early, request: call.request } },
-    call.deadlineMs,
-  );
-  if (handle !== undefined) dropHandle(core, handle);
-  const close = result.close ?? {};
-  const isRepeat = result.repeated || close.repeated;
-  if (close.perform && close.effect)
-    await (isRepeat ? perform : performEarly)(core, close.effect, call.session);
-  core.admitReply(call.session);
-  const stored = close.closeResult;
-  if (stored && stored.length > 0) info = v1.FileInfo.decode(stored);
-  return { close: { info } };
 }

@@ -11,7 +11,7 @@ import { connectedSession, loadSession } from "../sessions/load-session.js";
 import { arrival } from "../sessions/moves.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import { checkGuid, checkTakesSessions, isClientOf } from "./attach.js";
-import { reconnectCommand, reconnected } from "./open.js";
+import { reconnectCommand, reconnected } from "./reconnect.js";
 
 /** A resumed session, and the results for the handles that were requested with it, in order. */
 export interface Resumed {

@@ -9,7 +9,8 @@ import { idKey } from "../ids.js";
 import { type UnloggedHandle, Running } from "../sessions/sessions.js";
 import { type Call, position, type Reply } from "./call.js";
 import { checkedLength, readCall } from "./io.js";
-import { closeCall, openCall } from "./open.js";
+import { closeCall } from "./close.js";
+import { openCall } from "./open.js";
 import { stageCall } from "./put.js";
 import { mayReadUnlogged, needsState } from "./unlogged.js";
 

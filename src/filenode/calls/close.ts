@@ -1,0 +1,109 @@
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
+import { perform, performEarly } from "../effects/runs.js";
+import { dropHandle, entryInfo } from "../files/handles.js";
+import type { OpenHandle } from "../sessions/sessions.js";
+import { mayDefer } from "../sessions/sole.js";
+import { baseName } from "../../vfs/paths.js";
+import { closeUnrecorded, noteWritten } from "./delegated.js";
+import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
+import { statAtClose } from "./open-reply.js";
+
+/**
+ * Closes a handle, after its calls in flight. A close whose response was lost is replayed when the handle is
+ * gone here; the state knows it by its request id and the handle's tombstone (semantics.md B5).
+ */
+export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
+  core.admit(call.session);
+  const handle = findHandle(call.session, request.handle);
+  if (handle === undefined) return closeOnce(core, call, request, handle);
+  handle.closing += 1;
+  try {
+    return await closeOnce(core, call, request, handle);
+  } finally {
+    handle.closing -= 1;
+  }
+}
+
+/** True if nothing depends on the close: no other handle, no lock, no delete, and no client after a failover. */
+function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
+  return mayDefer(core, handle) && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
+}
+
+/** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */
+function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHandle): void {
+  const { session, key } = handle;
+  // If it is rejected, the request is retried and has to find the handle.
+  core.admitReply(session);
+  dropHandle(core, handle);
+  if (closeUnrecorded(core, handle)) return;
+  session.closesInFlight.add(key);
+  const forget = () => session.closesInFlight.delete(key);
+  core.deferFor(handle, { closeHandle }).then(forget, forget);
+}
+
+/**
+ * A delete-on-close file stays while other clients cache a handle of it: their handle leases are broken first
+ * (semantics.md F4).
+ */
+async function recallHandles(
+  core: NodeCore,
+  call: Call,
+  { record, openFile, sole }: OpenHandle,
+): Promise<void> {
+  if (!record.deleteOnCloseInitial || sole || !openFile.leasesPossible(record.leaseKey)) return;
+  const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
+  await executeToEnd(core, call, { breakLeases });
+}
+
+/**
+ * A handle closes whatever error the storage gives; but a node that has lost its storage leaves that to the
+ * next owner.
+ */
+function unlessLeaseLost(error: unknown): null {
+  if (error instanceof HoldfastError && error.code === ErrorCode.LEASE_LOST) throw error;
+  return null;
+}
+
+async function closeOnce(
+  core: NodeCore,
+  call: Call,
+  request: v1.ICloseRequest,
+  handle: OpenHandle | undefined,
+): Promise<Reply> {
+  let info: v1.IFileInfo | null = null;
+  if (handle !== undefined) {
+    await handle.running.drained();
+    await recallHandles(core, call, handle);
+    const stat = request.briefly ? null : await statAtClose(core, handle).catch(unlessLeaseLost);
+    if (stat !== null) info = entryInfo(baseName(handle.path), stat);
+    if (!handle.unmodified) noteWritten(core, handle);
+  } else if (call.request === null) {
+    throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
+  }
+  const closeHandle = {
+    fence: call.session.fence(),
+    handleId: request.handle?.persistent ?? null,
+    closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
+    unmodified: handle?.unmodified ?? false,
+  };
+  if (handle !== undefined && closesEarly(core, handle)) {
+    deferClose(core, handle, closeHandle);
+    return { close: { info } };
+  }
+  const early = handle?.respondsEarly ? { early: true } : {};
+  const result = await core.execute(
+    { closeHandle: { ...closeHandle, ...early, request: call.request } },
+    call.deadlineMs,
+  );
+  if (handle !== undefined) dropHandle(core, handle);
+  const close = result.close ?? {};
+  const isRepeat = result.repeated || close.repeated;
+  if (close.perform && close.effect)
+    await (isRepeat ? perform : performEarly)(core, close.effect, call.session);
+  core.admitReply(call.session);
+  const stored = close.closeResult;
+  if (stored && stored.length > 0) info = v1.FileInfo.decode(stored);
+  return { close: { info } };
+}
