@@ -42,5 +42,5 @@ export const filenodeLimits = {
 /** How long a node lets a deferred command wait for another to share its entry. Other clients may wait as long for it. */
 export const DEFER_MS = 5;
 
-/** A session that opens this many entries of a directory in a row requests its delegation. */
+/** A session that opens this many entries of a directory requests its delegation. */
 export const DELEGATE_AFTER = 3;

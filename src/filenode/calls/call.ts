@@ -5,7 +5,7 @@ import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { type Caller, closeDirectories } from "../resolve.js";
 import { idKey } from "../ids.js";
-import { mayDefer } from "../sessions/sole.js";
+import { mayDefer, unsentUse } from "../sessions/sole.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
@@ -259,8 +259,8 @@ export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   // It only ends the replay of a create, and a failover ends that too.
   if (mayDefer(core, handle, 1)) {
     handle.record = { ...handle.record, replayEligible: false };
-    const opening = handle.delegated?.command;
-    if (opening && core.deferred.isUnsent(opening)) opening.useDelegation.used = true;
+    const use = unsentUse(core, handle);
+    if (use) use.used = true;
     else core.deferFor(handle, useCommand(handle)).catch(() => {});
     return NOTHING_TO_RECORD;
   }

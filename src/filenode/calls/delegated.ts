@@ -1,6 +1,5 @@
 /** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
-import { guardedVfs } from "../../vfs/intercept.js";
 import { checkSyncable } from "../../vfs/permissions.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -10,11 +9,12 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { performEffect } from "../effects/index.js";
 import { fateOf, outcomeOpen } from "../effects/outcome.js";
+import { gatedVfs } from "../effects/runs.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
 import type { Delegation, OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { mayDefer } from "../sessions/sole.js";
+import { mayDefer, unsentUse } from "../sessions/sole.js";
 import type { Call } from "./call.js";
 
 /**
@@ -207,17 +207,13 @@ export async function changeDelegated(
   )
     return false;
   const { fileId, parentKey } = delegated.command.useDelegation;
-  const gate = core.writeGateOf(share);
-  const vfs = guardedVfs(
-    handle.vfs,
-    (run) => gate.run(() => core.admit(session), run),
-    (run) => gate.run(() => {}, run),
-  );
+  const vfs = gatedVfs(core, share, handle.vfs, () => core.admit(session));
   await core.delegations.alone(session, under, { share, path }, async () => {
     try {
       await performEffect(vfs, effect);
     } finally {
-      if (core.deferred.isUnsent(delegated.command)) delegated.command.useDelegation.modified = true;
+      const use = unsentUse(core, handle);
+      if (use) use.modified = true;
       else
         record(core, session, under, {
           path,
@@ -232,17 +228,16 @@ export async function changeDelegated(
 
 /** Tells watchers that a file was written. They must not hear of that before its creation. */
 export function noteWritten(core: NodeCore, handle: OpenHandle): void {
-  const command = handle.delegated?.command;
-  if (command && core.deferred.isUnsent(command)) command.useDelegation.modified = true;
+  const use = unsentUse(core, handle);
+  if (use) use.modified = true;
   else core.changes.written(handle.record);
 }
 
 /** Closes a handle that the log has not heard of, so that it never does. False: it is too late for that. */
 export function closeUnrecorded(core: NodeCore, handle: OpenHandle): boolean {
-  const command = handle.delegated?.command;
-  if (command === undefined || !core.deferred.isUnsent(command)) return false;
-  const use = command.useDelegation;
+  const use = unsentUse(core, handle);
+  if (!use || !handle.delegated) return false;
   use.open = null;
-  if (!use.created && !use.modified) core.deferred.withdraw(command);
+  if (!use.created && !use.modified) core.deferred.withdraw(handle.delegated.command);
   return true;
 }

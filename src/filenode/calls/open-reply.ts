@@ -5,6 +5,7 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, fileInfo, openDescriptor } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
+import { unsentUse } from "../sessions/sole.js";
 
 /**
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
@@ -59,7 +60,7 @@ const DATA = access.readData | access.writeData | access.appendData | access.del
 /** The file at the close of a handle. One that was opened a moment ago under a delegation knows all but what it has written. */
 export async function statAtClose(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
   const { delegated } = handle;
-  if (!delegated?.stat || !core.deferred.isUnsent(delegated.command)) return handle.vfs.stat(handle.path);
+  if (!delegated?.stat || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
   if (handle.unmodified) return delegated.stat;
   const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
   return { ...delegated.stat, size, modifiedMs, modifiedTicks, archived: false };

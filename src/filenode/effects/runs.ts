@@ -208,6 +208,15 @@ function performedBefore(core: NodeCore, record: v1.IEffectRecord): Performed | 
   return performed?.incarnation === core.options.lease.incarnation ? performed : null;
 }
 
+/** A share in which each change waits for its turn, and runs only if `admit` does not throw then. */
+export function gatedVfs(core: NodeCore, share: string, vfs: Vfs, admit: () => void): Vfs {
+  const gate = core.writeGateOf(share);
+  const change: Gate = (run) => gate.run(admit, run);
+  // An fsync of what was written is safe however late it is.
+  const sync: Gate = (run) => gate.run(() => {}, run);
+  return guardedVfs(vfs, change, sync);
+}
+
 async function performNow(
   core: NodeCore,
   record: v1.IEffectRecord,
@@ -218,12 +227,9 @@ async function performNow(
   const { incarnation } = core.options.lease;
   const admit = () => admitStill(core, session, incarnation);
   try {
-    const gate = core.writeGateOf(record.share ?? "");
-    const change: Gate = (run) => gate.run(admit, run);
-    // An fsync of what was written is safe however late it is.
-    const sync: Gate = (run) => gate.run(() => {}, run);
+    const gated = gatedVfs(core, record.share ?? "", vfs, admit);
     const known = core.effects.workspacesIn(record.share ?? "");
-    const outcome = await act(guardedVfs(vfs, change, sync), known, await worksInPlace(core));
+    const outcome = await act(gated, known, await worksInPlace(core));
     return { incarnation, finish: finishOf(record, outcome), failure: null };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);

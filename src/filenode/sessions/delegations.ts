@@ -8,7 +8,7 @@ import { isBelow, parentOf } from "../../wire/paths.js";
 import { fateOf } from "../effects/outcome.js";
 import { filenodeLimits } from "../options.js";
 import type { DeferredCommands } from "./deferred.js";
-import { type Delegation, type OwnedSession, Running } from "./sessions.js";
+import type { Delegation, OwnedSession } from "./sessions.js";
 
 /** What delegations need of their file node. */
 interface Host {
@@ -26,6 +26,7 @@ interface Name {
 }
 
 interface Work extends Name {
+  readonly under: Delegation;
   readonly done: Promise<unknown>;
 }
 
@@ -61,8 +62,7 @@ export class Delegations {
 
   /** The delegation that covers a path. Without one, the open counts towards requesting it. */
   forOpen(session: OwnedSession, share: string, path: string): Delegation | undefined {
-    const delegate = this.delegates.get(session) ?? new Delegate();
-    this.delegates.set(session, delegate);
+    const delegate = this.delegateOf(session);
     session.generation ||= 1;
     delegate.wasUsed = true;
     delegate.idle ??= this.whenIdle(session, delegate);
@@ -110,16 +110,14 @@ export class Delegations {
     name: Name,
     change: () => Promise<T>,
   ): Promise<T> {
-    const { work } = this.delegates.get(session) ?? new Delegate();
+    const { work } = this.delegateOf(session);
     const done = change();
-    const own = { share: name.share, path: name.path, done };
+    const own = { share: name.share, path: name.path, under: delegation, done };
     work.add(own);
-    delegation.running.begin();
     try {
       return await done;
     } finally {
       work.delete(own);
-      delegation.running.end();
     }
   }
 
@@ -180,6 +178,12 @@ export class Delegations {
     delegate.held.clear();
   }
 
+  private delegateOf(session: OwnedSession): Delegate {
+    const delegate = this.delegates.get(session) ?? new Delegate();
+    this.delegates.set(session, delegate);
+    return delegate;
+  }
+
   private request(session: OwnedSession, delegate: Delegate, share: string, path: string): void {
     const { core } = this;
     const key = keyOf(share, path);
@@ -212,7 +216,8 @@ export class Delegations {
     delegation.isHeld = false;
     if (!this.returning.has(id)) {
       this.returning.add(id);
-      if (!delegation.running.idle) await delegation.running.drained();
+      const running = [...(delegate?.work ?? [])].filter(({ under }) => under === delegation);
+      if (running.length > 0) await Promise.allSettled(running.map(({ done }) => done));
       const command = { returnDelegation: { fence: session.fence(), id } };
       // It is refused only if the session has left, which ends the delegation too.
       void core.deferred.defer(session.id, command).then(() => this.returning.delete(id));
@@ -245,7 +250,7 @@ export class Delegations {
 }
 
 function unused(id: number, key: string): Delegation {
-  return { id, key, nextNumber: id, isHeld: false, isSyncable: false, running: new Running() };
+  return { id, key, nextNumber: id, isHeld: false, isSyncable: false };
 }
 
 function keyOf(share: string, directory: string): string {

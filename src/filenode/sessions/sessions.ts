@@ -62,8 +62,6 @@ export interface Delegation {
   isHeld: boolean;
   /** The node has found that it can fsync the directory. */
   isSyncable: boolean;
-  /** Creates and changes under it. */
-  readonly running: Running;
 }
 
 /** How a handle came about that the log has not granted. */

@@ -11,6 +11,11 @@ export function mayDefer(core: NodeCore, handle: OpenHandle, own = 0): boolean {
   );
 }
 
+/** The record of a handle that was opened under a delegation, while it can still be changed (semantics.md C9). */
+export function unsentUse(core: NodeCore, { delegated }: OpenHandle): v1.IUseDelegation | null {
+  return delegated && core.deferred.isUnsent(delegated.command) ? delegated.command.useDelegation : null;
+}
+
 /** Responds to a recall. What is deferred for the handle precedes the release in its entry. */
 export async function releaseSole(core: NodeCore, { id, sessionId }: v1.IHandleRecord): Promise<void> {
   const session = core.sessions.get(sessionId ?? 0);

@@ -76,7 +76,7 @@ export function onLeaseBreak(session: Session, notice: v1.ILeaseBreak, mayWait =
   lease.notified = { epoch, on, ackRequired: notice.ackRequired ?? false };
 }
 
-/** As on Windows, the response to a change precedes the break of a directory lease that it causes. It may wait for that break, though. */
+/** The response to a change precedes the directory lease break that it causes, as smbtorture's dirlease tests expect. It may wait for that break, though. */
 const AFTER_CHANGE_MS = 20;
 
 function changeInFlight({ connections }: Client): RequestInFlight | undefined {

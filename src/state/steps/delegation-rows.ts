@@ -1,22 +1,12 @@
-import type { v1 } from "../../wire/index.js";
+import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
+import { maker } from "../record.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { noteEntriesChanged } from "./names.js";
 
 /** A delegation with every field. Events and results share it with the state, so it is replaced and never changed. */
-export function delegationOf(from: v1.IDelegation): v1.IDelegation {
-  const { id, share, path, generation, nextNumber, recalled, changed } = from;
-  return {
-    id: id ?? 0,
-    share: share ?? "",
-    path: path ?? "",
-    generation: generation ?? 0,
-    nextNumber: nextNumber ?? 0,
-    recalled: recalled ?? false,
-    changed: changed ?? false,
-  };
-}
+export const delegationOf = maker<v1.IDelegation>(v1.Delegation);
 
 export function addDelegation(tx: Tx, session: SessionRow, delegation: v1.IDelegation): void {
   session.r.delegations = [...session.r.delegations, delegation];

@@ -6,6 +6,7 @@ import { Access, specificAccess } from "../rules/access.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { updateDelegation } from "./delegation-rows.js";
+import { MOVES } from "./sole.js";
 import { moveIfWaiting } from "./takeover.js";
 
 // While a directory is delegated to a session, its owner opens and creates files there without waiting for the log (semantics.md C9).
@@ -39,8 +40,6 @@ export function recallBeforeEffect(tx: Tx, fence: v1.IFence | null, effect: v1.I
   return recall(tx, fence, share, holders, isMet);
 }
 
-const MOVES: ReadonlySet<v1.EffectKind> = new Set([v1.EffectKind.EFFECT_RENAME, v1.EffectKind.EFFECT_DELETE]);
-
 function recall(
   tx: Tx,
   fence: v1.IFence | null,
@@ -48,6 +47,7 @@ function recall(
   holders: readonly SessionRow[],
   isMet: (directory: string) => boolean,
 ): Wait {
+  if (holders.length === 0) return null;
   let step: Wait = null;
   for (const session of [...new Set(holders)].sort((a, b) => a.r.id - b.r.id)) {
     moveIfWaiting(tx, session);

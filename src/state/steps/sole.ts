@@ -65,7 +65,10 @@ export function recallForEffect(tx: Tx, effect: v1.IEffectRecord): Step {
   return recall(tx, [...met, ...below, ...atTarget], idOf(effect.handleId));
 }
 
-const MOVES: ReadonlySet<v1.EffectKind> = new Set([v1.EffectKind.EFFECT_RENAME, v1.EffectKind.EFFECT_DELETE]);
+export const MOVES: ReadonlySet<v1.EffectKind> = new Set([
+  v1.EffectKind.EFFECT_RENAME,
+  v1.EffectKind.EFFECT_DELETE,
+]);
 
 /** A file with several handles has no sole one, so its handles are not visited. A named stream depends on its file. */
 function soleCandidates(tx: Tx, share: string, path: string, fileId: string): readonly HandleRow[] {

@@ -34,8 +34,7 @@ export class NameTable {
 
   /** Revision of the latest change that touched what stands at this path; zero when none is known. */
   latestAt(share: string, path: string): number {
-    let latest = 0;
-    for (const row of this.#paths.at(share, path)) latest = Math.max(latest, row.r.revision);
+    let latest = this.latestMark(share, path);
     for (let up = path; up !== ""; ) {
       up = parentOf(up);
       for (const row of this.#paths.at(share, up)) {
