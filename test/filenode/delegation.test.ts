@@ -3,8 +3,11 @@ import type { CoordinatorClient } from "../../src/coordinator/api.js";
 import type { ShareChange } from "../../src/filenode/api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
 import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
+import { createStateMachine } from "../../src/state/index.js";
+import { decodeCommand } from "../../src/wire/decoded.js";
 import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
+import { limits } from "../../src/wire/limits.js";
 import { assertWaits, DEFER_MS, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
@@ -33,7 +36,8 @@ async function delegatedWorld({
   isAvailable = false,
   level = 6,
 } = {}) {
-  const world = new World();
+  const entries: v1.LogRecord[] = [];
+  const world = new World({ append: (record) => void entries.push(v1.LogRecord.decode(record)) });
   world.init(level);
   world.coordinator.apply({ defineShare: { share: { name: share, continuouslyAvailable: isAvailable } } });
   const inner = through(world.coordinator.client());
@@ -55,7 +59,7 @@ async function delegatedWorld({
   for (const path of ["d/first", "d/old"]) await close(alice, await alice.openFile(path, plain()));
   await pass(LINGER_MS);
   const delegations = () => world.coordinator.state.session(alice.info.sessionId ?? 0)?.delegations ?? [];
-  return { world, n1, n2, alice, bob, pass, delegations, freeze };
+  return { world, n1, n2, alice, bob, pass, delegations, freeze, entries };
 }
 
 describe("directory delegation: awaited rounds of the log", () => {
@@ -223,6 +227,20 @@ describe("directory delegation", () => {
     );
   });
 
+  it("a recall waits for a create that is still in the storage", async () => {
+    const create = w.n1.vfs.create.bind(w.n1.vfs);
+    let finish = () => {};
+    const slow = new Promise<void>((resolve) => (finish = resolve));
+    w.n1.vfs.create = (path) => slow.then(() => create(path));
+    const creating = w.alice.openFile("d/new", plain({ shareMode: {} }));
+    await assertWaits(creating);
+    const other = w.bob.ask(w.bob.openRequest("d/new", plain()));
+    await assertWaits(other);
+    finish();
+    assert.equal((await creating).createAction, v1.CreateAction.CREATED);
+    assert.equal((await other).error?.code, ErrorCode.SHARING_VIOLATION);
+  });
+
   it("a watcher does not hear of what any session of its node has done before", async () => {
     const open = await w.alice.openFile("d/new", plain());
     const changes: (ShareChange | null)[] = [];
@@ -271,6 +289,45 @@ describe("directory delegation", () => {
     w.world.kill(w.n1);
     assert.deepEqual([(await opening).info?.path, (await opening).info?.size], ["d/new", 4]);
   });
+
+  it("ends with a forced transfer of its session, and other nodes read the directory again", async () => {
+    const changes: (ShareChange | null)[] = [];
+    w.n2.node.onChange((change) => changes.push(change));
+    await w.alice.openFile("d/new", plain());
+    w.freeze();
+    const sessionId = w.alice.info.sessionId ?? 0;
+    const fence = { sessionId, epoch: w.world.coordinator.state.session(sessionId)?.epoch ?? 0 };
+    const moveSession = { fence, to: "n2", toIncarnation: 1, forced: true };
+    assert.ifError(w.world.coordinator.apply({ moveSession }).error);
+    await quiet();
+    assert.deepEqual([w.delegations(), changes], [[], [null]]);
+  });
+
+  it("is recalled by a member that has loaded a snapshot", async () => {
+    const [replayed, loaded] = [createStateMachine(), createStateMachine()];
+    for (const [i, { command, clusterTimeMs }] of w.entries.entries())
+      replayed.apply(decodeCommand(command), { index: i + 1, clusterTimeMs });
+    loaded.load(replayed.takeDirty().flatMap(({ key, value }) => (value ? [{ key, value }] : [])));
+    loaded.finishLoad();
+    const index = w.entries.length + 1;
+    await w.bob.openFile("d/old", plain());
+    const { command, clusterTimeMs } = w.entries[index - 1] ?? assert.fail("the open has no entry");
+    const { result } = loaded.apply(decodeCommand(command), { index, clusterTimeMs });
+    assert.equal(result.open?.status, v1.OpenResult.Status.PARKED);
+  });
+
+  it("is replaced before its volatile ids run out", async () => {
+    const id = w.delegations()[0]?.id ?? 0;
+    for (let n = 0; n < limits.delegationNumbers; n++)
+      await close(w.alice, await w.alice.openFile(n % 2 ? "d/old" : "d/first", plain()));
+    const open = await exclusive();
+    await w.pass(LINGER_MS);
+    await w.alice.write(open, 0, "text");
+    assert.deepEqual(
+      w.delegations().map((each) => (each.id ?? 0) > id),
+      [true],
+    );
+  }).timeout(60_000);
 
   it("does not hide a rename from its replay", async () => {
     await w.alice.openFile("d/new", plain());

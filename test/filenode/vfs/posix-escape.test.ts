@@ -78,6 +78,16 @@ describe("no path leads out of a share", () => {
     assert.deepEqual(listing.names, ["dir"]);
   });
 
+  it("does not wait for a pipe that has replaced a verified file, and tells the two apart", async () => {
+    const created = await vfs.create("file");
+    const { fileId } = await created.stat();
+    await rename(join(root, "file"), join(root, "moved"));
+    execFileSync("mkfifo", [join(root, "file")]);
+    const opened = await vfs.open("file", { write: false, isVerified: true });
+    assert.notEqual((await opened.stat()).fileId, fileId);
+    await Promise.all([created.close(), opened.close()]);
+  });
+
   it("refuses pipes and sockets without waiting for their other end", async () => {
     execFileSync("mkfifo", [join(root, "pipe")]);
     const server = createServer().listen(join(root, "socket"));
