@@ -282,6 +282,7 @@ export class Handle {
         sequenceIndex: bucket?.index ?? 0,
         sequenceNumber: bucket?.number ?? 0,
         elements: [wanted],
+        omitHeld: true,
       },
     };
     let response: v1.IFileResponse;

@@ -1,3 +1,4 @@
+import type { StateView } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 
 export { EventKind } from "../state/index.js";
@@ -16,6 +17,9 @@ export interface CoordinatorClient {
   /** Events addressed to `node` or to all, in order; `onResync` when some were lost. The returned function ends it. */
   watch(node: string, listener: CoordinatorEvents): () => void;
 }
+
+/** Reads this member's applied state, which is never behind a result or an event that the file node has got. */
+export type LockCheck = StateView["lockAgainst"];
 
 /** Receives what a watch brings. */
 export interface CoordinatorEvents {

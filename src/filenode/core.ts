@@ -1,6 +1,6 @@
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
-import type { CoordinatorClient, Take } from "../coordinator/api.js";
+import type { CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { Signal } from "../runtime/signal.js";
 import { sleep } from "../runtime/wait.js";
@@ -31,6 +31,7 @@ export interface FileNodeOptions {
   readonly node: string;
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
+  readonly lockAgainst: LockCheck;
   readonly lease: NodeLease;
   /** The shares that this node reaches, by name. */
   readonly shares: ReadonlyMap<string, Vfs>;
@@ -67,7 +68,7 @@ export class NodeCore {
   readonly deferred: DeferredCommands;
   readonly limits = filenodeLimits;
   readonly sessions = new Map<number, OwnedSession>();
-  readonly files = new OpenFiles<OpenHandle>();
+  readonly files = new OpenFiles<OpenHandle>((io) => this.options.lockAgainst(io));
   readonly effects = new EffectRuns();
   readonly pending = new PendingCalls();
   /** Set by the protocol that serves unary RPCs, see `FileNode`. */

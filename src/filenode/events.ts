@@ -3,7 +3,7 @@ import { v1 } from "../wire/index.js";
 import type { NodeCore } from "./core.js";
 import { endEffect } from "./effects/runs.js";
 import { handleClosing, sessionEnding } from "./sessions/endings.js";
-import { effectFinished, fileLocks, handleReleased, leaseGranted, prepare } from "./files/file-events.js";
+import { effectFinished, leaseGranted, prepare } from "./files/file-events.js";
 import { dropHandle } from "./files/handles.js";
 import { idKey } from "./ids.js";
 import { dropSession } from "./sessions/load-session.js";
@@ -21,7 +21,6 @@ type OnEvent = (core: NodeCore, event: v1.IEvent) => void;
 /** What each kind of event changes here; all others mean nothing to a file node. */
 const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.pendingDone]: pendingDone,
-  [EventKind.fileLocks]: fileLocks,
   [EventKind.lockPrepare]: (core, { lockPrepare }) => void prepare(core, lockPrepare ?? {}),
   [EventKind.leaseBreak]: leaseBreak,
   [EventKind.effectNeeded]: (core, { effect }) => void endEffect(core, effect ?? {}),
@@ -64,7 +63,6 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.handleMoved]: (core, event) => void handleMoved(core, event),
   [EventKind.handleClosing]: (core, event) => void handleClosing(core, event),
   [EventKind.handleClosed]: (core, event) => {
-    handleReleased(core, event);
     if (!core.sessions.has(event.sessionId ?? 0)) core.changes.closedElsewhere(event.handle ?? {});
   },
   [EventKind.handleForcedClosed]: handleClosed,
@@ -84,10 +82,6 @@ function handleOf(core: NodeCore, event: v1.IEvent): OpenHandle | undefined {
 
 function pendingDone(core: NodeCore, event: v1.IEvent): void {
   const { pendingId, result } = event.pendingDone ?? {};
-  const held = result?.lock?.held;
-  const handle = handleOf(core, event);
-  // The call that waited may be gone with its connection; the lock is in force all the same.
-  if (held && handle !== undefined) handle.openFile.setLocksOf(handle, held, event.revision ?? 0);
   if (core.pending.done(pendingId ?? 0, result ?? {})) return;
   const effect = effectToPerform(result);
   if (effect === null) return;
@@ -117,7 +111,6 @@ function handleRenamed(core: NodeCore, event: v1.IEvent): void {
 }
 
 function handleClosed(core: NodeCore, event: v1.IEvent): void {
-  handleReleased(core, event);
   const handle = handleOf(core, event);
   if (handle === undefined) return;
   dropHandle(core, handle);

@@ -244,6 +244,7 @@ async function startFileNode(
     node: config.name,
     runtime,
     coordinator: client,
+    lockAgainst: (io) => replica.state.lockAgainst(io),
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",

@@ -13,6 +13,7 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import type { FileIo } from "./steps/file-locks.js";
 import type { View } from "./view.js";
 
 export type {
@@ -20,6 +21,7 @@ export type {
   DirtyRecord,
   EffectRecord,
   FailoverRecord,
+  FileIo,
   HandleRecord,
   LeaseRecord,
   MemberRecord,

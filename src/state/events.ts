@@ -61,7 +61,7 @@ export const EventKind = {
   delegationUsed: "delegation-used",
   /** A delegation has ended with its owner, which may have changed files that no event tells of. */
   delegationLost: "delegation-lost",
-  /** Byte-range locks of a file changed: [each other node that has it open]. */
+  /** Byte-range locks of a file changed: [each other node that has it open]. Below cluster level 7. */
   fileLocks: "file-locks",
   /** A lock is about to be granted elsewhere: [each other node that has the file open]. */
   lockPrepare: "lock-prepare",

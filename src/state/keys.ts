@@ -8,6 +8,7 @@ export const Kind = {
   slot: 0x11,
   handle: 0x20,
   lease: 0x21,
+  lock: 0x22,
   effect: 0x30,
   pending: 0x31,
   nameChange: 0x32,

@@ -5,10 +5,12 @@ import { idOf, shortHex } from "./ids.js";
 import { Kind } from "./keys.js";
 import { NEWEST_LEVEL } from "./level.js";
 import type { Row } from "./row.js";
+import { heldLock } from "./rules/lock-conflict.js";
 import type { Store } from "./store.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { misfit } from "./tables/small-fields.js";
 import { LeaseRow } from "./tables/leases.js";
+import { LockRow } from "./tables/locks.js";
 import {
   ClusterRow,
   clusterRecord,
@@ -47,6 +49,8 @@ export class Loader {
   readonly #early: Loaded[] = [];
   /** Handles that hold a lease; it may come after them. */
   readonly #leased: HandleRow[] = [];
+  /** Locks: a handle takes its own in the order of their grants. */
+  readonly #locks: LockRow[] = [];
   /** Sessions with closed handles, which have an order of their own. */
   readonly #withClosed = new Set<SessionRow>();
   #finishing: Iterator<void> | null = null;
@@ -86,6 +90,12 @@ export class Loader {
       this.#adopt(row, record);
       yield;
     }
+    for (const lock of this.#locks.sort((a, b) => a.number - b.number)) {
+      const handle = store.handles.byId.get(lock.handleId);
+      if (!handle?.isOpen) throw damaged("a lock belongs to a handle that is not open");
+      store.handles.addLock(handle, lock, true);
+      yield;
+    }
     for (const handle of this.#leased) {
       const lease = store.leases.of(handle);
       if (lease === undefined) throw damaged("a handle has a lease that is not there");
@@ -118,6 +128,7 @@ export class Loader {
 
   #adopt(row: Row, record: Loaded): void {
     this.store.journal.adopt(row, record.key, record.value);
+    if (row instanceof LockRow) this.#locks.push(row);
     if (!(row instanceof HandleRow)) return;
     if (row.isOpen && row.leaseKey !== "") this.#leased.push(row);
     if (row.state === v1.HandleState.HANDLE_CLOSED) this.#withClosed.add(row.session);
@@ -156,6 +167,10 @@ const TAKERS: Record<Kind, Taker> = {
   [Kind.slot]: loadSlot,
   [Kind.handle]: loadHandle,
   [Kind.lease]: loadLease,
+  [Kind.lock]: (_store, value) => {
+    const { handleId, number, lock } = v1.HeldLockRecord.decode(value);
+    return new LockRow(idOf(handleId), number, heldLock(lock ?? {}));
+  },
   [Kind.effect]: (store, value) => {
     const row = new EffectRow(effectRecord(v1.EffectRecord.decode(value)));
     store.effects.add(row);

@@ -77,7 +77,7 @@ export class Store {
     return this.cluster.r.nextSessionId++;
   }
 
-  /** The first of `count` numbers. Also orders closings: it only grows. */
+  /** The first of `count` numbers. Also orders closings and locks: it only grows. */
   nextHandleNumber(count = 1): number {
     this.cluster.r.nextHandleNumber += count;
     return this.cluster.r.nextHandleNumber - count;

@@ -5,7 +5,8 @@ import { directoryOf } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import { previewOpen } from "./commands/delegations.js";
 import { type Id, idOf } from "./ids.js";
-import { preparingOn } from "./steps/file-locks.js";
+import type { HeldLock } from "./rules/lock-conflict.js";
+import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
 import type { Store } from "./store.js";
 import type {
@@ -150,6 +151,11 @@ export class View {
    */
   preparingLocks(share: string, fileId: string): Iterable<v1.IFileLock> {
     return preparingOn(this.store, share, fileId, null);
+  }
+
+  /** A byte-range lock, held or announced, that forbids this read or write (semantics.md F2). */
+  lockAgainst(io: FileIo): HeldLock | undefined {
+    return lockAgainst(this.store, io);
   }
 
   /** What an open comes to under its session's delegation of the directory; null: it has to go through the log. */

@@ -55,9 +55,13 @@ export const limits = {
   delegationsPerSessionMax: 16,
   /** Volatile ids that a delegation reserves. Its owner returns it when they are used up. */
   delegationNumbers: 16_384,
+  /** Below cluster level 7. */
   locksPerHandleMax: 10_000,
-  /** From cluster level 4 on. Each change of a file's locks looks at all of them, and tries all that wait again. */
+  /** At cluster levels 4 to 6, where each change of a file's locks lists all of them. */
   locksPerFileMax: 10_000,
+  /** From cluster level 7 on. A close releases all locks of its handle in one entry, and a reconnect lists them. */
+  lockRecordsPerFileMax: 25_000,
+  /** From cluster level 4 on. Each unlock tries them all again. */
   waitingLocksPerFileMax: 512,
   lockElementsMax: 64,
   keysMax: 5_000_000,

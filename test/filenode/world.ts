@@ -132,6 +132,7 @@ export class World {
       node: name,
       runtime: this.time.runtime(this.seed++),
       coordinator: options.coordinator ?? this.coordinator.client(),
+      lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
       lease,
       deferMs: options.deferMs ?? 0,
       ...(options.delegateAfter ? { delegateAfter: options.delegateAfter } : {}),

@@ -160,6 +160,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     effects: () => [],
     pending: () => [],
     preparingLocks: () => [],
+    lockAgainst: () => undefined,
     operations: () => [],
     failovers: () => [],
     slot: () => undefined,

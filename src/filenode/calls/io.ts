@@ -6,7 +6,6 @@ import type { ByteRange } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
 import { descriptor, pipeOf } from "../files/handles.js";
-import { conflictingLock } from "../files/range-locks.js";
 import type { BarrierHold } from "../files/write-barrier.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
@@ -161,7 +160,7 @@ export async function withoutConflict<T>(
 }
 
 function checkLocks(handle: OpenHandle, offset: number, length: number, write: boolean): void {
-  const lock = conflictingLock(handle.openFile.locks, handle.key, offset, length, write);
+  const lock = handle.openFile.lockAgainst(handle.key, offset, length, write);
   if (lock === undefined) return;
   throw new HoldfastError(
     ErrorCode.FILE_LOCK_CONFLICT,

@@ -13,6 +13,7 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     // Its close frees ranges that other nodes may enforce.
     handle.sole = false;
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
+    const omitHeld = !!request.omitHeld && (await core.hasLevel(7));
     const lock: v1.ILock = {
       fence: call.session.fence(),
       request: call.request,
@@ -21,10 +22,9 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
       sequenceNumber: request.sequenceNumber ?? 0,
       elements: request.elements ?? [],
       channelSequence: call.channelSequence,
+      omitHeld,
     };
-    const result = await executeToEnd(core, call, { lock }, (response) =>
-      handle.openFile.setLocksOf(handle, response.lock?.held ?? [], response.revision ?? 0),
-    );
+    const result = await executeToEnd(core, call, { lock });
     await handle.openFile.settled();
     return { lock: { held: result.lock?.held ?? [], revision: result.revision ?? 0 } };
   });

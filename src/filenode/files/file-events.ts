@@ -3,7 +3,6 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { descriptor } from "./handles.js";
-import { idKey } from "../ids.js";
 import type { OpenFile } from "./open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
@@ -13,18 +12,6 @@ export const HEARD_WITHIN_MS = 1000;
 /** Delay before a failed stat is retried. */
 const SIZE_RETRY_MS = 200;
 
-/** Byte-range locks of a file changed at another node. */
-export function fileLocks(core: NodeCore, event: v1.IEvent): void {
-  const { share, fileId, locks, preparing } = event.fileLocks ?? {};
-  const file = core.files.find(share ?? "", fileId ?? "");
-  file?.setLocks([...(locks ?? []), ...(preparing ?? [])], event.revision ?? 0);
-}
-
-/** A handle was closed, here or at another node: its locks are free. */
-export function handleReleased(core: NodeCore, { handle }: v1.IEvent): void {
-  core.files.find(handle?.share ?? "", handle?.fileId ?? "")?.dropLocksOf(idKey(handle?.id));
-}
-
 /** Only effects that raise a write barrier name a file; the others do not concern it. */
 export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectRecord): void {
   if (fileId) core.files.find(share ?? "", fileId)?.barrier.ended();
@@ -32,14 +19,13 @@ export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectReco
 
 /**
  * Another node is about to grant a lock or raise a write barrier. This node enforces it from now on and
- * drains conflicting I/O; only then may it be granted (semantics.md F2). If the file is not open here, the
- * result of the next open reports it.
+ * drains conflicting I/O; only then may it be granted (semantics.md F2). I/O finds the lock in the state. If
+ * the file is not open here, the result of the next open reports the barrier.
  */
 export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<void> {
   const file = core.files.find(asked.share ?? "", asked.fileId ?? "");
   const from = asked.tailFrom ?? 0;
   if (asked.tail) file?.barrier.close(from);
-  else file?.announce(asked.ranges ?? []);
   const fileSize = file !== undefined && asked.tail ? await sizeLeft(core, file, from) : 0;
   if (!asked.tail) await file?.settled();
   const { node } = core;
@@ -55,17 +41,10 @@ export async function prepare(core: NodeCore, asked: v1.ILockPrepare): Promise<v
  * barrier's offset, so the barrier covers the whole file.
  */
 export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
-  const { id, share, fileId, handleId } = pending;
+  const { id, share, fileId } = pending;
   const asked = { pendingId: id ?? 0, share: share ?? "", fileId: fileId ?? "" };
-  const lock = v1.Command.decode(pending.command ?? new Uint8Array(0)).lock;
-  if (!lock) return { ...asked, tail: true, tailFrom: 0 };
-  const ranges = (lock.elements ?? []).map(({ offset, length, exclusive }) => ({
-    handleId: handleId ?? new Uint8Array(0),
-    offset: offset ?? 0,
-    length: length ?? 0,
-    exclusive: exclusive ?? false,
-  }));
-  return { ...asked, ranges };
+  const { lock } = v1.Command.decode(pending.command ?? new Uint8Array(0));
+  return lock ? asked : { ...asked, tail: true, tailFrom: 0 };
 }
 
 /**

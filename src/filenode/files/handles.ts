@@ -41,9 +41,6 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
       core.files.unlisted.add(openFile);
     }
   }
-  // Those of other handles; the handle's own are in its record.
-  const own = (record.locks ?? []).map((lock) => ({ ...lock, handleId: record.id ?? null }));
-  openFile.setLocks([...(open.locks ?? []), ...own], result.revision ?? 0);
   if (open.tailClosed) openFile.barrier.close(open.tailFrom ?? 0);
 }
 

@@ -1,29 +1,19 @@
+import type { LockCheck } from "../../coordinator/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import { Signal } from "../../runtime/signal.js";
-import type { v1 } from "../../wire/index.js";
 import { WriteBarrier } from "./write-barrier.js";
 import { idKey } from "../ids.js";
-import { type RangeLock, rangeLock } from "./range-locks.js";
 
 /** An I/O in flight. */
 interface RunningIo {
   readonly handle: string;
   readonly offset: number;
-  readonly last: number;
+  readonly length: number;
   readonly write: boolean;
 }
 
-/** A handle, as far as its locks go. */
-interface LockOwner {
-  readonly key: string;
-  locksRevision: number;
-}
-
-/** What this node knows of a file that it has or had open: the locks of all handles anywhere, and its own I/O in flight. */
+/** What this node knows of a file that it has or had open: its own I/O in flight, and what that has to wait for. */
 export class OpenFile<Handle = unknown> {
-  locks: RangeLock[] = [];
-  /** Revision of the latest whole lock table. */
-  private locksRevision = 0;
   /** Handles here. */
   handles = 0;
   /** Appends are given their offsets one after the other. */
@@ -41,30 +31,13 @@ export class OpenFile<Handle = unknown> {
   constructor(
     readonly share: string,
     readonly fileId: string,
+    private readonly lockCheck: LockCheck,
   ) {}
 
-  /** The whole table. */
-  setLocks(locks: readonly v1.IFileLock[], revision: number): void {
-    this.locksRevision = revision;
-    this.locks = locks.map((lock) => rangeLock(idKey(lock.handleId), lock));
-  }
-
-  /** Locks that are about to be granted elsewhere: in force until the next table says what became of them. */
-  announce(ranges: readonly v1.IFileLock[]): void {
-    this.locks = [...this.locks, ...ranges.map((lock) => rangeLock(idKey(lock.handleId), lock))];
-  }
-
-  /** One handle's part of the table, from the response to its own call. A replay's response may be stale. */
-  setLocksOf(handle: LockOwner, locks: readonly v1.ILockRecord[], revision: number): void {
-    if (revision < Math.max(this.locksRevision, handle.locksRevision)) return;
-    handle.locksRevision = revision;
-    this.dropLocksOf(handle.key);
-    this.locks.push(...locks.map((lock) => rangeLock(handle.key, lock)));
-  }
-
-  /** The handle was closed. */
-  dropLocksOf(handle: string): void {
-    this.locks = this.locks.filter((lock) => lock.handle !== handle);
+  /** A byte-range lock, held or announced at any node, that forbids this I/O of a handle. */
+  lockAgainst(handleId: string, offset: number, length: number, write: boolean): ReturnType<LockCheck> {
+    if (length === 0) return undefined;
+    return this.lockCheck({ share: this.share, fileId: this.fileId, handleId, offset, length, write });
   }
 
   /** True when leases may conflict with a write of a handle with this lease key. */
@@ -85,13 +58,13 @@ export class OpenFile<Handle = unknown> {
   }
 
   /** True while a write of this handle is in flight. */
-  isWriting({ key }: LockOwner): boolean {
+  isWriting({ key }: { readonly key: string }): boolean {
     for (const io of this.running) if (io.write && io.handle === key) return true;
     return false;
   }
 
   begin(handle: string, offset: number, length: number, write: boolean): RunningIo {
-    const io = { handle, offset, last: offset + length - 1, write };
+    const io = { handle, offset, length, write };
     this.running.add(io);
     return io;
   }
@@ -112,16 +85,13 @@ export class OpenFile<Handle = unknown> {
   }
 
   private anyWriteBeyond(from: number): boolean {
-    for (const io of this.running) if (io.write && io.last >= from) return true;
+    for (const io of this.running) if (io.write && io.offset + io.length > from) return true;
     return false;
   }
 
   private anyConflict(): boolean {
-    for (const io of this.running)
-      for (const lock of this.locks) {
-        if (lock.handle === io.handle || lock.offset > io.last || lock.last < io.offset) continue;
-        if (io.write || lock.exclusive) return true;
-      }
+    for (const { handle, offset, length, write } of this.running)
+      if (this.lockAgainst(handle, offset, length, write) !== undefined) return true;
     return false;
   }
 }
@@ -134,11 +104,13 @@ export class OpenFiles<Handle = unknown> {
   /** Those that were opened while there was no lease of their directory: a write does not ask for one to be broken. */
   readonly unlisted = new Set<OpenFile<Handle>>();
 
+  constructor(private readonly lockCheck: LockCheck) {}
+
   take(share: string, fileId: string): OpenFile<Handle> {
     const key = keyOf(share, fileId);
     let file = this.files.get(key);
     if (file === undefined) {
-      file = new OpenFile<Handle>(share, fileId);
+      file = new OpenFile<Handle>(share, fileId, this.lockCheck);
       this.files.set(key, file);
       if (this.doubtful.delete(key)) file.barrier.close(0, true);
     }

@@ -85,8 +85,6 @@ export class OpenHandle {
   /** The descriptor, opened at the first I/O. */
   file: Promise<VfsFile> | null = null;
   readonly sequence: ChannelSequence;
-  /** Revision of the latest result of a lock call on it. */
-  locksRevision = 0;
   readonly running = new Running();
   pipe: WritePipe | null = null;
   closed = false;

@@ -46,7 +46,7 @@ function lockOnce(
   const elements = command.elements;
   const problem = lockProblem(handle, elements);
   if (problem !== null) return problem;
-  if (bucketAnswers(tx, handle, command)) return lockResult(handle, true);
+  if (bucketAnswers(tx, handle, command)) return lockResult(tx, handle, command, true);
   supersedeParked(tx, handle, command);
   if (elements[0]?.unlock) return unlock(tx, handle, command);
   return attemptLock(tx, { session, handle, command, digest, parked: null });

@@ -1,10 +1,24 @@
-import { toBigInt, U64_MAX } from "../../wire/index.js";
-import type { HeldLock } from "../tables/handle-row.js";
+import { toBigInt, U64_MAX, type v1 } from "../../wire/index.js";
 
 /** A range in bytes. */
 export interface Range {
   readonly offset: number | bigint;
   readonly length: number | bigint;
+}
+
+/** A byte-range lock. Numbers as far as they are exact, bigint above 2^53-1, as on the wire. */
+export interface HeldLock extends Range {
+  readonly exclusive: boolean;
+}
+
+/** A lock as it is kept, from its wire form. */
+export function heldLock(lock: v1.ILockRecord | v1.ILockElement): HeldLock {
+  return { offset: lock.offset ?? 0, length: lock.length ?? 0, exclusive: lock.exclusive ?? false };
+}
+
+/** The position after the last byte. */
+export function endOf(range: Range): number | bigint {
+  return isSmall(range) ? range.offset + range.length : toBigInt(range.offset) + toBigInt(range.length);
 }
 
 /** False when the last byte would lie beyond 2^64-1. */
@@ -54,7 +68,10 @@ export function keepsOut(held: HeldLock, sameOpen: boolean, wanted: HeldLock): b
   return rangesMeet(held, wanted);
 }
 
-/** True when both name the same range: unlock has to match a lock exactly. */
-export function sameRange(a: Range, b: Range): boolean {
-  return toBigInt(a.offset) === toBigInt(b.offset) && toBigInt(a.length) === toBigInt(b.length);
+/**
+ * True when a lock forbids I/O in its range (semantics.md F2): a read is blocked by an exclusive lock of another open, a write
+ * by any lock of another and by an own shared one.
+ */
+export function blocksIo(held: HeldLock, sameOpen: boolean, write: boolean): boolean {
+  return sameOpen ? write && !held.exclusive : write || held.exclusive;
 }

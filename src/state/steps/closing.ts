@@ -16,7 +16,8 @@ import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { endDelegations } from "./delegation-rows.js";
 import { doomOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
-import { announceLocks, otherNodesOn } from "./file-locks.js";
+import { announceLocks } from "./file-locks.js";
+import { removeAllLocks } from "./lock-rows.js";
 import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { placeNumber, sessionCandidates } from "./placement.js";
 import { finishPending } from "./parking.js";
@@ -95,12 +96,10 @@ function mayHaveWritten(handle: HandleRow): boolean {
 function letGo(tx: Tx, handle: HandleRow): void {
   const { store } = tx;
   noteWriterGone(tx, handle);
-  const hadLocks = handle.locks.length > 0;
-  const nodes = hadLocks ? otherNodesOn(tx, handle) : [];
-  store.handles.lockCount -= handle.locks.length;
-  handle.locks = [];
+  const hadLocks = handle.hasLocks;
+  removeAllLocks(tx, handle);
   handle.buckets = [];
-  if (nodes.length > 0) announceLocks(tx, handle);
+  if (hadLocks) announceLocks(tx, handle);
   cancelLocksOf(tx, handle);
   leaveLease(tx, handle);
   store.handles.displace(handle);

@@ -58,7 +58,7 @@ const SURVIVES: Record<v1.HandleKind, (store: Store, handle: HandleRow) => boole
 function durableSurvives(store: Store, handle: HandleRow): boolean {
   const lease = store.leases.of(handle);
   if (lease === undefined || lease.r.breaking || (lease.r.state & LeaseBit.handle) === 0) return false;
-  return handle.locks.length === 0 || (lease.r.state & LeaseBit.write) !== 0;
+  return !handle.hasLocks || (lease.r.state & LeaseBit.write) !== 0;
 }
 
 const NOTES_KEPT = 8;

@@ -1,7 +1,9 @@
 import { decodeCommand } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
-import { bytesOf, idOf } from "../ids.js";
+import { bytesOf, type Id, idOf } from "../ids.js";
+import { levelOf } from "../level.js";
+import { blocksIo, type HeldLock, heldLock, type Range, rangesMeet } from "../rules/lock-conflict.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
@@ -42,18 +44,12 @@ export function upNodes(tx: Tx, names: readonly string[]): v1.INodeIncarnation[]
 }
 
 /** All locks on the file but those of `except`. */
-export function locksOn(tx: Tx, share: string, fileId: string, except: HandleRow | null): v1.IFileLock[] {
+function locksOn(tx: Tx, share: string, fileId: string, except: HandleRow | null): v1.IFileLock[] {
   const locks: v1.IFileLock[] = [];
   const handles = tx.store.handles.among(share, fileId).filter((other) => other !== except && other.hasLocks);
   for (const handle of handles.sort(byHandleId)) {
     const handleId = bytesOf(handle.id);
-    for (const lock of handle.locks)
-      locks.push({
-        handleId,
-        offset: lock.offset as number,
-        length: lock.length as number,
-        exclusive: lock.exclusive,
-      });
+    for (const lock of handle.locks) locks.push({ handleId, ...lock.toRecord() });
   }
   return locks;
 }
@@ -84,8 +80,47 @@ export function announcedLocks(pending: PendingRow): v1.IFileLock[] {
   }));
 }
 
+/** A read or a write, of at least one byte. */
+export interface FileIo extends Range {
+  readonly share: string;
+  readonly fileId: string;
+  readonly handleId: Id;
+  readonly write: boolean;
+}
+
+/** A lock that forbids this I/O: one that is held, or one of another handle that is announced. */
+export function lockAgainst(store: Store, io: FileIo): HeldLock | undefined {
+  const { share, handleId, offset, length, write } = io;
+  // A handle follows a file that is replaced by its copy, and so do the locks of all handles.
+  const fileId = store.handles.byId.get(handleId)?.fileId || io.fileId;
+  const held = store.handles.fileLocks
+    .of({ share, fileId })
+    .against({ offset, length, exclusive: write }, (lock) =>
+      blocksIo(lock, lock.handleId === handleId, write),
+    );
+  if (held !== undefined || store.pending.byId.size === 0) return held;
+  return store.pending
+    .ofFile(share, fileId)
+    .filter(({ r }) => r.prepared && idOf(r.handleId) !== handleId)
+    .flatMap((pending) => announcedLocks(pending).map(heldLock))
+    .find((lock) => rangesMeet(lock, io) && blocksIo(lock, false, write));
+}
+
+/** Below cluster level 7, results and events list the locks of a file: a file node of such a level may keep a copy. */
+function listsLocks(tx: Tx): boolean {
+  return levelOf(tx.store.cluster.r) < 7;
+}
+
+/** The locks of other handles, held or announced, for the result of an open. */
+export function locksBeside(tx: Tx, handle: HandleRow): v1.IFileLock[] {
+  if (!listsLocks(tx)) return [];
+  const { share, fileId } = handle;
+  return [...locksOn(tx, share, fileId, handle), ...preparingOn(tx.store, share, fileId, handle)];
+}
+
 /** Tells every other node that has the file open which locks there are now. */
 export function announceLocks(tx: Tx, handle: HandleRow): void {
+  if (!listsLocks(tx)) return;
   const nodes = otherNodesOn(tx, handle);
   if (nodes.length === 0) return;
   const fileLocks: v1.IFileLocks = {

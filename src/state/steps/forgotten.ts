@@ -12,7 +12,7 @@ export const NOT_RECLAIMED = "its client came back and did not reclaim it";
 export function isWanted(tx: Tx, handle: HandleRow): boolean {
   if (tx.store.leases.of(handle)?.r.breaking) return true;
   const others = tx.store.handles.onFile(handle.share, handle.path, handle.fileId);
-  return handle.locks.length > 0 && others.some(({ client }) => client !== handle.client);
+  return handle.hasLocks && others.some(({ client }) => client !== handle.client);
 }
 
 /** From now on it is not protected against others. */

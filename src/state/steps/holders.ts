@@ -51,8 +51,7 @@ export function absentHolders(tx: Tx, holders: readonly HandleRow[], aspirant: A
     if (holder.isConnected || !(holder.isProtected || holder.forgotten) || !holder.isOpen) continue;
     const lease = tx.store.leases.of(holder);
     const held = toLeaseState(lease?.r.state ?? 0);
-    if (contention(held, holder.locks.length > 0, contender(tx, aspirant, holder)) !== "unavailable")
-      continue;
+    if (contention(held, holder.hasLocks, contender(tx, aspirant, holder)) !== "unavailable") continue;
     if (closeForgotten(tx, holder)) continue;
     return {
       refuse: fail(

@@ -6,14 +6,16 @@ import { sameBytes } from "../../wire/same-bytes.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf } from "../ids.js";
 import { levelOf } from "../level.js";
-import { isValidRange, keepsOut, sameRange } from "../rules/lock-conflict.js";
-import { type HandleRow, type HeldLock, heldLock } from "../tables/handle-row.js";
+import { type HeldLock, heldLock, isValidRange, keepsOut } from "../rules/lock-conflict.js";
+import type { HandleRow } from "../tables/handle-row.js";
+import type { LockRow } from "../tables/locks.js";
 import type { PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
 import { announcedLocks, announceLocks, nodesToPrepare } from "./file-locks.js";
 import { waitingText } from "./holders.js";
+import { addLocks, removeLock } from "./lock-rows.js";
 import { finishPending, park } from "./parking.js";
 
 /** A lock or unlock request that is to be executed, for the first time or again after it was parked. */
@@ -90,18 +92,14 @@ export function supersedeParked(tx: Tx, handle: HandleRow, command: Decoded<v1.I
 
 /** Releases ranges in order. Each has to match a lock exactly; what was released before a mismatch stays released. */
 export function unlock(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): v1.ICommandResult {
-  const kept = handle.locks.slice();
+  const before = handle.locks.size;
   let missing: HeldLock | null = null;
-  for (const element of command.elements) {
-    const range = heldLock(element);
-    const at = kept.findIndex((lock) => sameRange(lock, range));
-    if (at < 0) {
-      missing = range;
-      break;
-    }
-    kept.splice(at, 1);
+  for (const range of command.elements.map(heldLock)) {
+    if (removeLock(tx, handle, range)) continue;
+    missing = range;
+    break;
   }
-  if (kept.length !== handle.locks.length) setLocks(tx, handle, kept);
+  if (handle.locks.size !== before) announceLocks(tx, handle);
   if (missing !== null)
     return fail(
       ErrorCode.RANGE_NOT_LOCKED,
@@ -109,7 +107,7 @@ export function unlock(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): v
     );
   storeBucket(tx, handle, command);
   tx.wakeHandle(handle);
-  return lockResult(handle);
+  return lockResult(tx, handle, command);
 }
 
 /**
@@ -121,11 +119,10 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   const elements = command.elements;
   const waiting = breakLeases(tx, handle.share, handle.fileId, "lock", handle);
   if (waiting.length > 0) return parkLock(tx, attempt, waitingText(waiting));
-  const taken = handle.locks.slice();
+  const taken: HeldLock[] = [];
   for (const element of elements) {
     const lock = heldLock(element);
-    const holder = conflictingHolder(tx, handle, taken, lock);
-    if (holder !== null) {
+    if (isLocked(tx, handle, taken, lock)) {
       if (element.failImmediately)
         return fail(ErrorCode.LOCK_NOT_GRANTED, `range ${lock.offset}+${lock.length} is locked`);
       return queueLock(tx, attempt, `a lock on ${handle.share}:${handle.path}`);
@@ -137,26 +134,24 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
     }
     taken.push(lock);
   }
-  if (taken.length > limits.locksPerHandleMax)
-    return fail(ErrorCode.LIMIT_EXCEEDED, `a handle has at most ${limits.locksPerHandleMax} locks`);
-  if (isFileFull(tx, handle, elements.length))
-    return fail(ErrorCode.LIMIT_EXCEEDED, `a file has at most ${limits.locksPerFileMax} locks`);
+  const tooMany = limitProblem(tx, handle, taken.length);
+  if (tooMany !== null) return tooMany;
   if (!isPrepared(tx, attempt)) return prepare(tx, attempt);
-  setLocks(tx, handle, taken);
+  addLocks(tx, handle, taken);
+  announceLocks(tx, handle);
   storeBucket(tx, handle, command);
-  tx.touchHandle(handle);
-  return lockResult(handle);
+  return lockResult(tx, handle, command);
 }
 
-function isFileFull(tx: Tx, handle: HandleRow, more: number): boolean {
-  if (levelOf(tx.store.cluster.r) < 4 || tx.store.handles.lockCount + more <= limits.locksPerFileMax)
-    return false;
-  const handles = lockHolders(tx, handle);
-  return handles.reduce((sum, other) => sum + other.locks.length, more) > limits.locksPerFileMax;
-}
-
-function lockHolders(tx: Tx, { share, fileId }: HandleRow): HandleRow[] {
-  return tx.store.handles.among(share, fileId).filter((other) => other.hasLocks);
+function limitProblem(tx: Tx, handle: HandleRow, more: number): v1.ICommandResult | null {
+  const level = levelOf(tx.store.cluster.r);
+  const perHandle = level < 7 ? limits.locksPerHandleMax : limits.lockRecordsPerFileMax;
+  if (handle.locks.size + more > perHandle)
+    return fail(ErrorCode.LIMIT_EXCEEDED, `a handle has at most ${perHandle} locks`);
+  const perFile = level < 7 ? limits.locksPerFileMax : limits.lockRecordsPerFileMax;
+  if (level >= 4 && tx.store.handles.fileLocks.of(handle).size + more > perFile)
+    return fail(ErrorCode.LIMIT_EXCEEDED, `a file has at most ${perFile} locks`);
+  return null;
 }
 
 /** Parks a lock that has to wait for other clients. */
@@ -168,18 +163,12 @@ function queueLock(tx: Tx, attempt: LockAttempt, waitsFor: string): v1.ICommandR
   return parkLock(tx, attempt, waitsFor);
 }
 
-function conflictingHolder(
-  tx: Tx,
-  handle: HandleRow,
-  own: readonly HeldLock[],
-  wanted: HeldLock,
-): HandleRow | null {
-  if (own.some((lock) => keepsOut(lock, true, wanted))) return handle;
-  for (const other of lockHolders(tx, handle)) {
-    if (other === handle) continue;
-    if (other.locks.some((lock) => keepsOut(lock, false, wanted))) return other;
-  }
-  return null;
+/** `taken`: the earlier ranges of the same request. */
+function isLocked(tx: Tx, handle: HandleRow, taken: readonly HeldLock[], wanted: HeldLock): boolean {
+  const own = (lock: HeldLock) => keepsOut(lock, true, wanted);
+  if (taken.some(own) || handle.locks.against(wanted, own) !== undefined) return true;
+  const foreign = (lock: LockRow) => lock.handleId !== handle.id && keepsOut(lock, false, wanted);
+  return tx.store.handles.fileLocks.of(handle).against(wanted, foreign) !== undefined;
 }
 
 /**
@@ -194,7 +183,7 @@ function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
     if (idOf(other.r.handleId) === handle.id) return false;
     const elements = decodeCommand(other.r.command).lock?.elements ?? [];
     return elements.map(heldLock).some((range) => {
-      const waitsForUs = handle.locks.some((own) => keepsOut(own, false, range));
+      const waitsForUs = handle.locks.against(range, (own) => keepsOut(own, false, range)) !== undefined;
       return !waitsForUs && keepsOut(range, false, wanted);
     });
   });
@@ -253,13 +242,6 @@ function parkLock(tx: Tx, attempt: LockAttempt, waitsFor: string): v1.ICommandRe
   return { lock: { parked: true, pendingId: pending.r.id } };
 }
 
-function setLocks(tx: Tx, handle: HandleRow, locks: readonly HeldLock[]): void {
-  tx.store.handles.lockCount += locks.length - handle.locks.length;
-  handle.locks = locks;
-  tx.touchHandle(handle);
-  announceLocks(tx, handle);
-}
-
 function storeBucket(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): void {
   if (!hasBucket(tx, handle, command)) return;
   const index = command.sequenceIndex;
@@ -268,9 +250,15 @@ function storeBucket(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): voi
   tx.touchHandle(handle);
 }
 
-/** What the handle holds now. */
-export function lockResult(handle: HandleRow, replayed = false): v1.ICommandResult {
-  return { lock: { held: handle.locks.map((lock) => ({ ...lock })) as v1.ILockRecord[], replayed } };
+/** What the handle holds now, unless the command does without. */
+export function lockResult(
+  tx: Tx,
+  handle: HandleRow,
+  command: Decoded<v1.ILock>,
+  replayed = false,
+): v1.ICommandResult {
+  const omitsHeld = command.omitHeld && levelOf(tx.store.cluster.r) >= 7;
+  return { lock: { held: omitsHeld ? [] : handle.lockRecords(), replayed } };
 }
 
 /**

@@ -10,7 +10,7 @@ import { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { shareBits } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
-import { locksOn, preparingOn } from "./file-locks.js";
+import { locksBeside } from "./file-locks.js";
 import { endsNoLease } from "./breaks.js";
 import { firstLease, grantTo } from "./lease-grants.js";
 import { closedTail } from "./tails.js";
@@ -184,10 +184,7 @@ export function openResult(tx: Tx, handle: HandleRow, replayed: boolean): v1.IOp
   const result: v1.IOpenResult = {
     status: v1.OpenResult.Status.DONE,
     handle: handle.toRecord(),
-    locks: [
-      ...locksOn(tx, handle.share, handle.fileId, handle),
-      ...preparingOn(tx.store, handle.share, handle.fileId, handle),
-    ],
+    locks: locksBeside(tx, handle),
     replayed,
   };
   const tail = closedTail(tx, handle.share, handle.fileId);

@@ -1,7 +1,6 @@
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { Access } from "../rules/access.js";
-import { rangesMeet } from "../rules/lock-conflict.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
@@ -37,8 +36,12 @@ export function mayPut(
   const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };
   const conflict = absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
   if (conflict !== null) return conflict;
-  const written = { offset: 0, length: Math.max(effect.length ?? 0, effect.sizeBefore ?? 0) };
-  if (holders.some((holder) => holder.locks.some((lock) => rangesMeet(lock, written))))
+  const written = {
+    offset: 0,
+    length: Math.max(effect.length ?? 0, effect.sizeBefore ?? 0),
+    exclusive: true,
+  };
+  if (holders.some((holder) => holder.locks.against(written, () => true) !== undefined))
     return { refuse: fail(ErrorCode.FILE_LOCK_CONFLICT, `${where}: a part of it is locked`) };
   const waiting = breakLeases(tx, share, effect.fileId ?? "", "overwrite", actor);
   if (waiting.length > 0) return { waitFor: waitingText(waiting) };

@@ -2,15 +2,10 @@ import { v1 } from "../../wire/index.js";
 import { bytesOf, EMPTY, type Id, idOf } from "../ids.js";
 import { idKey, Kind } from "../keys.js";
 import type { Full } from "../record.js";
+import { heldLock } from "../rules/lock-conflict.js";
+import { LockRow, LockSet, NO_LOCKS, type ReadonlyLockSet } from "./locks.js";
 import type { SessionRow } from "./sessions.js";
 import { ShareBit, shareBits, SmallFields } from "./small-fields.js";
-
-/** A byte-range lock. Numbers as far as they are exact, bigint above 2^53-1, as on the wire. */
-export interface HeldLock {
-  readonly offset: number | bigint;
-  readonly length: number | bigint;
-  readonly exclusive: boolean;
-}
 
 /** What only few handles have: kept apart, so that the many stay small. */
 export interface HandleExtras {
@@ -30,13 +25,13 @@ type Rare = keyof HandleExtras | "putsOnly" | "forgotten" | "sole" | "recalled" 
 /** The record of a handle: what every handle has is always present. */
 export type HandleRecord = Full<Omit<v1.IHandleRecord, Rare>> & Pick<v1.IHandleRecord, Rare>;
 
-const NO_LOCKS: readonly HeldLock[] = [];
-const NO_BUCKETS: readonly v1.ILockBucket[] = [];
-
-/** A lock as it is kept, from its wire form. */
-export function heldLock(lock: v1.ILockRecord | v1.ILockElement): HeldLock {
-  return { offset: lock.offset ?? 0, length: lock.length ?? 0, exclusive: lock.exclusive ?? false };
+/** The locks of a handle. */
+export class HandleLocks extends LockSet {
+  /** Each is a record of its own. Otherwise they are stored in the handle's. */
+  areRecords = false;
 }
+
+const NO_BUCKETS: readonly v1.ILockBucket[] = [];
 
 /**
  * A handle. Small by design: ids are strings, rare fields sit in `extras`, empty lists are shared. Whether it is
@@ -63,7 +58,8 @@ export class HandleRow extends SmallFields {
   createOptions = 0;
   fileAttributes = 0;
   connection = 0;
-  locks: readonly HeldLock[] = NO_LOCKS;
+  /** Changed through `HandleTable`, which indexes them by file. */
+  held: HandleLocks | null = null;
   buckets: readonly v1.ILockBucket[] = NO_BUCKETS;
   extras: HandleExtras | null = null;
   session: SessionRow;
@@ -123,8 +119,17 @@ export class HandleRow extends SmallFields {
     return this.session.r.ends.length > 0;
   }
 
+  get locks(): ReadonlyLockSet {
+    return this.held ?? NO_LOCKS;
+  }
+
   get hasLocks(): boolean {
-    return this.locks.length > 0;
+    return this.locks.size > 0;
+  }
+
+  /** Its locks in the order of their grants. */
+  lockRecords(): v1.ILockRecord[] {
+    return this.held === null ? [] : Array.from(this.held, (lock) => lock.toRecord());
   }
 
   /** Node that serves it: its session's owner. */
@@ -140,7 +145,7 @@ export class HandleRow extends SmallFields {
     return v1.HandleRecord.encode(this.toRecord(false)).finish();
   }
 
-  /** The record for readers; `derived` adds what follows from the session. */
+  /** The record for readers; `derived` adds what follows from the session and from other records. */
   toRecord(derived = true): HandleRecord {
     const extras = this.extras;
     const record: HandleRecord = {
@@ -168,7 +173,7 @@ export class HandleRow extends SmallFields {
       deleteOnCloseInitial: this.deleteInitial,
       deleteOnCloseSet: this.deleteSet,
       timeoutMs: this.timeoutMs,
-      locks: this.locks as v1.ILockRecord[],
+      locks: derived || !this.held?.areRecords ? this.lockRecords() : [],
       lockBuckets: this.buckets as v1.ILockBucket[],
       leaseKey: bytesOf(this.leaseKey),
       leaseVersion: this.leaseVersion,
@@ -245,7 +250,10 @@ export class HandleRow extends SmallFields {
     row.createOptions = record.createOptions ?? 0;
     row.fileAttributes = record.fileAttributes ?? 0;
     row.connection = record.connection ?? 0;
-    if (record.locks?.length) row.locks = record.locks.map(heldLock);
+    for (const lock of record.locks ?? []) {
+      row.held ??= new HandleLocks();
+      row.held.add(new LockRow(row.id, row.held.size + 1, heldLock(lock)));
+    }
     if (record.lockBuckets?.length) row.buckets = record.lockBuckets;
     fillExtras(row, record);
     return row;

@@ -1,8 +1,9 @@
 import { v1 } from "../../wire/index.js";
 import type { Id } from "../ids.js";
 import { Crowds, type Grouping, type Searchable } from "./crowds.js";
-import type { HandleRow } from "./handle-row.js";
+import { HandleLocks, type HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
+import { FileLockIndex, type LockRow } from "./locks.js";
 import { PathIndex } from "./path-index.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
 
@@ -61,6 +62,7 @@ export class HandleTable {
   /** Handles in place whose file id is not known yet, by path. */
   readonly #unfiled = new Map<string, HandleRow | HandleRow[]>();
   readonly crowds = new Crowds(GROUPING);
+  readonly fileLocks = new FileLockIndex();
   lockCount = 0;
   /** Tombstones among them. */
   closedCount = 0;
@@ -73,7 +75,7 @@ export class HandleTable {
     this.byId.set(row.id, row);
     if (row.createGuid !== "") addTo(this.byGuid, row.createGuid, row);
     row.session.handles.add(row);
-    this.lockCount += row.locks.length;
+    this.lockCount += row.locks.size;
     if (row.isInPlace) this.place(row);
   }
 
@@ -100,6 +102,28 @@ export class HandleTable {
     addTo(files, row.fileId, row);
     removeFrom(this.#unfiled, row.path, row);
     this.crowds.add(row.share, row.fileId, row);
+    for (const lock of row.locks) this.fileLocks.add(row, lock);
+  }
+
+  addLock(row: HandleRow, lock: LockRow, isRecord: boolean): void {
+    row.held ??= new HandleLocks();
+    row.held.areRecords = isRecord;
+    row.held.add(lock);
+    this.fileLocks.add(row, lock);
+    this.lockCount++;
+  }
+
+  deleteLock(row: HandleRow, lock: LockRow): void {
+    row.held?.delete(lock);
+    if (!row.hasLocks) row.held = null;
+    this.fileLocks.delete(row, lock);
+    this.lockCount--;
+  }
+
+  clearLocks(row: HandleRow): void {
+    this.fileLocks.deleteAll(row, row.locks);
+    this.lockCount -= row.locks.size;
+    row.held = null;
   }
 
   /** Takes a closed handle out of the way of others; it may stay as a tombstone. */
@@ -128,7 +152,7 @@ export class HandleTable {
     if (row.createGuid !== "") removeFrom(this.byGuid, row.createGuid, row);
     row.session.handles.delete(row);
     if (row.session.tombstones.delete(row)) this.closedCount--;
-    this.lockCount -= row.locks.length;
+    this.lockCount -= row.locks.size;
   }
 
   /** A handle's file is known, or another one than before. */
@@ -136,6 +160,7 @@ export class HandleTable {
     const files = this.#files.get(row.share);
     if (files !== undefined && row.fileId !== "") removeFrom(files, row.fileId, row);
     this.crowds.remove(row);
+    this.fileLocks.deleteAll(row, row.locks);
     const wasFiled = row.fileId !== "";
     row.fileId = fileId;
     if (fileId !== "") this.indexFile(row);

@@ -285,6 +285,7 @@ export class ClusterNode {
       node: name,
       runtime,
       coordinator: client,
+      lockAgainst: (io) => replica.state.lockAgainst(io),
       lease,
       shares: served,
       deferMs: DEFER_MS,

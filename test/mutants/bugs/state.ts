@@ -84,8 +84,8 @@ export const STATE_BUGS = {
     patches: [
       [
         "state/steps/locking.js",
-        "if (holder !== null) {",
-        "if (holder !== null) { if (taken.length > handle.locks.length) setLocks(tx, handle, taken);",
+        "if (isLocked(tx, handle, taken, lock)) {",
+        "if (isLocked(tx, handle, taken, lock)) { if (taken.length > 0) addLocks(tx, handle, taken);",
       ],
     ],
   },

@@ -103,6 +103,7 @@ export class LoopbackNodes {
       node: name,
       runtime,
       coordinator: withSlowCommits(this.coordinator.client(), realScheduler, () => this.commitMs),
+      lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
       lease,
       shares: new Map([["demo", this.onDisk?.vfs ?? new MemoryVfs(this.files, name)]]),
       features: () => this.onDisk?.features,

@@ -157,6 +157,7 @@ export class DavWorld {
       node: name,
       runtime: this.runtime,
       coordinator,
+      lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
       lease,
       shares,
     });

@@ -1,3 +1,5 @@
+import assert from "node:assert/strict";
+import { idOf } from "../../../src/state/ids.js";
 import { v1 } from "../../../src/wire/index.js";
 import { type Client, World } from "../harness.js";
 
@@ -31,6 +33,22 @@ describe("the fence that continues on a copy, in the state", () => {
     world.refused(done, v1.ErrorCode.PRECONDITION_FAILED);
     world.finish(effect?.effect ?? {});
     world.ok(done);
+  });
+
+  it("takes the locks along", () => {
+    const world = new World({ nodes: ["n1"], level: 7 });
+    const alice = world.client("alice");
+    const [holder, other] = [world.opened(alice, { path: "f" }), world.opened(alice, { path: "f" })];
+    const fileId = holder.fileId ?? "";
+    world.lock(alice, holder, 0, 1);
+    world.register("n2", 1, FENCING);
+    world.kill("n1");
+    const effectId = world.ok(copy(world, alice, fileId)).effect?.effect?.id ?? 0;
+    world.ok({ finishEffect: { node: "n2", nodeIncarnation: 1, effectId, fileId: "copy" } });
+    const isLocked = (fileId: string, handleId = "") =>
+      !!world.machine.lockAgainst({ share: "ca", fileId, handleId, offset: 0, length: 1, write: true });
+    assert.deepEqual([isLocked("copy"), isLocked(fileId)], [true, false]);
+    assert.ok(isLocked(fileId, idOf(other.id)), "for a handle whose node still has the former id");
   });
 
   it("is refused when it comes after the session was opened again", () => {

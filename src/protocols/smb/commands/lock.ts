@@ -59,7 +59,7 @@ async function lockAll(
   try {
     const wanted = elements.map(elementOf);
     await request.call(
-      { lock: { handle: open.handle, ...sequence, elements: wanted } },
+      { lock: { handle: open.handle, ...sequence, elements: wanted, omitHeld: true } },
       { once: true, waits },
     );
   } catch (thrown) {
@@ -80,7 +80,7 @@ async function unlock(
     if (element.Flags !== SMB2_LOCKFLAG_UNLOCK) throw new SmbError(STATUS_INVALID_PARAMETER);
     const sequenced = i === elements.length - 1 ? sequence : {};
     await request.call(
-      { lock: { handle: open.handle, ...sequenced, elements: [elementOf(element)] } },
+      { lock: { handle: open.handle, ...sequenced, elements: [elementOf(element)], omitHeld: true } },
       { once: true },
     );
   }
