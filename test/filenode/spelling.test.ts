@@ -100,6 +100,20 @@ describe("names in other letters", () => {
     assert.equal(vfs.reads, depth);
   });
 
+  it("cost an open a number of lookups that is linear in the depth", async () => {
+    const lookups = async (name: string, depth: number) => {
+      const parts = Array<string>(depth).fill(name);
+      for (let n = 1; n <= depth; n++) await folder(parts.slice(0, n).join("/"));
+      const path = [...parts, "file"].join("/");
+      await make(bob, path);
+      vfs.stats = vfs.reads = 0;
+      await alice.openFile(path.toUpperCase(), existing);
+      return vfs.stats + vfs.reads;
+    };
+    const [shallow, deep] = [await lookups("a", 10), await lookups("b", 100)];
+    assert.ok(shallow >= 10 && deep <= 10 * shallow, `${shallow}, then ${deep}`);
+  });
+
   it("are renamed to other letters of themselves, and replace what has them", async () => {
     await make(bob, "readme");
     const rename = (path: string, targetPath: string, replace = false) => ({
