@@ -108,12 +108,11 @@ function keyAnswer(state: StateView, key: string, revision: number): v1.IStateAn
 function fileAnswer(state: StateView, file: v1.IFileQuery, revision: number): v1.IStateAnswer {
   const share = file.share ?? "";
   const path = file.path ?? "";
-  const handles = [...state.handlesOfFile(share, path)];
   return {
     revision,
-    handles,
-    locks: fileLocks(state, share, path),
-    leases: leasesOf(state, handles),
+    ...(file.reader
+      ? { obstructed: state.obstructsReader(share, path, file.reader) }
+      : holdersOf(state, share, path)),
     ...(file.name && state.isDelegated(share, file.name) ? { delegated: true } : {}),
     effects: [...state.effects()].filter(
       (effect) =>
@@ -121,6 +120,11 @@ function fileAnswer(state: StateView, file: v1.IFileQuery, revision: number): v1
         (effect.fileId === path || effect.path === path || concerns(effect, file.name ?? "")),
     ),
   };
+}
+
+function holdersOf(state: StateView, share: string, file: string): v1.IStateAnswer {
+  const handles = [...state.handlesOfFile(share, file)];
+  return { handles, locks: fileLocks(state, share, file), leases: leasesOf(state, handles) };
 }
 
 /** A create has no file id before its outcome, but its client may have the handle already. */

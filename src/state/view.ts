@@ -8,6 +8,7 @@ import { type Id, idOf } from "./ids.js";
 import type { HeldLock } from "./rules/lock-conflict.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
+import { obstructsReader } from "./steps/unlogged.js";
 import type { Store } from "./store.js";
 import type {
   ClusterRecord,
@@ -22,6 +23,7 @@ import type {
 import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
+import { shareBits } from "./tables/small-fields.js";
 import { Tx } from "./tx.js";
 
 /** How much a state holds. */
@@ -156,6 +158,11 @@ export class View {
   /** A byte-range lock, held or announced, that forbids this read or write (semantics.md F2). */
   lockAgainst(io: FileIo): HeldLock | undefined {
     return lockAgainst(this.store, io);
+  }
+
+  /** True if a handle, a lease or a lock of the file stands in the way of a read that bypasses the log. */
+  obstructsReader(share: string, fileId: string, tolerates: v1.IShareMode): boolean {
+    return obstructsReader(this.store, share, fileId, shareBits(tolerates));
   }
 
   /** What an open comes to under its session's delegation of the directory; null: it has to go through the log. */

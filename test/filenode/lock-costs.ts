@@ -125,7 +125,8 @@ async function measure(bytes: { stored: number; sent: number }): Promise<Costs> 
   const his = (await call("open at another node", bob, openRequest())).open?.handle ?? null;
   await lockAndUnlock(" that another node enforces", exclusive);
   await call("read", bob, { read: { handle: his, offset: 0, length: 1 } });
-  await call("write", bob, { write: { handle: his, offset: held + 1, data: new Uint8Array(1) } });
+  await call("write", bob, { write: { handle: his, offset: 3, data: new Uint8Array(1) } });
+  await call("fetch", bob, { fetch: { share: "demo", path: "file" } });
   await alice.must(lockRequest(hers, exclusive));
   await call("close with a lock", alice, { close: { handle: hers } });
   await bob.must({ close: { handle: his } });

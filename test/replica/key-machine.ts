@@ -160,6 +160,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     effects: () => [],
     pending: () => [],
     preparingLocks: () => [],
+    obstructsReader: () => false,
     lockAgainst: () => undefined,
     operations: () => [],
     failovers: () => [],

@@ -18,6 +18,8 @@ export type HandleTraits = Pick<
   | "shareBits"
   | "deleteSet"
   | "hasLocks"
+  | "isOpen"
+  | "sole"
 >;
 
 const GROUPING: Grouping<HandleRow, HandleTraits> = {
@@ -30,6 +32,8 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     shareBits,
     deleteSet,
     hasLocks,
+    isOpen,
+    sole,
   }) => ({
     holds,
     isConnected,
@@ -39,6 +43,8 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     shareBits,
     deleteSet,
     hasLocks,
+    isOpen,
+    sole,
   }),
   keyOf: (row) => {
     const flags =
@@ -46,8 +52,10 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
       (+row.isConnected << 1) |
       (+row.mayBeDoomed << 2) |
       (+row.deleteSet << 3) |
-      (+row.hasLocks << 4);
-    return `${flags | (row.shareBits << 5)} ${row.grantedAccess} ${row.ownerNode}`;
+      (+row.hasLocks << 4) |
+      (+row.isOpen << 5) |
+      (+row.sole << 6);
+    return `${flags | (row.shareBits << 7)} ${row.grantedAccess} ${row.ownerNode}`;
   },
   joined: (row) => void (row.session.crowded ??= new Set()).add(row),
   left: (row) => void row.session.crowded?.delete(row),

@@ -20,6 +20,10 @@ export class IntervalTree<T extends Interval> {
   /** `tieBreak` must not be zero for two different items with the same bounds. */
   constructor(private readonly tieBreak: (a: T, b: T) => number) {}
 
+  get isEmpty(): boolean {
+    return this.#root === null;
+  }
+
   add(item: T): void {
     this.#root = this.#insert(this.#root, item);
   }

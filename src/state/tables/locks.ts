@@ -53,6 +53,10 @@ export class LockSet {
     return this.#all.size;
   }
 
+  get hasExclusive(): boolean {
+    return !this.#exclusive.isEmpty;
+  }
+
   [Symbol.iterator](): Iterator<LockRow> {
     return this.#all.values();
   }
