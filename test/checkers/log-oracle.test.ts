@@ -91,6 +91,15 @@ const SCENES: readonly (readonly [mutant: BugName, checker: string, run: (scene:
   ],
   ["directoryLeasedForWriting", "directory lease", (scene) => leased(scene, RWH)],
   [
+    "delegationNotRecalled",
+    "delegation",
+    ({ world, a, b }) => {
+      world.ok({ raiseLevel: { level: 6, clusterUid: "0".repeat(32) } });
+      world.ok({ requestDelegation: { fence: world.fence(a), share: "ca", path: "" } });
+      world.open(b);
+    },
+  ],
+  [
     "replyNotStored",
     "exactly once",
     ({ world, a }) => {

@@ -7,6 +7,7 @@ import { localSid } from "../../src/auth/identity.js";
 import type { AclMode } from "../../src/filenode/api.js";
 import { setCrashHook } from "../../src/filenode/crash-points.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
+import type { StatOptions } from "../../src/vfs/api.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -178,6 +179,18 @@ describe("ACLs in the file node", () => {
     assert.deepEqual(await namesFor(ben, ""), ["open", "private"]);
     mode = "access-based";
     assert.deepEqual([await namesFor(ben, ""), await namesFor(anna, "")], [["open"], ["open", "private"]]);
+  });
+
+  it("decide by a descriptor that came with the stat, without reading it again", async () => {
+    const stat = vfs.stat.bind(vfs);
+    const descriptor = encodeNtacl({ control: 0, owner: BEN, group: null, dacl: [allow(BEN)] });
+    vfs.stat = async (path: string, options?: StatOptions) => {
+      const found = await stat(path);
+      return found && options?.withDescriptor && path === "private/f" ? { ...found, descriptor } : found;
+    };
+    vfs.reads.length = 0;
+    await ben.openFile("private/f", opening(access.readData));
+    assert.deepEqual(vfs.reads, []);
   });
 
   it("cost an open one read of a descriptor, and nothing to reads, writes or a share without ACLs", async () => {

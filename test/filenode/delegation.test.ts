@@ -290,6 +290,18 @@ describe("directory delegation", () => {
     assert.deepEqual([(await opening).info?.path, (await opening).info?.size], ["d/new", 4]);
   });
 
+  it("ends when its node restarts before it was declared down", async () => {
+    const changes: (ShareChange | null)[] = [];
+    w.n2.node.onChange((change) => changes.push(change));
+    await w.alice.write(await w.alice.openFile("d/new", plain({ shareMode: {} })), 0, "text");
+    w.freeze();
+    const opening = w.bob.openFile("d/new", plain());
+    await assertWaits(opening);
+    w.n1.lease.held = false;
+    await w.world.start("n1");
+    assert.deepEqual([(await opening).info?.size, w.delegations(), changes[0]], [4, [], null]);
+  });
+
   it("ends with a forced transfer of its session, and other nodes read the directory again", async () => {
     const changes: (ShareChange | null)[] = [];
     w.n2.node.onChange((change) => changes.push(change));

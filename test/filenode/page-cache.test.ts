@@ -4,7 +4,8 @@ import type { Vfs } from "../../src/vfs/api.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
-import { guidOf, TestClient, World } from "./world.js";
+import { DEFER_MS, PLAIN, READING } from "./early-world.js";
+import { guidOf, quiet, TestClient, World } from "./world.js";
 
 /** A host whose page cache keeps what it has read until it is dropped or written here. */
 class CachingHost extends MemoryVfs {
@@ -30,13 +31,14 @@ class CachingHost extends MemoryVfs {
   }
 }
 
-/** A member that applies the log late: it has the events only once a linearizable query has made it catch up. */
+/** A member that applies the log late: it has the events and their state only once a linearizable query has made it catch up. */
 function lagging(client: CoordinatorClient, link: { lags: boolean; noQuorum: boolean }): CoordinatorClient {
   const held: (() => void)[] = [];
   return {
     ...client,
     async query(query) {
       if (link.noQuorum) return { error: { code: ErrorCode.NO_QUORUM } };
+      if (query.stale && held.length > 0) return {};
       if (!query.stale) for (const deliver of held.splice(0)) deliver();
       return client.query(query);
     },
@@ -56,7 +58,7 @@ async function cachedAtOneNode() {
   const host = new CachingHost(world.share, "n1");
   const link = { lags: false, noQuorum: false };
   const n1 = await world.start("n1", { vfs: host, coordinator: lagging(world.coordinator.client(), link) });
-  const n2 = await world.start("n2");
+  const n2 = await world.start("n2", { deferMs: DEFER_MS, delegateAfter: 2 });
   const [alice, bob] = [await TestClient.make(1).open(n1), await TestClient.make(2, "bob").open(n2)];
   const open = await alice.openFile("f");
   await alice.write(open, 0, "old");
@@ -109,6 +111,23 @@ describe("reads on storage whose page cache is not coherent", () => {
       await bob.write(theirs, 0, text);
       assert.equal(await alice.read(open), text);
     }
+  });
+
+  it("return a write under another node's delegation, of which the log knows nothing yet", async () => {
+    const { world, link, alice, bob, open, close } = await cachedAtOneNode();
+    await close(alice, open);
+    const unlogged = await alice.openFile("f", { ...PLAIN, ...READING, inPassing: true });
+    for (let i = 0; i < 3; i++) assert.equal(await alice.read(unlogged), "old");
+    link.lags = true;
+    const bobOpens = (path: string) => bob.openFile(path, { ...PLAIN, handleId: guidOf(path) });
+    for (const path of ["a", "b"]) await bobOpens(path);
+    await quiet();
+    const { revision } = world.coordinator;
+    await bob.write(await bobOpens("f"), 0, "new");
+    assert.equal(world.coordinator.revision, revision);
+    const reading = alice.read(unlogged);
+    link.lags = false;
+    assert.equal(await reading, "new");
   });
 
   it("go to the storage while the node cannot learn what is committed", async () => {

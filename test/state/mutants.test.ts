@@ -49,6 +49,12 @@ const SCENARIOS: Record<Name, () => void> = {
     world.ok({ openHandle: { ...openHandle, sole: true } });
     assert.equal(world.open(b).open?.status, v1.OpenResult.Status.PARKED);
   },
+  delegationNotRecalled: () => {
+    const { world, a, b } = pair();
+    world.ok({ raiseLevel: { level: 6, clusterUid: "0".repeat(32) } });
+    world.ok({ requestDelegation: { fence: world.fence(a), share: "ca", path: "" } });
+    assert.equal(world.open(b).open?.status, v1.OpenResult.Status.PARKED);
+  },
   epochUnchecked: () => {
     const { world, a } = pair();
     const stale = world.openCommand(a, { path: "file" });

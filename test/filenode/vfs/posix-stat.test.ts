@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
-import { statSync } from "node:fs";
+import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { encodeNtacl } from "../../../src/acl/ntacl.js";
 import { birthTimesLost, toVfsStat } from "../../../src/vfs/posix-stat.js";
+import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { withoutBirth } from "../../../src/wire/file-ids.js";
+import { WellKnownSid } from "../../../src/wire/sid.js";
 
 describe("the identity of a file", () => {
   it("has the whole unsigned inode number, which Node gives with a sign", () => {
@@ -20,5 +25,25 @@ describe("the identity of a file", () => {
     const stats = Object.assign(statSync(".", { bigint: true }), { birthtimeNs: 35n, ctimeNs: 35n });
     assert.equal(birthTimesLost(), false);
     assert.match(toVfsStat(stats).fileId, /-z$/);
+  });
+});
+
+describe("a stat on a real file system", () => {
+  it("brings the security descriptor if asked, and tells a file without one from one that was not read", async () => {
+    const root = mkdtempSync(join(tmpdir(), "holdfast-stat-"));
+    const vfs = await PosixVfs.open(root);
+    try {
+      for (const name of ["with", "without"]) writeFileSync(join(root, name), "");
+      const descriptor = encodeNtacl({ control: 0, owner: WellKnownSid.EVERYONE, group: null, dacl: [] });
+      await vfs.setAttributes("with", { descriptor });
+      const read = async (path: string, withDescriptor: boolean) =>
+        (await vfs.stat(path, { withDescriptor }))?.descriptor;
+      assert.deepEqual(Buffer.from((await read("with", true)) ?? []), Buffer.from(descriptor));
+      assert.equal(await read("without", true), null);
+      assert.equal(await read("with", false), undefined);
+    } finally {
+      await vfs.close();
+      rmSync(root, { recursive: true });
+    }
   });
 });

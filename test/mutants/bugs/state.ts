@@ -183,6 +183,11 @@ export const STATE_BUGS = {
       ],
     ],
   },
+  delegationNotRecalled: {
+    rule: "C9",
+    breaks: "another session opens a file in a delegated directory without a recall",
+    patches: [["state/steps/open-rules.js", "recallBeforeOpen(tx, command);", "null;"]],
+  },
   parentKeyIgnored: {
     rule: "F3",
     breaks: "the lease of the directory that the actor names as its own ends too",
