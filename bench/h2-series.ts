@@ -43,6 +43,7 @@ export function h2Series(
         p90Ms: result.times.percentile(0.9),
         p99Ms: result.times.percentile(0.99),
         maxMs: result.times.percentile(1),
+        samples: result.times,
         ...perOp(cpu, result.requests),
         ...(missing > 0 ? { error: `${missing} calls were not carried out` } : {}),
       };

@@ -80,8 +80,10 @@ export function tables(rows: readonly Row[]): string[][] {
   ]);
   const latencies = [
     ...LEVELS.flatMap((level) => [
-      ...latency(`Holdfast, ${level} in flight`, find("holdfast", "stream", level)),
-      ...latency(`etcd, ${level} in flight`, find("etcd", "grpc-js", level)),
+      ...latency(`Holdfast, client library, ${level} in flight`, find("holdfast", "stream", level)),
+      ...latency(`etcd, client library, ${level} in flight`, find("etcd", "grpc-js", level)),
+      ...latency(`Holdfast, h2load, ${level} in flight`, find("holdfast", "h2load unary at leader", level)),
+      ...latency(`etcd, h2load, ${level} in flight`, find("etcd", "h2load unary at leader", level)),
     ]),
     ...PLACES.flatMap((place) =>
       ["open + close", "lock + unlock"].flatMap((pair) =>
