@@ -55,7 +55,8 @@ function collectDoomed(store: Store, session: SessionRow, limit: number, command
   if (session.r.ends.length === 0 || session.sweep === "done") return false;
   if (session.sweep === "wanted") session.sweep = { rest: session.handles.values(), found: false };
   const { sweep } = session;
-  for (let looks = 0; looks < LOOKS_MAX && commands.length < limit; looks++) {
+  let locks = 0;
+  for (let looks = 0; looks < LOOKS_MAX && hasRoom(commands, limit, locks); looks++) {
     const next = sweep.rest.next();
     if (next.done) {
       session.sweep = sweep.found ? "wanted" : "done";
@@ -64,8 +65,14 @@ function collectDoomed(store: Store, session: SessionRow, limit: number, command
     if (doomOf(store, next.value) === null) continue;
     sweep.found = true;
     commands.push(expiryOf(next.value));
+    locks += next.value.locks.size;
   }
   return true;
+}
+
+/** `locks`: of the handles that one session has among the commands. */
+function hasRoom(commands: readonly v1.ICommand[], limit: number, locks: number): boolean {
+  return commands.length < limit && locks < limits.lockReleasesPerEntryMax;
 }
 
 function expiryOf(handle: HandleRow): v1.ICommand {
@@ -96,13 +103,15 @@ function collectSession(session: SessionRow, nowMs: number, limit: number, comma
     return r.deadlineMs;
   }
   let nextMs = r.connected || r.deadlineMs === 0 ? Number.POSITIVE_INFINITY : r.deadlineMs;
+  let locks = 0;
   for (const handle of session.handles) {
     if (!handle.isOpen) continue;
     const deadlineMs = handle.deadlineMs();
     if (deadlineMs === 0) continue;
     nextMs = Math.min(nextMs, deadlineMs);
-    if (deadlineMs > nowMs || commands.length >= limit) continue;
+    if (deadlineMs > nowMs || !hasRoom(commands, limit, locks)) continue;
     commands.push(expiryOf(handle));
+    locks += handle.locks.size;
   }
   return nextMs;
 }

@@ -48,6 +48,8 @@ export const limits = {
   handlesPerSessionMax: 200_000,
   /** Handles of one session that close in the entry that ends its connection, its server or itself; more close in batches. */
   closesPerEntryMax: 1_000,
+  /** The same for their byte-range locks, from cluster level 7 on: each is a record to delete. */
+  lockReleasesPerEntryMax: 25_000,
   handlesMax: 2_000_000,
   /** Open files in the outcome of an EFFECT_HOLD. */
   heldFilesMax: 64,

@@ -63,10 +63,21 @@ function durableSurvives(store: Store, handle: HandleRow): boolean {
 
 const NOTES_KEPT = 8;
 
-/** Notes the end if it concerns more handles than one entry closes. False: the caller closes them. */
-export function closesLater(tx: Tx, session: SessionRow, handles: number, { cause }: Doom): boolean {
-  if (handles <= limits.closesPerEntryMax || levelOf(tx.store.cluster.r) < 4) return false;
+function exceedsEntry(store: Store, session: SessionRow, handles: number, doom: Doom): boolean {
+  const level = levelOf(store.cluster.r);
+  if (handles > limits.closesPerEntryMax) return level >= 4;
+  if (level < 7 || store.handles.lockCount <= limits.lockReleasesPerEntryMax) return false;
+  let locks = 0;
+  for (const handle of session.handles)
+    if (handle.isOpen && !doom.survives(store, handle)) locks += handle.locks.size;
+  return locks > limits.lockReleasesPerEntryMax;
+}
+
+/** Notes the end if it concerns more handles or locks than one entry releases. False: the caller closes them. */
+export function closesLater(tx: Tx, session: SessionRow, handles: number, doom: Doom): boolean {
+  if (!exceedsEntry(tx.store, session, handles, doom)) return false;
   const { r } = session;
+  const { cause } = doom;
   const earlier = r.ends.at(-1)?.cause === cause ? r.ends.slice(0, -1) : r.ends;
   r.ends = [...earlier, { connection: r.connection, cause }];
   // The causes alternate. What the oldest notes doomed falls to a lost server, which dooms as much and deletes nothing.

@@ -197,3 +197,50 @@ describe("more handles than one entry closes", function () {
     assert.deepEqual([scene.openPaths, scene.deletes], [[], []]);
   });
 });
+
+describe("more byte-range locks than one entry releases", function () {
+  this.timeout(60_000);
+  const LOCKS_MAX = limits.lockReleasesPerEntryMax;
+
+  /** A file for each number, with so many locks. */
+  function locked(counts: readonly number[], spec: OpenSpec = { kind: PLAIN }): Scene {
+    const scene = new Scene(0, 7);
+    const { world, client } = scene;
+    for (const [i, count] of counts.entries()) {
+      const handle = scene.open(`locked-${i}`, spec);
+      for (let left = count; left > 0; left -= limits.lockElementsMax) {
+        const length = Math.min(left, limits.lockElementsMax);
+        const elements = Array.from({ length }, () => ({ length: 1, failImmediately: true }));
+        world.ok(world.lockCommand(client, handle, elements, { omitHeld: true }));
+      }
+    }
+    return scene;
+  }
+
+  it("go with their session up to the limit", () => {
+    const { world, client } = locked([LOCKS_MAX - 1, 1]);
+    world.ok({ closeSession: { fence: world.fence(client) } });
+    assert.equal(world.machine.counts().locks, 0);
+  });
+
+  for (const [what, end] of Object.entries(ENDS))
+    it(`go in batches at the end of ${what}`, () => {
+      const scene = locked([LOCKS_MAX, 1]);
+      end(scene);
+      assert.deepEqual(closes(scene.world.events), []);
+      const first = scene.world.machine.due(scene.world.nowMs, BATCH);
+      assert.equal(first.filter(({ expireHandle }) => expireHandle).length, 1);
+      assert.equal(closes(scene.drain()).length, 2);
+      assert.equal(scene.world.machine.counts().locks, 0);
+    });
+
+  it("go in batches when their persistent handles expire", () => {
+    const scene = locked([LOCKS_MAX, 1], { kind: PERSISTENT, timeoutMs: 1_000 });
+    const { world, client } = scene;
+    world.disconnect(client);
+    world.nowMs += 1_000;
+    assert.equal(world.machine.due(world.nowMs, BATCH).length, 1);
+    assert.equal(closes(scene.drain()).length, 2);
+    assert.equal(world.machine.counts().locks, 0);
+  });
+});
