@@ -223,6 +223,14 @@ describe("more byte-range locks than one entry releases", function () {
     assert.equal(world.machine.counts().locks, 0);
   });
 
+  it("do not count toward the limit if their handle outlives the connection", () => {
+    const scene = locked([LOCKS_MAX - 1, 1]);
+    const { world, client } = scene;
+    assert.ifError(world.lock(client, scene.open("kept", { kind: PERSISTENT }), 0, 1).error);
+    world.disconnect(client);
+    assert.deepEqual([scene.openPaths, world.machine.counts().locks], [["kept"], 1]);
+  });
+
   for (const [what, end] of Object.entries(ENDS))
     it(`go in batches at the end of ${what}`, () => {
       const scene = locked([LOCKS_MAX, 1]);
