@@ -5,6 +5,7 @@ import mocha from "mocha";
 
 const { Base } = mocha.reporters;
 const SLOW_FILE_MS = 5_000;
+const SUMMARY_MAX = 400;
 
 export default class CountingReporter extends Base {
   constructor(runner, options) {
@@ -27,7 +28,7 @@ export default class CountingReporter extends Base {
     runner.on("suite end", (suite) => took(suite.file));
     runner.on("pending", (test) => skipped.push(test.fullTitle()));
     runner.on("fail", (test, error) => {
-      failed.push(`${test.fullTitle()}: ${firstLine(error)}`);
+      failed.push(`${test.fullTitle()}: ${summaryOf(error)}`);
       // At once: a process that hangs or dies later must not take it along.
       Base.list([test]);
     });
@@ -41,8 +42,13 @@ export default class CountingReporter extends Base {
   }
 }
 
-function firstLine(error) {
-  return String(error?.message ?? error)
+/** The first line of an assertion's own message says only that values differ, and the summary may be all that is kept of a run. */
+function summaryOf(error) {
+  const lines = String(error?.message ?? error)
     .split("\n")
-    .find((line) => line.trim() !== "");
+    .map((line) => line.trim())
+    .filter((line) => line !== "");
+  if (!error?.generatedMessage) return lines[0];
+  const place = /^\s+at .*?([^/\s]+:\d+):\d+\)?$/m.exec(error.stack)?.[1];
+  return `${lines.join(" ").slice(0, SUMMARY_MAX)} (${place})`;
 }

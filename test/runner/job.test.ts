@@ -29,6 +29,11 @@ describe("a job of the test runner", function () {
     assert.match(result.output, /second line.*one\.test\.js:3/s);
   });
 
+  it("names the values and the place of a failed assertion in its one line", async () => {
+    const { failed } = await run('it("differs", () => require("node:assert").strictEqual(1, 2));');
+    assert.deepEqual(failed, ["differs: Expected values to be strictly equal: 1 !== 2 (one.test.js:1)"]);
+  });
+
   it("fails in CI for a suite that skips", async () => {
     const source = 'describe("a", () => { before(function () { this.skip(); }); it("b", () => {}); });';
     assert.deepEqual((await run(source, true)).failed, ["a b: skipped, and CI=true forbids that"]);
