@@ -106,7 +106,9 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     assert.ok(writer);
     await writer.progress();
     const { acknowledged } = writer;
-    const stored = await must(hosts[0] as Host, `cat /srv/holdfast/demo/${writer.name}`);
+    // The writer goes on, and ceph-fuse may garble a read that is not direct (docs/storage.md).
+    const read = `dd if=/srv/holdfast/demo/${writer.name} iflag=direct bs=1M status=none`;
+    const stored = await must(hosts[0] as Host, read);
     assert.equal(stored.slice(0, acknowledged.length), acknowledged);
   }
 
