@@ -1,7 +1,8 @@
 import { constants, fchmod } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { promisify } from "node:util";
-import { closeFd, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
+import { pieceOf } from "../wire/piece.js";
+import { closeFd, openFd, readSome, statFd, writeAt } from "./posix-calls.js";
 import { callLater } from "./system-call.js";
 
 /** The calls that steer the page cache. Node has none of them. */
@@ -45,6 +46,26 @@ async function systemCalls(): Promise<DirectIo> {
   };
 }
 
+/**
+ * `readAt` that keeps only the bytes of reads that were not short. When another host extends a file during a read across its end,
+ * ceph-fuse 16 may return the new bytes alone, in the place of the old ones. So a short read only tells how much to ask for.
+ */
+export async function readConfirmed(
+  fd: number,
+  offset: number,
+  length: number,
+  read = readSome,
+): Promise<Uint8Array> {
+  const buffer = pieceOf(length);
+  let filled = 0;
+  for (let asked = length; asked > 0; ) {
+    const count = await read(fd, buffer, filled, asked, offset + filled);
+    if (count === asked) filled += count;
+    asked = count === asked ? length - filled : count;
+  }
+  return filled === length ? buffer : buffer.subarray(0, filled);
+}
+
 /** Copies a file to a new name, by a reflink where the storage has them. With `direct`, no byte comes from the page cache. */
 export async function copyContent(source: string, target: string, direct: DirectIo | null): Promise<void> {
   const { COPYFILE_EXCL, COPYFILE_FICLONE, COPYFILE_FICLONE_FORCE, O_CREAT, O_EXCL, O_RDONLY, O_WRONLY } =
@@ -62,7 +83,7 @@ export async function copyContent(source: string, target: string, direct: Direct
       direct.bypass(from);
       direct.bypass(to);
       for (let offset = 0; ; offset += COPY_BYTES) {
-        const data = await readAt(from, offset, COPY_BYTES);
+        const data = await readConfirmed(from, offset, COPY_BYTES);
         await writeAt(to, offset, data);
         if (data.length < COPY_BYTES) break;
       }

@@ -35,7 +35,13 @@ export async function readAt(fd: number, offset: number, length: number): Promis
   return filled === length ? buffer : buffer.subarray(0, filled);
 }
 
-function readSome(fd: number, into: Buffer, at: number, length: number, offset: number): Promise<number> {
+export function readSome(
+  fd: number,
+  into: Buffer,
+  at: number,
+  length: number,
+  offset: number,
+): Promise<number> {
   return new Promise((resolve, reject) => {
     read(fd, into, at, length, offset, (error, count) => (error === null ? resolve(count) : reject(error)));
   });

@@ -1,5 +1,5 @@
 import { type BigIntStats, constants, fchmod, fstatSync, ftruncate } from "node:fs";
-import type { DirectIo } from "./direct-io.js";
+import { type DirectIo, readConfirmed } from "./direct-io.js";
 import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
 import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
@@ -57,7 +57,7 @@ export class PosixFile implements VfsFile {
     private readonly isLocal: boolean,
     private readonly onStale: () => void = () => {},
     /** Null: the page cache of this storage can be trusted. */
-    direct: DirectIo | null = null,
+    private readonly direct: DirectIo | null = null,
     /** Told of the inode once that is known. Returns what to call when the descriptor has been closed. */
     private readonly onOpen?: (inode: bigint) => () => void,
   ) {
@@ -82,7 +82,8 @@ export class PosixFile implements VfsFile {
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
-    return this.run("read", () => readAt(this.fd, offset, length));
+    const read = this.direct === null ? readAt : readConfirmed;
+    return this.run("read", () => read(this.fd, offset, length));
   }
 
   write(offset: number, data: Uint8Array): Promise<void> {

@@ -60,25 +60,35 @@ async function cachedAtOneNode() {
   const n1 = await world.start("n1", { vfs: host, coordinator: lagging(world.coordinator.client(), link) });
   const n2 = await world.start("n2", { deferMs: DEFER_MS, delegateAfter: 2 });
   const [alice, bob] = [await TestClient.make(1).open(n1), await TestClient.make(2, "bob").open(n2)];
-  const open = await alice.openFile("f");
-  await alice.write(open, 0, "old");
+  const close = (client: TestClient, { handle }: v1.IOpenReply) =>
+    client.must({ close: { handle: handle ?? null } }, { request: client.requestId() });
+  const written = await alice.openFile("f", { createGuid: guidOf("written") });
+  await alice.write(written, 0, "old");
+  await close(alice, written);
+  const open = await alice.openFile("f", { desiredAccess: 1 });
   for (let i = 0; i < 20; i++) assert.equal(await alice.read(open), "old");
   const bobOpens = (more: Partial<v1.IOpenRequest> = {}) =>
     bob.openFile("f", { createGuid: guidOf("bob"), ...more });
-  const close = (client: TestClient, { handle }: v1.IOpenReply) =>
-    client.must({ close: { handle: handle ?? null } }, { request: client.requestId() });
   return { world, host, link, alice, bob, open, bobOpens, close };
 }
 
 describe("reads on storage whose page cache is not coherent", () => {
-  it("come from the cache while no other node writes, also beside readers there and after a new open", async () => {
+  it("come from the cache while nobody writes, also beside readers at another node and after a new open", async () => {
     const { host, alice, open, bobOpens, close } = await cachedAtOneNode();
     assert.equal(host.storageReads, 2);
     await bobOpens({ desiredAccess: 1 });
     await close(alice, open);
-    const again = await alice.openFile("f", { createGuid: guidOf("again") });
+    const again = await alice.openFile("f", { createGuid: guidOf("again"), desiredAccess: 1 });
     for (let i = 0; i < 20; i++) assert.equal(await alice.read(again), "old");
     assert.equal(host.storageReads, 3);
+  });
+
+  it("go to the storage once the file is open for writing at their own node", async () => {
+    const { host, alice, open } = await cachedAtOneNode();
+    const writer = await alice.openFile("f", { createGuid: guidOf("writer") });
+    const before = host.storageReads;
+    for (let i = 0; i < 5; i++) for (const handle of [open, writer]) await alice.read(handle);
+    assert.equal(host.storageReads - before, 10);
   });
 
   for (const lags of [false, true])
@@ -98,7 +108,7 @@ describe("reads on storage whose page cache is not coherent", () => {
     const theirs = await bobOpens();
     await bob.write(theirs, 0, "new");
     await close(bob, theirs);
-    const again = await alice.openFile("f", { createGuid: guidOf("again") });
+    const again = await alice.openFile("f", { createGuid: guidOf("again"), desiredAccess: 1 });
     for (let i = 0; i < 3; i++) assert.equal(await alice.read(again), "new");
   });
 

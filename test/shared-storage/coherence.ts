@@ -57,6 +57,32 @@ export function coherenceCases(nodes: () => readonly string[]): void {
         assert.equal(Number(await read(a, kind)), 2 * ROUNDS);
       });
 
+    it("a file that grows while it is read across its end", async () => {
+      const record = (n: number) => `${n}\n`.padStart(8);
+      const writer = await open(a, "growing");
+      let [sent, acknowledged] = ["", 0];
+      const write = async () => {
+        for (let n = 0; n < 10 * ROUNDS; n++) {
+          sent += record(n);
+          await writer.write(acknowledged, Buffer.from(record(n)));
+          acknowledged = sent.length;
+        }
+      };
+      const follow = async (session: Session) => {
+        while (acknowledged < 10 * ROUNDS * record(0).length) {
+          const reader = await open(session, "growing", { access: "read" });
+          // The first read of a handle never uses the page cache.
+          for (let n = 0; n < 3; n++) {
+            const length = acknowledged;
+            assert.equal(text(await reader.read(0, 4096)).slice(0, length), sent.slice(0, length));
+          }
+          await reader.close();
+        }
+      };
+      await Promise.all([write(), follow(a), follow(b)]);
+      await writer.close();
+    });
+
     it("bytes overwritten in a file that the reader's host has cached", async () => {
       const reader = await open(b, "cached");
       await reader.write(0, Buffer.from("old 0"));

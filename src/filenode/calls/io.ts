@@ -30,7 +30,8 @@ export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): 
   const length = checkedLength(request.length ?? 0);
   return onHandle(core, call, handle, READING, async () => {
     const { share, record } = handle;
-    const of = { share, fileId: record.fileId ?? "", deniesWrite: record.shareMode?.write === false };
+    const { fileId, shareMode, grantedAccess } = record;
+    const of = { share, fileId: fileId ?? "", deniesWrite: shareMode?.write === false, grantedAccess };
     const data = await withoutConflict(handle, offset, length, false, async () =>
       core.pageCache.read(await descriptor(core, handle), of, offset, length),
     );

@@ -8,13 +8,11 @@ import type { CachedReads, VfsFile } from "../../vfs/api.js";
 /** What the page cache needs of its file node. */
 interface Host {
   readonly options: { readonly coordinator: CoordinatorClient; readonly runtime: Runtime };
-  /** Those that this node owns. */
-  readonly sessions: ReadonlyMap<number, unknown>;
 }
 
 /** What is known of one file's pages on this host. */
 interface Pages {
-  /** Another node may have written to the file since they were dropped. That stays so: it may again at any time. */
+  /** A client may have written to the file since they were dropped. That stays so: it may again at any time. */
   shared: boolean;
   /** Size and time of the file when they were dropped. */
   version: string;
@@ -26,6 +24,8 @@ export interface ReadFile {
   readonly fileId: string;
   /** The reader's share mode keeps all writers out. */
   readonly deniesWrite: boolean;
+  /** Of the reader's handle, which the state may not know yet. */
+  readonly grantedAccess?: number | null | undefined;
 }
 
 const FILES_MAX = 65_536;
@@ -33,9 +33,11 @@ const FILES_MAX = 65_536;
 const BARRIER_MS = 100;
 
 /**
- * Decides which reads may come from the page cache, on storage that does not keep it coherent. They may while no other node has
+ * Decides which reads may come from the page cache, on storage that does not keep it coherent. They may while no client has
  * opened the file for writing. Such an open is committed before its first write, so a linearizable query that begins after the
  * read came in tells of it. All other reads bypass the cache.
+ *
+ * Writers at this node count too: ceph-fuse may fill the pages of a growing file with misplaced bytes (see `readConfirmed`).
  */
 export class PageCache {
   private readonly files = new Map<string, Pages>();
@@ -46,7 +48,7 @@ export class PageCache {
 
   async read(file: VfsFile, of: ReadFile, offset: number, length: number): Promise<Uint8Array> {
     const { cached } = file;
-    const pages = cached && (await this.pagesOf(file, cached, of));
+    const pages = cached && !mayWrite(of) && (await this.pagesOf(file, cached, of));
     if (!cached || !pages || !this.isPrivate(of, pages)) return file.read(offset, length);
     const [data, isCurrent] = await Promise.all([
       cached.read(offset, length).catch(() => null),
@@ -59,7 +61,7 @@ export class PageCache {
   heard({ kind, handle, effect }: v1.IEvent): void {
     if (this.files.size === 0) return;
     if (kind === EventKind.sessionMoved || kind === EventKind.handleMoved) this.forget();
-    else if (handle && this.writesElsewhere(handle)) this.share(handle);
+    else if (handle && mayWrite(handle)) this.share(handle);
     // An operation by path may write in place, and no handle tells of it.
     else if (effect && !effect.handleId?.length) this.share(effect);
   }
@@ -96,7 +98,7 @@ export class PageCache {
     if (pages.shared) return pages;
     const { error, handles, effects } = await this.query({ file: { share: of.share, path: of.fileId } });
     if (error || effects?.length) return null;
-    if (handles?.some((handle) => this.writesElsewhere(handle))) {
+    if (handles?.some(mayWrite)) {
       pages.shared = true;
       return pages;
     }
@@ -117,11 +119,6 @@ export class PageCache {
     if (pages !== undefined) pages.shared = true;
   }
 
-  private writesElsewhere({ grantedAccess, sessionId }: v1.IHandleRecord): boolean {
-    const writes = ((grantedAccess ?? 0) & (access.writeData | access.appendData)) !== 0;
-    return writes && !this.core.sessions.has(sessionId ?? 0);
-  }
-
   /** True once this node has heard of everything that was committed when it was asked. */
   private async caughtUp(): Promise<boolean> {
     return !(await this.query({ cluster: {} })).error;
@@ -131,6 +128,10 @@ export class PageCache {
     const { coordinator, runtime } = this.core.options;
     return coordinator.query(query, runtime.clock.monotonicMs() + BARRIER_MS);
   }
+}
+
+function mayWrite({ grantedAccess }: Pick<ReadFile, "grantedAccess">): boolean {
+  return ((grantedAccess ?? 0) & (access.writeData | access.appendData)) !== 0;
 }
 
 interface Named {
