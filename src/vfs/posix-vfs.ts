@@ -381,7 +381,12 @@ export class PosixVfs implements Vfs {
 
   /** Like `at`, for calls that do not change the name: an open directory is reached by its own descriptor. */
   private lookup<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    return this.at(this.walk.isAnchoredAt(path) ? `${path}/` : path, what, use);
+    const attempt = () => this.at(this.walk.isAnchoredAt(path) ? `${path}/` : path, what, use);
+    // On ceph-fuse a lookup may fail with ENOMEM while memory is free. A client would take that for final.
+    return attempt().catch((error: unknown) => {
+      if (error instanceof HoldfastError && errnoOf(error.cause) === "ENOMEM") return attempt();
+      throw error;
+    });
   }
 
   private async withMetadata(name: string, stat: VfsStat): Promise<VfsStat> {
