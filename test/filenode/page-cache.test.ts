@@ -91,6 +91,38 @@ describe("reads on storage whose page cache is not coherent", () => {
     assert.equal(host.storageReads - before, 10);
   });
 
+  it("go to the storage when a writer at their own node was there first", async () => {
+    const { world, host, alice, open, close } = await cachedAtOneNode();
+    await close(alice, open);
+    await alice.openFile("f", { createGuid: guidOf("writer") });
+    // The node forgets the file, so only a query can tell of the writer.
+    world.coordinator.resync();
+    await quiet();
+    const reader = await alice.openFile("f", { createGuid: guidOf("reader"), desiredAccess: 1 });
+    const before = host.storageReads;
+    for (let i = 0; i < 5; i++) await alice.read(reader);
+    assert.equal(host.storageReads - before, 5);
+  });
+
+  it("go to the storage through a delegated handle that may write, of which the log knows nothing yet", async () => {
+    const world = new World();
+    world.init();
+    const host = new CachingHost(world.share, "n1");
+    const n1 = await world.start("n1", { vfs: host, deferMs: DEFER_MS, delegateAfter: 2 });
+    const alice = await TestClient.make(1).open(n1);
+    const { handle } = await alice.openFile("f");
+    await alice.must({ close: { handle: handle ?? null } }, { request: alice.requestId() });
+    const opens = (path: string) => alice.openFile(path, { ...PLAIN, handleId: guidOf(path) });
+    for (const path of ["a", "b"]) await opens(path);
+    await quiet();
+    const { revision } = world.coordinator;
+    const open = await opens("f");
+    await alice.write(open, 0, "new");
+    const before = host.storageReads;
+    for (let i = 0; i < 5; i++) await alice.read(open);
+    assert.deepEqual([host.storageReads - before, world.coordinator.revision], [5, revision]);
+  });
+
   for (const lags of [false, true])
     it(`return each write of another node${lags ? ", though this node has not applied its open yet" : ""}`, async () => {
       const { link, alice, bob, open, bobOpens } = await cachedAtOneNode();
