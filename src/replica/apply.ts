@@ -10,7 +10,7 @@ import type { ClusterTime } from "./leader-duties.js";
 import { commandKind, type DecodedRecord, decodeLogRecord } from "./log-record.js";
 import type { AppliedPosition, Member } from "./member.js";
 import { linkMembers } from "./membership.js";
-import { hastenCommit } from "./sending.js";
+import { hastenCommit, isUrgent } from "./sending.js";
 import { entryApplied } from "./state-comparison.js";
 import { type TermStarts, writeState } from "./writing.js";
 
@@ -98,7 +98,8 @@ function apply(member: Member, entry: Entry): void {
   // Before the events: a call may be parked and ended in one entry, and its caller has to know what it waits for.
   if (record?.origin === raftId && record.originBoot === boot) book.settle(record.proposal, result);
   if (events.length > 0) member.onEvents.emit(events, entry.index);
-  if (events.length > 0 || ofMembers) hastenCommit(member, entry.index);
+  if (ofMembers || events.some((event) => isUrgent(event, member.config.name)))
+    hastenCommit(member, entry.index);
   book.termApplied(entry.term);
   member.stateWrites.bytesSinceCut += entry.data.length;
   member.duties.lastStampedMs = clock.monotonicMs();

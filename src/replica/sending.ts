@@ -1,5 +1,6 @@
 import { type Index, type Message, MessageKind, type RaftId, type Term } from "../raft/index.js";
 import type { Timer } from "../runtime/api.js";
+import { EventKind } from "../state/index.js";
 import { toWire } from "../transport/raft-codec.js";
 import type { v1 } from "../wire/index.js";
 import type { Member } from "./member.js";
@@ -8,7 +9,7 @@ import type { Member } from "./member.js";
 const FRAME_BYTES = 256 * 1024;
 /** A commit index that has no append to travel with waits this long for one. */
 export const COMMIT_HOLD_MS = 2;
-/** And this long where nobody listens for what it commits: a short timer wakes a busy leader for every other call. */
+/** And this long where nobody waits for what it commits: a short timer wakes a busy leader for every other call. */
 export const QUIET_COMMIT_HOLD_MS = 10;
 
 /** What a peer knows in the present term, and what is kept from it. */
@@ -25,7 +26,7 @@ interface Peer {
 export class Sending {
   readonly peers = new Map<RaftId, Peer>();
   term: Term = 0;
-  /** The last entry that was applied with events, which nodes act on. */
+  /** The last entry that was applied with an urgent event. */
   newsIndex: Index = 0;
   timer: Timer | null = null;
   timerDueMs = Infinity;
@@ -72,7 +73,21 @@ function keeps(member: Member, append: Message): boolean {
   return true;
 }
 
-/** The entry at `index` was applied with events: the others are to hear of it soon. */
+/** Every open, close and change of a name causes these. Other nodes take note of them, and no call waits for that. */
+const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
+  EventKind.handleOpened,
+  EventKind.handleResumed,
+  EventKind.handleClosed,
+  EventKind.effectFinished,
+  EventKind.delegationUsed,
+]);
+
+/** True if a call may wait until another node than `self` has this event. */
+export function isUrgent({ kind, node }: v1.IEvent, self: string): boolean {
+  return node !== self && !ROUTINE_EVENTS.has(kind ?? "");
+}
+
+/** The entry at `index` was applied with an urgent event: the others are to hear of it soon. */
 export function hastenCommit(member: Member, index: Index): void {
   member.sending.newsIndex = index;
   for (const peer of member.sending.peers.values()) wakeUpFor(member, peer);

@@ -3,9 +3,11 @@ import { Entry, EntryKind, Message, MessageKind, type RaftId } from "../../src/r
 import {
   COMMIT_HOLD_MS,
   hastenCommit,
+  isUrgent,
   QUIET_COMMIT_HOLD_MS,
   sendMessages,
 } from "../../src/replica/sending.js";
+import { EventKind } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { bareMember } from "./bare-member.js";
@@ -152,6 +154,12 @@ describe("sending: frames", () => {
         "a peer would refuse it",
       );
   });
+});
+
+it("an event is urgent where a call may wait for another node to have it", () => {
+  const urgent = (kind: EventKind, node: string) => isUrgent({ kind, node }, "n1");
+  assert.deepEqual([urgent(EventKind.leaseBreak, "n2"), urgent(EventKind.nodeDown, "")], [true, true]);
+  assert.deepEqual([urgent(EventKind.leaseBreak, "n1"), urgent(EventKind.handleOpened, "")], [false, false]);
 });
 
 it("followers hear of an entry with events within the short hold", async () => {
