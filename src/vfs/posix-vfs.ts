@@ -1,4 +1,4 @@
-import { type BigIntStats, constants, type Dirent } from "node:fs";
+import { type BigIntStats, closeSync, constants, type Dirent } from "node:fs";
 import {
   chmod,
   link,
@@ -323,7 +323,8 @@ export class PosixVfs implements Vfs {
   syncDirectory(path: string): Promise<void> {
     this.guard.check();
     const what = `fsync directory ${path}`;
-    return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what));
+    // Closing a directory flushes nothing, so it needs no thread.
+    return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what, closeSync));
   }
 
   space(): Promise<VfsSpace> {
@@ -411,14 +412,18 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  private async syncNamed(name: string, what: string): Promise<void> {
+  private async syncNamed(
+    name: string,
+    what: string,
+    close: (fd: number) => unknown = closeFd,
+  ): Promise<void> {
     const fd = await openFd(name, constants.O_RDONLY);
     try {
       await fullSync(fd);
     } catch (error) {
       throw this.guard.failed(errnoOf(error), fileError(error, what));
     } finally {
-      await closeFd(fd);
+      await close(fd);
     }
   }
 

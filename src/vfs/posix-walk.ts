@@ -38,7 +38,7 @@ interface Anchor {
 /** What all walks in one share have in common. */
 interface Share {
   readonly root: Descriptor;
-  readonly openBeneath: LinuxCalls["openBeneath"];
+  readonly linux: LinuxCalls;
   /** `.holdfast`, which is never renamed: it is opened once. */
   own: Promise<number> | null;
   closed: boolean;
@@ -71,7 +71,7 @@ export class PosixWalk {
       return new PosixWalk(
         {
           root: new Descriptor(rootFd),
-          openBeneath: (await linuxCalls()).openBeneath,
+          linux: await linuxCalls(),
           own: null,
           closed: false,
         },
@@ -176,8 +176,9 @@ export class PosixWalk {
     if (rest === "") return at;
     const components = rest.split("/");
     try {
-      const { openBeneath: open } = this.share;
-      const fd = components.length > 1 && open !== null ? await open(at.fd, rest) : -1;
+      const { openCached, openBeneath } = this.share.linux;
+      let fd = openCached?.(at.fd, rest) ?? -1;
+      if (fd < 0 && components.length > 1 && openBeneath !== null) fd = await openBeneath(at.fd, rest);
       if (fd >= 0) return new Descriptor(fd);
       // Step by step, also to learn which component is in the way.
       for (const component of components) {

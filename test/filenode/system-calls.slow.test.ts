@@ -42,6 +42,8 @@ function parse(text: string, share: string): Map<string, Trace> {
     if (begun !== undefined) traces.set(begun, (trace = { calls: [], walks: [] }));
     else if (call.includes('/end"')) trace = undefined;
     if (!(call.includes(share) || call.includes('"/proc/self/fd/')) || call.startsWith("readlink")) continue;
+    // The kernel would have had to ask the storage, and has not.
+    if (isWalk && call.includes("RESOLVE_CACHED") && call.includes("EAGAIN")) continue;
     if (isWalk) {
       places.add(/= (\d+)</.exec(call)?.[1] ?? "");
       trace?.walks.push(call);

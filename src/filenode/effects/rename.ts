@@ -19,8 +19,10 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
     await removeSpareNames(vfs, effect);
     await removeIfThere(vfs, graveOf(effect.id));
   }
-  const source = await vfs.stat(effect.path, { bare: true });
-  const target = await vfs.stat(effect.targetPath, { bare: true });
+  const [source, target] = await Promise.all([
+    vfs.stat(effect.path, { bare: true }),
+    vfs.stat(effect.targetPath, { bare: true }),
+  ]);
   const ours = (stat: VfsStat | null) => stat !== null && stat.fileId === effect.fileId;
   if (!ours(target)) {
     if (!ours(source) || source === null)
