@@ -40,7 +40,7 @@ export const filenodeLimits = {
 } as const;
 
 /** How long a node lets a deferred command wait for another to share its entry. Other clients may wait as long for it. */
-export const DEFER_MS = 5;
+export const DEFER_MS = 10;
 
 /** A session that opens this many entries of a directory requests its delegation. */
 export const DELEGATE_AFTER = 3;

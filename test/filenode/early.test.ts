@@ -36,13 +36,46 @@ describe("awaited rounds of the log", () => {
   const closing = () => log.rounds(() => close(w.alice, open));
   const handle = () => open.handle ?? null;
 
-  it("persistent create with a lease, write, close: one each, in three entries", async () => {
+  it("persistent create with a lease, write, close: one, none, one, in two entries", async () => {
     assert.equal(await opening("f", leased("f")), 1);
     assert.deepEqual([open.kind, open.lease?.state], [v1.HandleKind.PERSISTENT, 7]);
-    assert.equal(await log.rounds(() => w.alice.write(open, 0, "text")), 1);
+    assert.equal(await log.rounds(() => w.alice.write(open, 0, "text")), 0);
     assert.equal(await closing(), 1);
     await w.flush();
-    assert.equal(log.entries, 3);
+    assert.equal(log.entries, 2);
+  });
+
+  it("the first write of a persistent handle: one, unless the outcome of its create is unsent", async () => {
+    const writing = () => log.rounds(() => w.alice.write(open, 0, "text"));
+    await opening("f", leased("f"));
+    await w.flush();
+    assert.equal(await writing(), 1);
+    await opening("old", leased("again"));
+    const existing = open;
+    await opening("g", leased("g"));
+    open = existing;
+    assert.equal(await writing(), 1, "the outcome is that of another handle");
+  });
+
+  it("the first read of a persistent handle: none, unless the handle may write", async () => {
+    const reading = () => log.rounds(() => w.alice.read(open));
+    await opening("old", { ...leased("again"), ...READING });
+    assert.deepEqual([await reading(), await closing()], [0, 1]);
+    assert.equal(log.entries, 2);
+    await opening("old", leased("for writing"));
+    assert.equal(await reading(), 1);
+    await closing();
+    await opening("old", { ...leased("recorded"), ...READING, unrecorded: false });
+    assert.equal(await reading(), 1, "its client may look the handle up in the state");
+  });
+
+  it("a session's second open of a file: one, and its first handle is not sole any more", async () => {
+    await opening("old", PLAIN);
+    const first = open;
+    assert.equal(await opening("old", PLAIN), 1);
+    assert.equal(log.entries, 2);
+    open = first;
+    assert.equal(await closing(), 1);
   });
 
   it("plain create, write, close: one round and one entry a file", async () => {
@@ -181,6 +214,27 @@ describe("a response before its last command is committed", () => {
     await quiet();
     const { open: back } = await again.must({ reconnect });
     assert.deepEqual([back?.lease, back?.info?.fileId], [open.lease, open.info?.fileId]);
+  });
+
+  it("a write that was acknowledged before the outcome of its create survives the node", async () => {
+    const { world, n1, n2, alice } = await earlyWorld();
+    const open = await alice.openFile("f", leased("f"));
+    await alice.write(open, 0, "text");
+    assert.equal([...world.coordinator.state.effects()].length, 1);
+    world.kill(n1);
+    await alice.resume(n2);
+    const { createGuid = null, lease = null } = leased("f");
+    const reconnect = { handleId: open.handle?.persistent ?? null, createGuid, lease, persistent: true };
+    assert.equal(await alice.read((await alice.must({ reconnect })).open ?? {}), "text");
+  });
+
+  it("a create cannot be replayed after a use that is still deferred", async () => {
+    const { alice, flush } = await earlyWorld();
+    const create = alice.openRequest("f", { ...leased("f"), desiredAccess: access.readData });
+    const { open } = await alice.must(create);
+    await flush();
+    await alice.read(open ?? {});
+    assert.equal((await alice.ask(create, { replay: true })).error?.code, ErrorCode.FILE_NOT_AVAILABLE);
   });
 
   it("the repeat of a create gets the same response, at the same node and at the next", async () => {

@@ -235,11 +235,9 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
   },
   async deferredOvertaken() {
     const { alice } = await earlyWorld();
-    await alice.write(
-      await alice.openFile("f", { unrecorded: true }),
-      0,
-      "its first use needs the outcome of the create",
-    );
+    const { handle = null } = await alice.openFile("f", { unrecorded: true });
+    // The lock needs the outcome of the create.
+    await alice.must({ lock: { handle, elements: [{ length: 1, exclusive: true }] } });
   },
   async soleAfterRecall() {
     const { alice, bob, flush } = await earlyWorld();

@@ -5,7 +5,7 @@ import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { type Caller, closeDirectories } from "../resolve.js";
 import { idKey } from "../ids.js";
-import { mayDefer, unsentUse } from "../sessions/sole.js";
+import { mayDeferUse, unsentUse } from "../sessions/sole.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
@@ -256,8 +256,7 @@ async function withFirstUse<T>(core: NodeCore, handle: OpenHandle, operation: ()
 /** The first use of a handle shows that the client saw its create's reply: it cannot be replayed any more. */
 export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   if (!handle.record.replayEligible) return NOTHING_TO_RECORD;
-  // It only ends the replay of a create, and a failover ends that too.
-  if (mayDefer(core, handle, 1)) {
+  if (mayDeferUse(core, handle)) {
     handle.record = { ...handle.record, replayEligible: false };
     const use = unsentUse(core, handle);
     if (use) use.used = true;

@@ -8,6 +8,7 @@ import type { NodeCore } from "../core.js";
 import { resolve, type Resolved, type Wanted } from "../resolve.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { observed, takeHandle, takenHandle } from "../files/handles.js";
+import { releaseOwn } from "../sessions/sole.js";
 import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
 import { openDelegated } from "./delegated.js";
@@ -65,6 +66,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
         ? await openDelegated(core, call, command.openHandle, resolved)
         : null;
       if (decided !== null) return await opened(core, call, decided, resolved, early);
+      if (stat !== null) releaseOwn(core, call.session, share, stat.fileId);
       if (stat === null || !TRUNCATING_DISPOSITIONS.has(request.disposition ?? 0))
         return await opened(core, call, await executeToEnd(core, call, command, take), resolved, early);
       return await withWriteBarrier(core, call, share, stat.fileId, async (file, hold) => {
@@ -247,6 +249,7 @@ async function opened(
   if (handle !== null) {
     handle.writeThrough &&= writeThrough;
     handle.respondsEarly = early;
+    handle.createdBy = result.open?.effect?.id ?? 0;
   }
   if (!result.repeated && !open.replayed) await removeReplacedStreams(core, record, vfs);
   const isJustSeen = stat !== null && !call.wasApart && record.createAction === v1.CreateAction.OPENED;

@@ -16,6 +16,8 @@ interface RunningIo {
 export class OpenFile<Handle = unknown> {
   /** Handles here. */
   handles = 0;
+  /** The latest of them that was granted as sole. It may have been recalled or closed since. */
+  sole: Handle | null = null;
   /** Appends are given their offsets one after the other. */
   appends: Promise<unknown> = Promise.resolve();
   /** Grants of leases on the file that this node has heard of; each may have to be broken before the next write. */

@@ -108,6 +108,8 @@ export class OpenHandle {
   mayDelete = false;
   /** Set if it was opened under a delegation. */
   delegated: DelegatedOpen | null = null;
+  /** The id of the effect that created its file; zero: none, or not at this node. */
+  createdBy = 0;
 
   constructor(
     readonly session: OwnedSession,
