@@ -49,12 +49,15 @@ export function rate({ amount, runs }: Series): number {
   return amount / median(runs.map((run) => run.seconds));
 }
 
+/** The median of the rounds' ratios, our rate over theirs. */
+export function ratio(theirs: Series, ours: Series): number {
+  return median(ours.runs.map((run, i) => (theirs.runs[i]?.seconds ?? Number.NaN) / run.seconds));
+}
+
 /** A row with their rate, then for each of ours its rate and the median of the rounds' ratios. */
 export function comparison(what: string, theirs: Series, ...ours: Series[]): string[] {
   const rateOf = (series: Series) => figure(rate(series), `${series.unit}/s`);
-  const ratioOf = ({ runs }: Series) =>
-    median(runs.map((run, i) => (theirs.runs[i]?.seconds ?? Number.NaN) / run.seconds));
-  return [what, rateOf(theirs), ...ours.flatMap((series) => [rateOf(series), figure(ratioOf(series))])];
+  return [what, rateOf(theirs), ...ours.flatMap((series) => [rateOf(series), figure(ratio(theirs, series))])];
 }
 
 /** The client's CPU time for a gigabyte, and its peak memory. */

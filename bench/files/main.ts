@@ -16,11 +16,12 @@ import { machine, machineText } from "../report.js";
 import { usersFile } from "../users.js";
 import { ACL_HEAD, ACL_SHARES, aclRows } from "./acls.js";
 import { clientCost, comparison, Rounds, type Series } from "./figures.js";
+import { windowsAndFloor } from "./floor.js";
 import { cephRows, kernelRows } from "./in-lab.js";
 import { listings } from "./listings.js";
 import { type Run, run } from "./run.js";
 import { type Samba, smbclient, startSamba } from "./samba.js";
-import { headFor, windowsRows } from "./windows.js";
+import { headFor } from "./windows.js";
 
 const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "acls", "listing"];
 const PARTS = [...LOOPBACK_PARTS, "kernel", "ceph"];
@@ -78,7 +79,8 @@ async function onLoopback(): Promise<void> {
     if (samba !== null && parts.has("smb")) await overSmb(samba);
     if (samba !== null && parts.has("windows")) {
       const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
-      report("windows", table(headFor(filesOr(1_000)), await windowsRows(rounds, targets, filesOr(1_000))));
+      const places = { share: samba.path, directory: folder };
+      report("windows", ...(await windowsAndFloor(rounds, targets, filesOr(1_000), places)));
     }
     if (parts.has("acls")) publish("acls", [[machineText(where)], table(ACL_HEAD, await aclRows(cluster))]);
     if (parts.has("listing"))

@@ -13,6 +13,8 @@ import type { SmbPlace } from "./windows-client.js";
 export interface Samba {
   /** Its configuration, which smbclient reads too. */
   readonly config: string;
+  /** The directory that it shares. */
+  readonly path: string;
   /** Runs commands of smbclient on the share. */
   client(commands: string): Promise<Run>;
   /** A share whose handles outlive their connections. */
@@ -91,11 +93,12 @@ export function configureSamba(
 export async function startSamba(folder: string): Promise<Samba | null> {
   if (process.getuid?.() !== 0 || !isInstalled("smbd") || !isInstalled("smbclient")) return null;
   const port = await freeBasePort([0]);
-  mkdirSync(join(folder, "share"), { recursive: true });
-  const { config, durable } = configureSamba(folder, "127.0.0.1", port, join(folder, "share"));
+  const path = join(folder, "share");
+  mkdirSync(path, { recursive: true });
+  const { config, durable } = configureSamba(folder, "127.0.0.1", port, path);
   const server = new Child("smbd", "smbd", ["--foreground", "-s", config]);
   const client = (commands: string) =>
     run("smbclient", ["-s", config, "-p", String(port), "-N", "//127.0.0.1/share", "-c", commands]);
   await waitFor("Samba", [server], 20_000, () => client("ls"));
-  return { config, client, durable, stop: () => server.stop() };
+  return { config, path, client, durable, stop: () => server.stop() };
 }
