@@ -194,7 +194,13 @@ export class DeferredCommands implements CoordinatorClient {
       rider.carriers += 1;
       rider.isUnsent = rider.lingers = false;
     }
-    if ([...this.waiting].some(isDue)) this.flushAfter(this.delayMs);
+    const waiting = [...this.waiting];
+    if (waiting.some(isDue)) this.flushAfter(this.delayMs);
+    // It would cut short the wait of later commands.
+    if (!waiting.some(({ lingers }) => lingers)) {
+      this.lingering?.cancel();
+      this.lingering = null;
+    }
     // Only a batch tells a rejection by the state from an entry that did not reach it.
     const result = await this.inner.execute({ batch: { commands } }, deadlineMs, (response) => {
       response.batch?.results?.forEach((each, i) => this.settle(riders[i], each));
