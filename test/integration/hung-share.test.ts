@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { digestOf } from "../../src/filenode/effects/append.js";
 import { performEffect, resolveEffect } from "../../src/filenode/effects/index.js";
+import { interceptVfs } from "../../src/vfs/intercept.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { v1 } from "../../src/wire/index.js";
 import { createDisk, type TestDisk } from "../chaos/disks.js";
@@ -49,7 +50,13 @@ describe("a share that the kernel has frozen", function () {
         const late = performEffect(old, effect, data);
         await until("the write hangs in the kernel", 60_000, () => threadsHeld() >= 1);
         let settled = false;
-        const resolved = resolveEffect(next, effect).finally(() => (settled = true));
+        // The thaw wakes both threads, and either may get a CPU last. Here the write is first; otherwise the client's repeat finds it.
+        const second = interceptVfs(next, async (call, run) => {
+          const result = await run();
+          if (call.kind === "change") await late;
+          return result;
+        });
+        const resolved = resolveEffect(second, effect).finally(() => (settled = true));
         // An owner that does not wait comes to its end while the write still hangs; the thaw then shows what that does.
         await Promise.race([
           until("the next owner waits for it", 60_000, () => threadsHeld() >= 2),
