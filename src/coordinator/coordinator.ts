@@ -99,6 +99,7 @@ export class Coordinator {
       tick: () => this.tick(),
       stalled: (lateMs) => {
         if (lateMs > LEASE_TICK_MS * 2) runtime.meter.count("coordinator_stalls");
+        if (lateMs > config.leaseMs / 2) this.promises.rejoined();
       },
     });
     this.ticker.start();
@@ -108,6 +109,7 @@ export class Coordinator {
     this.detector.leaderIs(leaderId);
     // A new leader has none of the revocations that were told to the old one.
     if (leaderId !== this.leaderId) this.toldMs = -Infinity;
+    if (leaderId !== this.leaderId && leaderId !== 0) this.promises.contact();
     this.leaderId = leaderId;
     if (ready && !this.wasReady) {
       this.fencing.becameReady();
@@ -124,8 +126,10 @@ export class Coordinator {
   }
 
   private tick(): void {
-    // A node that is cut off during work on the network keeps the lease that it had.
-    this.tell(this.promises.revoked(!this.replica.state.cluster().pause));
+    // A node that is cut off during work on the network keeps the lease that it had. Without a leader nobody could act on a
+    // revocation, and this member may be the one that is cut off.
+    const mayLapse = !this.replica.state.cluster().pause && this.replica.leader().leaderId !== 0;
+    this.tell(this.promises.revoked(mayLapse));
     this.detector.tick();
     this.fencing.tick();
     this.departures.tick();

@@ -8,6 +8,8 @@ import { hex } from "../wire/format.js";
 
 /** A part of the lease in which at least one heartbeat comes from a process that runs. */
 const HEARTBEATS_GO_ON = 1 / 3;
+/** After a partition or a pause, streams of heartbeats have so many leases to time out and reconnect. */
+const REJOIN_LEASES = 2;
 
 /** One incarnation of a file node as this coordinator knows it. */
 interface Promised {
@@ -45,10 +47,15 @@ export interface Revocation {
  * one lease time, so whatever was promised before has run out by then.
  *
  * An incarnation whose promise has lapsed is revoked and never answered again, whatever it sends later; otherwise a
- * majority could be put together from promises of different moments.
+ * majority could be put together from promises of different moments. So a coordinator that was itself partitioned or paused
+ * must not revoke the healthy nodes: they would lose their leases at the next failure of another coordinator.
  */
 export class LeasePromises {
   private readonly promised = new Map<string, Promised>();
+  /** The latest heartbeat of another member's node, or the latest election. */
+  private contactMs: number | null = null;
+  /** No promise lapses before this moment. */
+  private graceEndMs = -Infinity;
 
   constructor(
     private readonly config: CoordinatorConfig,
@@ -64,10 +71,23 @@ export class LeasePromises {
       coordinator: this.config.name,
       coordinators,
     };
+    if (request.node !== this.config.name) this.contact();
     const error = this.refusal(request);
     if (error !== null) answer.error = error;
     else answer.granted = true;
     return answer;
+  }
+
+  /** Another member was heard. After a whole lease without any, the silence may have been this coordinator's partition. */
+  contact(): void {
+    const now = this.clock.monotonicMs();
+    if (now - (this.contactMs ?? now) > this.config.leaseMs) this.rejoined();
+    this.contactMs = now;
+  }
+
+  /** Heartbeats may have been lost on this side: nothing lapses for now. A longer promise is always safe. */
+  rejoined(): void {
+    this.graceEndMs = this.clock.monotonicMs() + REJOIN_LEASES * this.config.leaseMs;
   }
 
   private refusal(request: v1.IHeartbeatRequest): v1.IErrorDetail | null {
@@ -164,7 +184,8 @@ export class LeasePromises {
       up.add(name);
       const known = this.know(name, Number(record.incarnation));
       const silentMs = now - known.aliveMs;
-      const fresh = lapse && known.revokedMs === null && silentMs > this.config.leaseMs;
+      const hasLapsed = silentMs > this.config.leaseMs && now > this.graceEndMs;
+      const fresh = lapse && known.revokedMs === null && hasLapsed;
       if (fresh) known.revokedMs = now;
       if (known.revokedMs !== null)
         found.push({
@@ -187,7 +208,7 @@ export class LeasePromises {
     for (const known of this.promised.values())
       if (known.revokedMs === null) aliveMs = Math.min(aliveMs, known.aliveMs);
     // It has lapsed once more than the lease has passed.
-    return aliveMs + this.config.leaseMs + 1 - this.clock.monotonicMs();
+    return Math.max(aliveMs + this.config.leaseMs, this.graceEndMs) + 1 - this.clock.monotonicMs();
   }
 
   /**
