@@ -4,7 +4,7 @@ import { filenodeLimits } from "../../src/filenode/options.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
-import { assertWaits, earlyWorld, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
+import { assertWaits, DEFER_MS, earlyWorld, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
 const share = "demo";
@@ -55,6 +55,12 @@ describe("awaited rounds of the log", () => {
     await opening("g", leased("g"));
     open = existing;
     assert.equal(await writing(), 1, "the outcome is that of another handle");
+    await opening("h", leased("h"));
+    const besideOutcome = () => {
+      w.world.time.advance(DEFER_MS);
+      return w.alice.write(open, 0, "text");
+    };
+    assert.equal(await log.rounds(besideOutcome), 1, "the outcome is in flight, in an entry of its own");
   });
 
   it("the first read of a persistent handle: none, unless the handle may write", async () => {
@@ -148,6 +154,16 @@ describe("awaited rounds of the log", () => {
     await w.flush();
     const counts: number[] = [];
     for (open of opens) counts.push(await closing());
+    assert.deepEqual(counts, [...opens.slice(1).map(() => 0), 1]);
+  });
+
+  it("so does the first read of a persistent handle", async () => {
+    const opens: v1.IOpenReply[] = [];
+    for (let n = 0; n <= filenodeLimits.deferredPerSessionMax; n++)
+      opens.push(await w.alice.openFile("old", { ...leased(`${n}`), ...READING, lease: null }));
+    await w.flush();
+    const counts: number[] = [];
+    for (const each of opens) counts.push(await log.rounds(() => w.alice.read(each)));
     assert.deepEqual(counts, [...opens.slice(1).map(() => 0), 1]);
   });
 });

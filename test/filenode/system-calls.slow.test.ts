@@ -28,6 +28,7 @@ function parse(text: string, share: string): Map<string, Trace> {
   const traces = new Map<string, Trace>();
   const unfinished = new Map<string, string>();
   const places = new Set<string>();
+  const mainThread = /^\d+/.exec(text)?.[0];
   let trace: Trace | undefined;
   for (const line of text.split("\n")) {
     const [, thread = "", part = ""] = /^(\d+) +(.*)$/.exec(line) ?? [];
@@ -42,6 +43,8 @@ function parse(text: string, share: string): Map<string, Trace> {
     if (begun !== undefined) traces.set(begun, (trace = { calls: [], walks: [] }));
     else if (call.includes('/end"')) trace = undefined;
     if (!(call.includes(share) || call.includes('"/proc/self/fd/')) || call.startsWith("readlink")) continue;
+    if (isWalk && trace !== undefined && thread === mainThread)
+      assert.match(call, /RESOLVE_CACHED/, "a walk on the event loop may wait for the storage");
     // The kernel would have had to ask the storage, and has not.
     if (isWalk && call.includes("RESOLVE_CACHED") && call.includes("EAGAIN")) continue;
     if (isWalk) {

@@ -144,6 +144,7 @@ for (const storage of ["ceph", "gluster"] as const)
 
     it("evicts a dead host: clients go on in seconds, its late writes do not land, and it comes back", async () => {
       const pauses = new Pauses();
+      let commands = 0;
       for (let run = 0; run < RUNS; run++) {
         const { victim, other } = await victimOf(lab(), run);
         const before = await lastFailover(lab());
@@ -164,7 +165,7 @@ for (const storage of ["ceph", "gluster"] as const)
         await victim.thaw();
         const command = `on ${victim.name}: umount -l ${lab().mountPoint}; mount ${lab().mountPoint}`;
         await until("status has the command", WITHIN_MS, async () => {
-          if ((await lab().cli("status", "-o", "json")).stdout.includes(command)) return true;
+          if ((await lab().cli("status", "-o", "json")).stdout.includes(command)) return ++commands;
           // A GlusterFS mount that reconnects only after the host was let in again needs no command.
           if (storage === "gluster") await victim.untilReady(1_000);
           return storage === "gluster";
@@ -175,6 +176,7 @@ for (const storage of ["ceph", "gluster"] as const)
         const evicted = evictions(await failoversAfter(lab(), before)).map(({ from }) => from);
         assert.deepEqual(evicted, [victim.name]);
       }
+      assert.ok(commands > 0, "status had the command in no run");
       pauses.judge(`${storage}, dead host`);
     });
 
