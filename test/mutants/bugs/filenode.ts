@@ -103,6 +103,12 @@ export const FILENODE_BUGS = {
     rule: "files",
     breaks: "an append whose outcome is unknown is written again at the end of the file",
     patches: [
+      // Either guard alone keeps it from being written twice.
+      [
+        "filenode/effects/runs.js",
+        "const resolves = core.effects.unfinished.has(id);",
+        "const resolves = false;",
+      ],
       [
         "filenode/effects/append.js",
         "if (size !== effect.offset && (await stands(file, effect)))",
