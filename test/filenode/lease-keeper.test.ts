@@ -239,6 +239,18 @@ describe("the keeper of the node lease", () => {
     keeper.stop();
   });
 
+  it("has no lease from the moment at which it gives up an incarnation", async () => {
+    const { keeper, pass } = await setup();
+    const left: number[] = [];
+    keeper.onLost(() => left.push(keeper.leftMs()));
+    assert.ok(keeper.leftMs() > 0);
+    keeper.remounted();
+    assert.deepEqual(left, [0]);
+    await pass(400);
+    assert.ok(keeper.leftMs() > 0);
+    keeper.stop();
+  });
+
   it("tries the share rarely without sessions, and as ever from the first one on", async () => {
     let [inUse, hung, syncs] = [false, false, 0];
     const { keeper, pass } = await setup(

@@ -106,8 +106,9 @@ export class LeaseKeeper implements NodeLease {
     return this.present;
   }
 
+  /** Zero for an incarnation that is given up: its sessions are dropped, and their clients have to reconnect. */
   leftMs(): number {
-    return this.term.leftMs(this.env.runtime.clock.monotonicMs());
+    return this.renewing ? 0 : this.term.leftMs(this.env.runtime.clock.monotonicMs());
   }
 
   /** From now on the lease also depends on this share's storage. */

@@ -12,6 +12,7 @@ import {
   SMB2_SET_INFO,
   SMB2_WRITE,
 } from "../../../src/protocols/smb/wire/header.js";
+import { statusName } from "../../../src/protocols/smb/wire/errors.js";
 import {
   STATUS_FILE_NOT_AVAILABLE,
   STATUS_LOCK_NOT_GRANTED,
@@ -39,6 +40,10 @@ interface Open {
   readonly createGuid: Buffer;
   fileId: Buffer;
   isClosing: boolean;
+}
+
+function assertSuccess(status: number, what: string): void {
+  assert.ok(status === 0, `${what}: ${statusName(status)} (0x${status.toString(16)})`);
 }
 
 /** An SMB 3.1.1 session with persistent handles, which reconnects and replays as MS-SMB2 3.2.4.4 and 3.2.7.1 have it. */
@@ -77,7 +82,7 @@ class PersistentSession {
 
   async must(command: Command, body: () => Buffer): Promise<Answer> {
     const answer = await this.ask(command, body);
-    assert.equal(answer.status.toString(16), "0", `command ${command}`);
+    assertSuccess(answer.status, `command ${command}`);
     return answer;
   }
 
@@ -121,7 +126,7 @@ class PersistentSession {
       const { status, file } = await talker.create(open.name, { contexts });
       if (talker.closed || TRY_LATER.has(status)) return false;
       if (status === STATUS_OBJECT_NAME_NOT_FOUND && open.isClosing) this.opens.delete(open);
-      else assert.equal(status.toString(16), "0", `the handle of ${open.name} is lost`);
+      else assertSuccess(status, `the handle of ${open.name} is lost`);
       if (status === 0) open.fileId = file;
     }
     return true;
@@ -175,7 +180,7 @@ export async function smbClient(route: Route, files: Files): Promise<JobClient> 
       await persistently("LOCK", async () => {
         const { status } = await lock(Lock.EXCLUSIVE_OR_FAIL);
         if (status === STATUS_LOCK_NOT_GRANTED) return null;
-        assert.equal(status.toString(16), "0", "LOCK");
+        assertSuccess(status, "LOCK");
         return status;
       });
       return {
@@ -193,7 +198,7 @@ export async function smbClient(route: Route, files: Files): Promise<JobClient> 
           await session.write(shared, Number(body.readBigUInt64LE(16)), Buffer.from(line));
           await session.write(shared, 0, countText(count));
         },
-        unlock: async () => assert.equal((await lock(Lock.UNLOCK)).status.toString(16), "0", "unlock"),
+        unlock: async () => assertSuccess((await lock(Lock.UNLOCK)).status, "unlock"),
       };
     },
     close: () => session.end(),
