@@ -12,8 +12,8 @@ import { unattended } from "./unattended.js";
 export function sessionMoved(core: NodeCore, record: v1.ISessionRecord): void {
   const known = core.sessions.get(record.id ?? 0);
   const isNew = known === undefined || known.epoch < (record.epoch ?? 0);
-  if (record.replacedBy && record.replacedBy === record.id) {
-    // It has ended, and is committed only until its handles have closed.
+  if (record.replacedBy) {
+    // It has ended or was replaced: the state accepts no command of it, and keeps it only for its handles.
     if (known !== undefined) dropSession(core, known);
   } else if (core.owns(record)) {
     if (isNew) loadSession(core, record);
