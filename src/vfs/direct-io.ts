@@ -1,8 +1,8 @@
 import { constants, fchmod } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { promisify } from "node:util";
-import { pieceOf } from "../wire/piece.js";
-import { closeFd, openFd, readSome, statFd, writeAt } from "./posix-calls.js";
+import { type Read, readCallsOf, readsWithinSize } from "./fuse-reads.js";
+import { closeFd, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
 import { callLater } from "./system-call.js";
 
 /** The calls that steer the page cache. Node has none of them. */
@@ -11,6 +11,8 @@ export interface DirectIo {
   bypass(fd: number): void;
   /** Drops the file's cached pages. */
   drop(fd: number): Promise<void>;
+  /** How a descriptor that bypasses the page cache is read. */
+  readsOf(fd: number): Read;
 }
 
 const F_GETFL = 3;
@@ -18,15 +20,20 @@ const F_SETFL = 4;
 const POSIX_FADV_DONTNEED = 4;
 const COPY_BYTES = 1024 * 1024;
 
-let loaded: Promise<DirectIo> | undefined;
+type CacheCalls = Pick<DirectIo, "bypass" | "drop">;
+
+let loaded: Promise<CacheCalls> | undefined;
 
 /** Rejects where the package `koffi` does not work. */
-export function directIo(): Promise<DirectIo> {
-  loaded ??= systemCalls();
-  return loaded;
+export async function directIo(isFuse: boolean): Promise<DirectIo> {
+  return {
+    ...(await (loaded ??= systemCalls())),
+    readsOf: (fd) =>
+      isFuse ? readsWithinSize(readCallsOf(fd)) : (offset, length) => readAt(fd, offset, length),
+  };
 }
 
-async function systemCalls(): Promise<DirectIo> {
+async function systemCalls(): Promise<CacheCalls> {
   const { default: koffi } = await import("koffi");
   const system = koffi.load(null);
   const fcntl = system.func("fcntl", "int", ["int", "int", "int"]);
@@ -46,26 +53,6 @@ async function systemCalls(): Promise<DirectIo> {
   };
 }
 
-/**
- * `readAt` that keeps only the bytes of reads that were not short. When another host extends a file during a read across its end,
- * ceph-fuse 16 may return the new bytes alone, in the place of the old ones. So a short read only tells how much to ask for.
- */
-export async function readConfirmed(
-  fd: number,
-  offset: number,
-  length: number,
-  read = readSome,
-): Promise<Uint8Array> {
-  const buffer = pieceOf(length);
-  let filled = 0;
-  for (let asked = length; asked > 0; ) {
-    const count = await read(fd, buffer, filled, asked, offset + filled);
-    if (count === asked) filled += count;
-    asked = count === asked ? length - filled : count;
-  }
-  return filled === length ? buffer : buffer.subarray(0, filled);
-}
-
 /** Copies a file to a new name, by a reflink where the storage has them. With `direct`, no byte comes from the page cache. */
 export async function copyContent(source: string, target: string, direct: DirectIo | null): Promise<void> {
   const { COPYFILE_EXCL, COPYFILE_FICLONE, COPYFILE_FICLONE_FORCE, O_CREAT, O_EXCL, O_RDONLY, O_WRONLY } =
@@ -82,8 +69,9 @@ export async function copyContent(source: string, target: string, direct: Direct
     try {
       direct.bypass(from);
       direct.bypass(to);
+      const read = direct.readsOf(from);
       for (let offset = 0; ; offset += COPY_BYTES) {
-        const data = await readConfirmed(from, offset, COPY_BYTES);
+        const data = await read(offset, COPY_BYTES);
         await writeAt(to, offset, data);
         if (data.length < COPY_BYTES) break;
       }

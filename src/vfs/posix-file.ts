@@ -1,5 +1,6 @@
 import { type BigIntStats, constants, fchmod, fstatSync, ftruncate } from "node:fs";
-import { type DirectIo, readConfirmed } from "./direct-io.js";
+import type { DirectIo } from "./direct-io.js";
+import type { Read } from "./fuse-reads.js";
 import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
 import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
@@ -41,6 +42,7 @@ export class SyncGuard {
 /** A regular file behind a descriptor. */
 export class PosixFile implements VfsFile {
   readonly cached: CachedReads | undefined;
+  private readonly readFd: Read;
   /** A second descriptor of the file, which uses the page cache. */
   private cachedFd: Promise<number> | null = null;
   private closed = false;
@@ -57,10 +59,11 @@ export class PosixFile implements VfsFile {
     private readonly isLocal: boolean,
     private readonly onStale: () => void = () => {},
     /** Null: the page cache of this storage can be trusted. */
-    private readonly direct: DirectIo | null = null,
+    direct: DirectIo | null = null,
     /** Told of the inode once that is known. Returns what to call when the descriptor has been closed. */
     private readonly onOpen?: (inode: bigint) => () => void,
   ) {
+    this.readFd = direct?.readsOf(fd) ?? ((offset, length) => readAt(fd, offset, length));
     if (direct === null) return;
     // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
     direct.bypass(fd);
@@ -82,8 +85,7 @@ export class PosixFile implements VfsFile {
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
-    const read = this.direct === null ? readAt : readConfirmed;
-    return this.run("read", () => read(this.fd, offset, length));
+    return this.run("read", () => this.readFd(offset, length));
   }
 
   write(offset: number, data: Uint8Array): Promise<void> {

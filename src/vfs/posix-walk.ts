@@ -3,7 +3,7 @@ import { lstat, readFile, statfs } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { EFFECTS_DIRECTORY } from "./paths.js";
 import { type DirectIo, directIo } from "./direct-io.js";
-import { isIncoherent, LOCAL_TYPES } from "./local-storage.js";
+import { FUSE_TYPE, isIncoherent, LOCAL_TYPES } from "./local-storage.js";
 import { type LinuxCalls, linuxCalls } from "./linux-calls.js";
 import { closeFd, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
@@ -78,7 +78,7 @@ export class PosixWalk {
         [],
         stats.dev,
         LOCAL_TYPES.has(type),
-        isIncoherent(type) ? await directIo() : null,
+        isIncoherent(type) ? await directIo(type === FUSE_TYPE) : null,
       );
     } catch (error) {
       if (rootFd >= 0) await closeFd(rootFd);

@@ -37,7 +37,7 @@ const BARRIER_MS = 100;
  * opened the file for writing. Such an open is committed before its first write, so a linearizable query that begins after the
  * read came in tells of it. All other reads bypass the cache.
  *
- * Writers at this node count too: ceph-fuse may fill the pages of a growing file with misplaced bytes (see `readConfirmed`).
+ * Writers at this node count too: ceph-fuse may fill the pages of a growing file with misplaced bytes (see `readsWithinSize`).
  */
 export class PageCache {
   private readonly files = new Map<string, Pages>();
