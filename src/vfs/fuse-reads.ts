@@ -2,8 +2,8 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { pieceOf } from "../wire/piece.js";
 import { readSome, statFd } from "./posix-calls.js";
 
-/** Reads at an offset until `length` bytes or the end of the file. */
-export type Read = (offset: number, length: number) => Promise<Uint8Array>;
+/** Reads at an offset until `length` bytes or the end of the file. `sizeAtOpen` may save the first read an fstat. */
+export type Read = (offset: number, length: number, sizeAtOpen?: number) => Promise<Uint8Array>;
 
 /** The system calls on one descriptor. */
 export interface ReadCalls {
@@ -27,8 +27,9 @@ export function readCallsOf(fd: number): ReadCalls {
  */
 export function readsWithinSize(calls: ReadCalls): Read {
   // Reads within it need no fstat.
-  let sizeSeen = 0;
-  return async (offset, length) => {
+  let sizeSeen: number | undefined;
+  return async (offset, length, sizeAtOpen = 0) => {
+    sizeSeen ??= sizeAtOpen;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       if (offset + length > sizeSeen) sizeSeen = await calls.size();
       const data = pieceOf(Math.max(0, Math.min(length, sizeSeen - offset)));

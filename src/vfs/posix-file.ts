@@ -45,6 +45,7 @@ export class PosixFile implements VfsFile {
   private readonly readFd: Read;
   /** A second descriptor of the file, which uses the page cache. */
   private cachedFd: Promise<number> | null = null;
+  private sizeAtOpen: number | undefined;
   private closed = false;
   private onClosed: (() => void) | undefined;
   /** An fsync of the data alone might leave them behind. */
@@ -85,7 +86,7 @@ export class PosixFile implements VfsFile {
   }
 
   read(offset: number, length: number): Promise<Uint8Array> {
-    return this.run("read", () => this.readFd(offset, length));
+    return this.run("read", () => this.readFd(offset, length, this.sizeAtOpen));
   }
 
   write(offset: number, data: Uint8Array): Promise<void> {
@@ -139,6 +140,7 @@ export class PosixFile implements VfsFile {
 
   async stats(): Promise<BigIntStats> {
     const stats = this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd);
+    this.sizeAtOpen ??= Number(stats.size);
     if (!this.closed) this.onClosed ??= this.onOpen?.(stats.ino);
     return stats;
   }

@@ -28,8 +28,8 @@ class FuseFile {
     },
   });
 
-  async text(offset: number, length: number): Promise<string> {
-    return Buffer.from(await this.read(offset, length)).toString();
+  async text(offset: number, length: number, sizeAtOpen?: number): Promise<string> {
+    return Buffer.from(await this.read(offset, length, sizeAtOpen)).toString();
   }
 }
 
@@ -44,6 +44,17 @@ describe("reads on FUSE", () => {
     assert.deepEqual(await callsOf(1, 5), ["bcdef", "read"]);
     assert.deepEqual(await callsOf(1, 9), ["bcdef", "fstat", "read"]);
     assert.deepEqual(await callsOf(7, 9), ["", "fstat"]);
+  });
+
+  it("begin with the size at the open, and do not return to it", async () => {
+    const file = new FuseFile("abcdef");
+    assert.equal(await file.text(0, 6, 6), "abcdef");
+    assert.deepEqual(file.calls, ["read"]);
+    file.content = "ab";
+    assert.equal(await file.text(0, 6, 6), "ab");
+    file.calls.length = 0;
+    assert.equal(await file.text(0, 6, 6), "ab");
+    assert.deepEqual(file.calls, ["fstat", "read"]);
   });
 
   it("have each byte in its place when the file grows meanwhile, and the new ones next time", async () => {
