@@ -346,3 +346,22 @@ describe("a response before its last command is committed", () => {
     }
   });
 });
+
+describe("a sole handle and another session of the same node", () => {
+  it("is released by its own session alone", async () => {
+    const releasedBy: unknown[] = [];
+    const { n1, alice } = await earlyWorld((inner) => ({
+      ...inner,
+      execute(command, ...more) {
+        for (const { useHandle } of command.batch?.commands ?? [command])
+          if (useHandle?.release) releasedBy.push(useHandle.fence?.sessionId);
+        return inner.execute(command, ...more);
+      },
+    }));
+    await close(alice, await alice.openFile("f"));
+    await alice.openFile("f", PLAIN);
+    const carol = await TestClient.make(3, "carol").open(n1);
+    await carol.openFile("f", PLAIN);
+    assert.deepEqual(releasedBy, [alice.info.sessionId]);
+  });
+});

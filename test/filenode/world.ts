@@ -26,6 +26,10 @@ export class TestLease implements NodeLease {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
+  giveUp(): void {
+    this.held = false;
+    for (const listener of this.listeners) listener();
+  }
 }
 
 const silent = { debug() {}, info() {}, warn() {}, error() {} };

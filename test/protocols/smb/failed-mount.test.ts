@@ -7,6 +7,7 @@ import {
 } from "../../../src/protocols/smb/wire/header.js";
 import { STATUS_FILE_NOT_AVAILABLE } from "../../../src/protocols/smb/wire/status.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { quiet } from "../../filenode/world.js";
 import { type Asked, createBody, fixed } from "./client.js";
 import { listRequest, OPEN_DIRECTORY, send, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -56,6 +57,17 @@ describe("SMB: an error of a failed mount never reaches the client", () => {
       }
     });
   }
+});
+
+describe("SMB: the node gives up its incarnation, as after a remount", () => {
+  it("closes the connection of an idle client, whose next request would find no session", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    await anna.create("file");
+    world.nodes.get("n1")?.lease.giveUp();
+    await quiet();
+    assert.equal(anna.closed, true);
+  });
 });
 
 describe("SMB: one descriptor is stale, on a mount that works", () => {
