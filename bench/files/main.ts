@@ -135,6 +135,7 @@ async function largeFile(): Promise<void> {
         comparison("`files put` beside a plain stream", up, put),
         comparison("`files put` beside `cp` and `sync`", copy, put),
         comparison("`files get` beside a plain stream", down, get),
+        comparison("`files get` beside `cp` and `sync`", copy, get),
       ],
     ),
     table(
