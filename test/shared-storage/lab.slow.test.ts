@@ -56,6 +56,21 @@ describe("the lab", function () {
     assert.equal(node.process?.pid, pid);
   });
 
+  it("corrects a client whose ARP entry of the virtual IP names another host", async () => {
+    const { client } = lab();
+    const stray = "02:00:00:00:00:01";
+    const entry = [VIRTUAL_IP, "dev", "eth0"];
+    // More often than a new owner announces itself.
+    for (let round = 0; round < 3; round++) {
+      await client.must(["ip", "neighbor", "replace", ...entry, "lladdr", stray, "nud", "reachable"]);
+      await until(
+        "the owner announces it",
+        5_000,
+        async () => !(await client.must(["ip", "neighbor", "show", ...entry])).includes(stray),
+      );
+    }
+  });
+
   it("reboots a host with new processes and a new mount", async () => {
     const node = lab().node("n2");
     const before = node.start();
