@@ -43,6 +43,9 @@ export function isClean(round: Round): boolean {
   return round.result.code === 0 && errorsOf(round).length === 0;
 }
 
+/** strace prints a call's start time before it begins to time the call. If it is preempted in between, the call seems to end early. */
+const STRACE_LAG_MS = 500;
+
 /** A round may see listed errors, but only in an outage; and it may fail only after that. */
 export function unlistedErrors(round: Round, outages: readonly Outage[]): string[] {
   const { name, result } = round;
@@ -50,7 +53,8 @@ export function unlistedErrors(round: Round, outages: readonly Outage[]): string
   if (errors.length === 0)
     return result.code === 0 ? [] : [`${name} has failed: ${result.stdout}${result.stderr}`];
   const isListed = (call: Call) =>
-    isInManual(call) && outages.some(({ fromMs, toMs }) => call.toMs >= fromMs && call.fromMs <= toMs);
+    isInManual(call) &&
+    outages.some(({ fromMs, toMs }) => call.toMs + STRACE_LAG_MS >= fromMs && call.fromMs <= toMs);
   const isConsequence = (call: Call, at: number) =>
     CONSEQUENCES.includes(call.errno ?? "") && errors.slice(0, at).some(isListed);
   return errors
