@@ -50,7 +50,6 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.sessionMoved]: (core, { session }) => {
     core.sessionLet.fire();
     sessionMoved(core, session ?? {});
-    if (session?.replacedBy && core.owns(session)) void endOrphans(core, session.id ?? 0);
   },
   [EventKind.sessionEnding]: (core, event) => void sessionEnding(core, event),
   [EventKind.sessionClosed]: sessionEnded,
