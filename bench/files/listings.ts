@@ -20,9 +20,7 @@ export async function listings({ counts, cluster, cli, rounds }: Listings): Prom
   const before = await most(cluster, "elections_started_total");
   const all = counts.map((count) => {
     const name = `list-${count}`;
-    const folder = join(cluster.share, name);
-    mkdirSync(folder);
-    for (let i = 0; i < count; i++) closeSync(openSync(join(folder, `file-${i}`), "w"));
+    writeEmptyFiles(join(cluster.share, name), count);
     const endpoints = cluster.addresses.join(",");
     return {
       count,
@@ -47,6 +45,11 @@ export async function listings({ counts, cluster, cli, rounds }: Listings): Prom
     ["longest delay of a node's event loop meanwhile", figure(heldMs, "ms")],
     ["elections meanwhile", String((await most(cluster, "elections_started_total")) - before)],
   ];
+}
+
+export function writeEmptyFiles(directory: string, count: number): void {
+  mkdirSync(directory);
+  for (let i = 0; i < count; i++) closeSync(openSync(join(directory, `file-${i}`), "w"));
 }
 
 /** The greatest value of a metric at any node. */

@@ -18,7 +18,7 @@ import { ACL_HEAD, ACL_SHARES, aclRows } from "./acls.js";
 import { clientCost, comparison, Rounds, type Series } from "./figures.js";
 import { windowsAndFloor } from "./floor.js";
 import { cephRows, kernelRows } from "./in-lab.js";
-import { listings } from "./listings.js";
+import { listings, writeEmptyFiles } from "./listings.js";
 import { type Run, run } from "./run.js";
 import { type Samba, smbclient, startSamba } from "./samba.js";
 import { headFor } from "./windows.js";
@@ -223,9 +223,19 @@ async function overSmb(samba: Samba): Promise<void> {
     "sign",
     (round) => `prompt OFF; recurse ON; lcd ${small}; mkdir smb-${round}; cd smb-${round}; mput *`,
   );
+  const ls = entries.map((count) => {
+    for (const share of [samba.path, cluster.share]) writeEmptyFiles(join(share, `smb-list-${count}`), count);
+    return both(
+      `ls ${figure(count)} entries, signed`,
+      count,
+      "entries",
+      "sign",
+      () => `ls smb-list-${count}/*`,
+    );
+  });
   await rounds.inTurns(bulk.flat());
   await rounds.warmUp(mput);
-  await rounds.inTurns(mput);
-  const rows = [...bulk, mput].map((pair) => comparison(pair[0].work, ...pair));
+  await rounds.inTurns([mput, ...ls].flat());
+  const rows = [...bulk, mput, ...ls].map((pair) => comparison(pair[0].work, ...pair));
   report("smb", table(["work", "Samba", "Holdfast", "ratio"], rows));
 }

@@ -182,6 +182,8 @@ export interface Cursor {
   readonly pattern: string;
   /** The last name that was examined. */
   after: string;
+  /** `ListRequest.listing`, under which the file node keeps the directory's names. */
+  listing: number;
   /** How many of "." and "..", which come first, were examined. */
   dots: number;
   /** It has returned an entry. */

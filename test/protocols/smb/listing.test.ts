@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { SMB2_QUERY_INFO } from "../../../src/protocols/smb/wire/header.js";
 import { STATUS_INVALID_PARAMETER, STATUS_NO_MORE_FILES } from "../../../src/protocols/smb/wire/status.js";
 import { context, fixed, PASSWORD, SmbClient } from "./client.js";
@@ -41,6 +42,40 @@ describe("SMB: listings and free space", () => {
       assert.deepEqual(namesIn(restarted.body), ["1.tmp", "2.tmp"]);
       assert.equal((await send(again, listRequest(back.file, ""))).status, STATUS_NO_MORE_FILES);
     });
+
+  /** A directory d of 3,000 files, and how often the storage is asked for its names and for the stats of some. */
+  async function largeDirectory() {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { vfs } = world.nodes.get("n1") ?? assert.fail();
+    const names = Array.from({ length: 3_000 }, (_, i) => `${1_000 + i}.tmp`);
+    await vfs.makeDirectory("d");
+    for (const name of names) await vfs.create(`d/${name}`);
+    const { file } = await anna.create("d", OPEN_DIRECTORY);
+    const spies = [mock.method(vfs, "list"), mock.method(vfs, "names")];
+    const reads = () => spies.reduce((sum, spy) => sum + spy.mock.callCount(), 0);
+    return { anna, vfs, names, file, reads, statAll: mock.method(vfs, "statAll").mock };
+  }
+
+  it("a directory is read once for all pages, and again for a restart", async () => {
+    const { anna, vfs, names, file, reads } = await largeDirectory();
+    const listed = namesIn((await must(anna, listRequest(file, "*.tmp"))).body);
+    await vfs.unlink(`d/${names.pop()}`);
+    while (listed.length < names.length)
+      listed.push(...namesIn((await must(anna, listRequest(file, ""))).body));
+    assert.equal((await send(anna, listRequest(file, ""))).status, STATUS_NO_MORE_FILES);
+    assert.deepEqual([listed, reads()], [names, 1]);
+    await vfs.create("d/0.tmp");
+    assert.equal(namesIn((await must(anna, listRequest(file, "", RESTART_SCANS))).body)[0], "0.tmp");
+  });
+
+  it("the search for a single entry does not take a call for each name before it", async () => {
+    const { anna, file, statAll } = await largeDirectory();
+    const found = await must(anna, listRequest(file, "39*", RETURN_SINGLE_ENTRY));
+    const next = await must(anna, listRequest(file, "", RETURN_SINGLE_ENTRY));
+    assert.deepEqual([found.body, next.body].map(namesIn), [["3900.tmp"], ["3901.tmp"]]);
+    assert.ok(statAll.callCount() < 20, `${statAll.callCount()} calls`);
+  });
 
   it("blocks that are reserved for root do not count as free", async () => {
     const world = new SmbWorld();

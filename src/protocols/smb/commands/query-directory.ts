@@ -48,6 +48,8 @@ const ENTRY_LAYOUTS = byClass<keyof typeof FileInformationClass, EntryLayout>(Fi
 
 /** The typical size of an entry, by which the number to fetch is estimated. */
 const ENTRY_BYTES = 128;
+/** Asks the file node to read the directory once for all pages. */
+const NEW_LISTING = 1;
 
 /** SMB2_QUERY_DIRECTORY (MS-SMB2 3.3.5.18). */
 export function queryDirectory(request: Request): Promise<Body> {
@@ -86,7 +88,7 @@ function cursorOf(open: Open, pattern: string, flags: number): Cursor {
   if (open.isReconnected && !again && pattern === "") throw new SmbError(STATUS_INVALID_PARAMETER);
   // A restart without a pattern keeps the previous one.
   const kept = pattern === "" && open.cursor !== null ? open.cursor.pattern : pattern || "*";
-  open.cursor = { pattern: kept, after: "", dots: 0, begun: false, ended: false };
+  open.cursor = { pattern: kept, after: "", listing: NEW_LISTING, dots: 0, begun: false, ended: false };
   return open.cursor;
 }
 
@@ -107,9 +109,13 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
     }
   }
   let directory: string | undefined;
+  let skipped = 0;
   while (!page.isFull) {
-    const limit = Math.min(limits.pageMax, Math.ceil(page.left / ENTRY_BYTES));
-    const { list } = await request.call({ list: { handle: open.handle, after: cursor.after, limit } });
+    // The fewer names match, the more are fetched.
+    const limit = Math.min(limits.pageMax, Math.ceil(page.left / ENTRY_BYTES) + skipped);
+    const { after, listing } = cursor;
+    const { list } = await request.call({ list: { handle: open.handle, after, listing, limit } });
+    cursor.listing = list?.listing || NEW_LISTING;
     for (const entry of list?.entries ?? []) {
       const name = entry.name ?? "";
       let listed = wireName(name);
@@ -117,7 +123,8 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
         directory ??= (await request.call({ stat: { handle: open.handle } })).stat?.info?.path ?? "";
         listed = await listedName(request, directory, name);
       }
-      if (matches(listed) && !page.add(listed, fileInformation(entry))) return;
+      if (!matches(listed)) skipped += 1;
+      else if (!page.add(listed, fileInformation(entry))) return;
       cursor.after = name;
     }
     // Files that were deleted meanwhile have no entry.
