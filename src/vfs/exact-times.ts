@@ -1,13 +1,17 @@
-import { utimes } from "node:fs/promises";
+import { stat, utimes } from "node:fs/promises";
+import type { FileAttributes } from "./api.js";
+import { nsOf } from "./posix-stat.js";
 import { callLater } from "./system-call.js";
 
-/** Sets when a file was used and when it was changed, in nanoseconds since 1970. */
-export type SetTimes = (path: string, accessedNs: bigint, modifiedNs: bigint) => Promise<void>;
+/** Sets when a file was used and when it was changed; a time that is absent stays. */
+export type SetTimes = (path: string, times: FileAttributes) => Promise<void>;
 
 const NS_PER_SECOND = 1_000_000_000n;
 const NS_PER_MS = 1_000_000n;
 /** Of the system call: the path stands for itself. */
 const AT_FDCWD = -100;
+/** To read a time and write it back would undo what another host does in between. */
+const UTIME_OMIT = { seconds: 0n, nanoseconds: 2n ** 30n - 2n };
 
 let setter: Promise<SetTimes> | undefined;
 
@@ -33,12 +37,19 @@ async function systemCall(): Promise<SetTimes> {
   const utimensat = koffi
     .load(null)
     .func("utimensat", "int", ["int", "const char *", koffi.pointer(timespec), "int"]);
-  return async (path, accessedNs, modifiedNs) => {
-    const times = [partsOf(accessedNs), partsOf(modifiedNs)];
-    const result = await callLater(utimensat, AT_FDCWD, path, times, 0);
+  return async (path, times) => {
+    const parts = nanosecondsOf(times).map((ns) => (ns === null ? UTIME_OMIT : partsOf(ns)));
+    const result = await callLater(utimensat, AT_FDCWD, path, parts, 0);
     // It tells no reason; this does, or succeeds.
-    if (result !== 0) await wholeMilliseconds(path, accessedNs, modifiedNs);
+    if (result !== 0) await wholeMilliseconds(path, times);
   };
+}
+
+function nanosecondsOf({ accessedMs, accessedTicks, modifiedMs, modifiedTicks }: FileAttributes) {
+  return [
+    accessedMs === undefined ? null : nsOf(accessedMs, accessedTicks),
+    modifiedMs === undefined ? null : nsOf(modifiedMs, modifiedTicks),
+  ] as const;
 }
 
 function partsOf(ns: bigint): { seconds: bigint; nanoseconds: bigint } {
@@ -46,8 +57,11 @@ function partsOf(ns: bigint): { seconds: bigint; nanoseconds: bigint } {
   return { seconds: (ns - nanoseconds) / NS_PER_SECOND, nanoseconds };
 }
 
-const wholeMilliseconds: SetTimes = (path, accessedNs, modifiedNs) =>
-  utimes(path, inSeconds(accessedNs), inSeconds(modifiedNs));
+const wholeMilliseconds: SetTimes = async (path, times) => {
+  const [accessedNs, modifiedNs] = nanosecondsOf(times);
+  const { atimeNs, mtimeNs } = await stat(path, { bigint: true });
+  await utimes(path, inSeconds(accessedNs ?? atimeNs), inSeconds(modifiedNs ?? mtimeNs));
+};
 
 const FIRST_DATE_MS = -8.64e15;
 

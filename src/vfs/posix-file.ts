@@ -6,7 +6,7 @@ import type { SetTimes } from "./exact-times.js";
 import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
-import { nsOf, toVfsStat } from "./posix-stat.js";
+import { toVfsStat } from "./posix-stat.js";
 import { dataRanges, punchHole } from "./sparse.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
@@ -109,18 +109,13 @@ export class PosixFile implements VfsFile {
     this.guard.check();
     this.attributesSet = true;
     await this.run("set attributes of", async () => {
-      const { mode, accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
+      const { mode, accessedMs, modifiedMs } = attributes;
       if (mode !== undefined)
         await new Promise<void>((resolve, reject) =>
           fchmod(this.fd, mode, (error) => (error === null ? resolve() : reject(error))),
         );
-      if (accessedMs === undefined && modifiedMs === undefined) return;
-      const stats = await statFd(this.fd);
-      await this.setTimes(
-        `/proc/self/fd/${this.fd}`,
-        accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
-        modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
-      );
+      if (accessedMs !== undefined || modifiedMs !== undefined)
+        await this.setTimes(`/proc/self/fd/${this.fd}`, attributes);
     });
   }
 

@@ -36,7 +36,7 @@ import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
-import { nsOf, toVfsStat } from "./posix-stat.js";
+import { toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
 import { rejectSnapshots, snapshotName } from "./snapshots.js";
@@ -200,15 +200,8 @@ export class PosixVfs implements Vfs {
       if (Object.keys(change).length > 0) await this.extended?.change(name, change);
       if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
-      const { accessedMs, accessedTicks, modifiedMs, modifiedTicks } = attributes;
-      if (accessedMs !== undefined || modifiedMs !== undefined)
-        await setTimesIfOwner(name, () =>
-          this.setTimes(
-            name,
-            accessedMs === undefined ? stats.atimeNs : nsOf(accessedMs, accessedTicks),
-            modifiedMs === undefined ? stats.mtimeNs : nsOf(modifiedMs, modifiedTicks),
-          ),
-        );
+      if (attributes.accessedMs !== undefined || attributes.modifiedMs !== undefined)
+        await setTimesIfOwner(name, () => this.setTimes(name, attributes));
       // Last, since the storage may have rounded the time.
       if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
       await this.syncNamed(name, what);

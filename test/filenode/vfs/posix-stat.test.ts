@@ -46,4 +46,25 @@ describe("a stat on a real file system", () => {
       rmSync(root, { recursive: true });
     }
   });
+
+  it("shows the time that was set, and the other one as it was", async () => {
+    const root = mkdtempSync(join(tmpdir(), "holdfast-stat-"));
+    const vfs = await PosixVfs.open(root);
+    const file = await vfs.create("f");
+    const times = () => {
+      const { atimeNs, mtimeNs } = statSync(join(root, "f"), { bigint: true });
+      return [atimeNs, mtimeNs];
+    };
+    try {
+      await file.setAttributes({ accessedMs: 1, accessedTicks: 2, modifiedMs: 3, modifiedTicks: 4 });
+      await vfs.setAttributes("f", { accessedMs: 5 });
+      assert.deepEqual(times(), [5_000_000n, 3_000_400n]);
+      await file.setAttributes({ modifiedMs: 7 });
+      assert.deepEqual(times(), [5_000_000n, 7_000_000n]);
+    } finally {
+      await file.close();
+      await vfs.close();
+      rmSync(root, { recursive: true });
+    }
+  });
 });
