@@ -29,6 +29,7 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
     core.changes.ended(effect ?? {});
     effectFinished(core, effect ?? {});
   },
+  [EventKind.fileModified]: (core, { effect }) => core.changes.ended(effect ?? {}),
   [EventKind.delegationRecalled]: (core, { sessionId, delegation }) =>
     core.delegations.recalled(sessionId ?? 0, delegation ?? {}),
   [EventKind.delegationUsed]: (core, { effect }) => {

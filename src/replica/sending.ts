@@ -79,6 +79,7 @@ const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
   EventKind.handleResumed,
   EventKind.handleClosed,
   EventKind.effectFinished,
+  EventKind.fileModified,
   EventKind.delegationUsed,
 ]);
 

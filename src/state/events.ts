@@ -55,6 +55,8 @@ export const EventKind = {
   /** An effect must be performed or resolved: [its owner]. */
   effectNeeded: "effect-needed",
   effectFinished: "effect-finished",
+  /** A file's times were set without an effect (`effect`, which has no id). Since cluster level 8. */
+  fileModified: "file-modified",
   /** A call depends on a delegated directory: [owner], who commits what it has deferred and returns it. Since cluster level 6. */
   delegationRecalled: "delegation-recalled",
   /** A file was created or modified under a delegation (`effect`, which has no id). */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
@@ -7,7 +8,7 @@ import { DEFER_MS } from "./early-world.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
 // The model is the cluster at level 4, where every command is awaited. A random program of two clients at two nodes, with
-// failovers, must get the same responses at level 6, where deferred commands are sent as late as possible, with directory
+// failovers, must get the same responses at the newest level, where deferred commands are sent as late as possible, with directory
 // delegations and without.
 
 const RUNS = Number(process.env["RUNS"] ?? 25);
@@ -15,6 +16,8 @@ const STEPS = 60;
 const share = "demo";
 const FILES = ["a", "b", "c", "A", "d/a", "d/b"];
 const DIRECTORIES = ["d", "e"];
+/** Beyond the test's clock, which runs differently in the two clusters. */
+const TIMES = [4e12, 5e12];
 const WRITES = access.writeData | access.writeAttributes;
 const D = v1.Disposition;
 const K = v1.HandleKind;
@@ -76,7 +79,7 @@ class Run {
       const response = await Promise.race([asked, quiet()]);
       if (response) {
         const { error, open, stat, read } = response;
-        const { size, path, deletePending, attributes } =
+        const { size, path, deletePending, attributes, modifiedMs } =
           stat?.info ?? open?.info ?? response.close?.info ?? {};
         const { createAction, kind, lease } = open ?? {};
         const told = [
@@ -86,6 +89,7 @@ class Run {
           size,
           path,
           attributes,
+          TIMES.indexOf(modifiedMs ?? 0),
           !!deletePending,
           read?.data?.length,
         ];
@@ -162,6 +166,7 @@ class Run {
       { stat: { handle } },
       { setInfo: { handle, endOfFile: prng.below(9) } },
       { setInfo: { handle, attributes: prng.pick([0, 1, 2]) } },
+      { setInfo: { handle, modifiedMs: prng.pick(TIMES) } },
     ]);
     await this.ask(player, request);
     if (request.close) player.opens = player.opens.filter((other) => other !== open);
@@ -209,7 +214,7 @@ describe("deferred commands against a cluster that awaits each one", function ()
     for (let seed = first; seed < first + RUNS; seed++) {
       const expected = await new Run(seed, { deferMs: DEFER_MS }).play(4);
       const run = new Run(seed, { deferMs: DEFER_MS, ...(seed % 5 > 0 && { delegateAfter: 1 }) });
-      const told = await run.play(6);
+      const told = await run.play(NEWEST_LEVEL);
       // The programs part ways at the first difference.
       const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
       assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);

@@ -22,6 +22,7 @@ import { effectCall } from "./effect.js";
 import { setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
+import { setWriteTime } from "./write-time.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -193,6 +194,7 @@ async function setAttributes(
     const { archived, ...basic } = request.basic;
     change.basic = archived && (await core.hasLevel(4)) ? { ...basic, archived } : basic;
   } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
+  if (await setWriteTime(core, call, handle, change)) return { done: {} };
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     isIdempotent: true,

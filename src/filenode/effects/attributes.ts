@@ -1,6 +1,6 @@
 import { Attribute, KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
+import type { FileAttributes, Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { expectIdentity, OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.js";
@@ -51,15 +51,23 @@ function wantedOf(change: v1.SetInfoRequest, { directory, marks = 0 }: VfsStat):
     marks: (attributes & HIDDEN_OR_SYSTEM) | (marks & SPARSE_FILE),
   });
   if (change.change === "attributes") return ofFile(change.attributes ?? 0);
-  if (change.change === "modifiedMs") return { modifiedMs: change.modifiedMs ?? 0 };
-  const { modified, accessed, created, attributes = 0, archived } = change.basic ?? {};
+  const { created, attributes = 0, archived } = change.basic ?? {};
   const kept = directory ? directoryAttributesOf : ofFile;
   return {
     ...(attributes ? kept(attributes) : {}),
     ...(attributes && !directory ? { archived: archived === true } : {}),
+    ...timesOf(change),
+    ...(created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {}),
+  };
+}
+
+/** The times of a change that the storage itself keeps. */
+export function timesOf({ modifiedMs, basic }: v1.ISetInfoRequest): FileAttributes {
+  if (modifiedMs !== null && modifiedMs !== undefined) return { modifiedMs };
+  const { modified, accessed } = basic ?? {};
+  return {
     ...(modified ? { modifiedMs: msOf(modified), modifiedTicks: modified.ticks ?? 0 } : {}),
     ...(accessed ? { accessedMs: msOf(accessed), accessedTicks: accessed.ticks ?? 0 } : {}),
-    ...(created ? { createdMs: msOf(created), createdTicks: created.ticks ?? 0 } : {}),
   };
 }
 

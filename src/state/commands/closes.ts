@@ -6,6 +6,7 @@ import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
 import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
+import { noteChanged } from "../steps/changes.js";
 import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
 import { allowEarly, EARLY_LEVEL } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
@@ -113,6 +114,7 @@ function underWay(tx: Tx, handle: HandleRow): v1.ICommandResult {
  */
 export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
   if (command.release && levelOf(tx.store.cluster.r) >= EARLY_LEVEL) return release(tx, command);
+  if (command.modified && levelOf(tx.store.cluster.r) >= 8) return noteModified(tx, command);
   const found = enterHandle(tx, command.fence, idOf(command.handleId));
   if (!("handle" in found)) return failed(found);
   const { handle, session } = found;
@@ -124,6 +126,21 @@ export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandR
     handle.replayEligible = false;
     tx.touchHandle(handle);
   }
+  return {};
+}
+
+/** What the outcome of an effect would have caused (semantics.md C11). A repeat does that again. */
+function noteModified(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
+  const found = enterHandle(tx, command.fence, idOf(command.handleId), { whileFrozen: true });
+  if (!("handle" in found)) return failed(found);
+  const { handle, session } = found;
+  if (!handle.isOpen) return failed(unknownHandle(session, handle.id));
+  const { share, path, fileId } = handle;
+  noteChanged(tx, handle);
+  tx.emit(EventKind.fileModified, "", `${share}:${path} modified`, {
+    sessionId: session.r.id,
+    effect: { kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES, share, path, fileId },
+  });
   return {};
 }
 
