@@ -377,6 +377,17 @@ describe("directory delegation", () => {
     assert.equal(await work(), 1);
   });
 
+  it("a session that has one requests the next with its first open of a file, not of anything else", async () => {
+    for (const path of ["e", "f", "f/directory", "g"]) await w.n1.vfs.makeDirectory(path);
+    await w.alice.openFile("e/new", plain());
+    await w.alice.openFile("f/directory", plain(READING));
+    await w.alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, w.alice.openRequest("g/none", plain(READING)));
+    assert.deepEqual(
+      w.delegations().map(({ path }) => path),
+      ["d", "e"],
+    );
+  });
+
   it("a session keeps those that it has used last", async () => {
     const { delegationsPerSessionMax } = filenodeLimits;
     for (let n = 0; n < delegationsPerSessionMax; n++) {

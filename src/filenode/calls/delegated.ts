@@ -36,7 +36,9 @@ export async function openDelegated(
   if (!open.sole || !hasOneName || PROTECTED.has(open.kind ?? 0) || open.blob?.length) return null;
   if (path === "" || Buffer.byteLength(path) > PATH_BYTES_MAX || isInSnapshot(path)) return null;
   if (core.options.delegateAfter === undefined || !(await core.hasLevel(6))) return null;
-  const under = core.delegations.forOpen(session, share, path);
+  const isFile =
+    stat === null ? open.disposition !== v1.Disposition.OPEN && !open.wantDirectory : !stat.directory;
+  const under = core.delegations.forOpen(session, { share, path }, isFile);
   open.fence = session.fence();
   if (under === undefined) return null;
   if (

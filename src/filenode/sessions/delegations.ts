@@ -60,8 +60,11 @@ export class Delegations {
 
   constructor(private readonly core: Host) {}
 
-  /** The delegation that covers a path. Without one, the open counts towards requesting it. */
-  forOpen(session: OwnedSession, share: string, path: string): Delegation | undefined {
+  /**
+   * The delegation that covers a path. Without one, the open counts towards requesting it. A session that holds another is
+   * walking a tree: its first open of a file is enough.
+   */
+  forOpen(session: OwnedSession, { share, path }: Name, isFile: boolean): Delegation | undefined {
     const delegate = this.delegateOf(session);
     session.generation ||= 1;
     delegate.wasUsed = true;
@@ -81,7 +84,7 @@ export class Delegations {
     const count = (before?.count ?? 0) + (before?.last === path ? 0 : 1);
     delegate.opens.set(key, { count, last: path });
     keepLast(delegate.opens, filenodeLimits.delegationsPerSessionMax);
-    if (count >= (this.core.options.delegateAfter ?? Infinity))
+    if ((isFile && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
       this.request(session, delegate, share, parentOf(path));
     return undefined;
   }
