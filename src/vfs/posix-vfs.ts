@@ -291,7 +291,7 @@ export class PosixVfs implements Vfs {
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
     const what = placeOf(path);
     return this.inDirectory(path, what, async (directory) => {
-      const stats = await (names.length > FEW
+      const stats = await (names.length > (this.stats.isReady ? 1 : FEW)
         ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba)
         : this.statEach(directory, names));
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
@@ -462,7 +462,7 @@ async function readMount(mountId: string): Promise<Mount | null> {
 
 /** Entries that are read in one go; the event loop is held while it takes them in. */
 const ENTRIES_AT_ONCE = 128;
-/** So many files are statted without another thread. */
+/** No thread is started to stat so few files. */
 const FEW = 16;
 
 /** Things that `unlisted` tells of. */

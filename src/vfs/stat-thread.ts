@@ -25,6 +25,11 @@ export class StatThread {
   private readonly gate = new KernelGate(THREADS_MAX);
   private readonly idle = new Set<Worker>();
 
+  /** A thread has started, and is free. */
+  get isReady(): boolean {
+    return this.idle.size > 0;
+  }
+
   ask(
     directory: string,
     names: readonly string[],
