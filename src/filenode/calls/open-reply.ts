@@ -34,7 +34,7 @@ export async function statGranted(
 
 /**
  * The same where `seen` is from just before the grant. If the file has not been written since, its DOS attributes are not read again.
- * A handle that is only for reading gets its descriptor here, which saves a lookup.
+ * A handle without a lease or the file's data caches nothing, and needs no second look. One that is only for reading gets its descriptor here, which saves a lookup.
  */
 export async function statAgain(
   core: NodeCore,
@@ -42,6 +42,7 @@ export async function statAgain(
   vfs: Vfs,
   seen: VfsStat,
 ): Promise<VfsStat | null> {
+  if (!handle.record.leaseKey?.length && (seen.directory || (handle.access & CONTENT) === 0)) return seen;
   const reads =
     (handle.access & DATA) === access.readData && !seen.directory && !handle.closed && handle.file === null;
   const now = await (reads ? openDescriptor(core, handle, vfs) : vfs.stat(handle.path, { bare: true })).catch(
@@ -55,7 +56,8 @@ export async function statAgain(
   return isUnchanged ? seen : statGranted(core, handle.record, vfs);
 }
 
-const DATA = access.readData | access.writeData | access.appendData | access.delete;
+const CONTENT = access.readData | access.writeData | access.appendData;
+const DATA = CONTENT | access.delete;
 
 /** The file at the close of a handle. One that was opened a moment ago under a delegation knows all but what it has written. */
 export async function statAtClose(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {

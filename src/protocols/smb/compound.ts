@@ -29,6 +29,8 @@ import {
   SMB2_LOGOFF,
   SMB2_NEGOTIATE,
   SMB2_OPLOCK_BREAK,
+  SMB2_QUERY_DIRECTORY,
+  SMB2_QUERY_INFO,
   SMB2_SESSION_SETUP,
   SMB2_TREE_CONNECT,
   splitCompound,
@@ -56,6 +58,8 @@ const INTERIM_AFTER_MS = 20;
 export const INTERIM_IN_COMPOUND_AFTER_MS = 5_000;
 
 const NEVER_ASYNC: ReadonlySet<number> = new Set([SMB2_NEGOTIATE, SMB2_SESSION_SETUP]);
+
+const QUERIES: ReadonlySet<number> = new Set([SMB2_QUERY_INFO, SMB2_QUERY_DIRECTORY]);
 
 /** A client whose session has expired can still release what it holds (MS-SMB2 3.3.5.2.9). */
 const ALLOWED_AFTER_EXPIRY: ReadonlySet<number> = new Set([SMB2_LOGOFF, SMB2_CLOSE, SMB2_LOCK]);
@@ -95,7 +99,13 @@ export class CompoundProcessor {
     const packets = splitCompound(encryptedBy?.encryption?.decrypt(message) ?? message);
     this.requestCount += packets.length;
     const response = new CompoundResponse(this.connection, encryptedBy);
-    let compound: CompoundState = { session: null, tree: null, fileId: null, createStatus: STATUS_SUCCESS };
+    let compound: CompoundState = {
+      session: null,
+      tree: null,
+      fileId: null,
+      createStatus: STATUS_SUCCESS,
+      found: null,
+    };
     for (const [i, packet] of packets.entries()) {
       const { header } = packet;
       if (header.Command === SMB2_CANCEL) {
@@ -103,7 +113,8 @@ export class CompoundProcessor {
         continue;
       }
       this.verifySequenceNumber(header);
-      const request = new Request(this.connection, packet, { ...compound });
+      const found = QUERIES.has(header.Command) ? compound.found : null;
+      const request = new Request(this.connection, packet, { ...compound, found });
       const verdict = this.verify(request, packet, encryptedBy);
       const timer = this.scheduleInterim(request, response, i === packets.length - 1);
       this.running.set(header.MessageId, request);

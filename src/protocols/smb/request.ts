@@ -32,6 +32,8 @@ export interface CompoundState {
   fileId: Buffer | null;
   /** The status of a CREATE that has failed, which is why there is no `fileId`. */
   createStatus: number;
+  /** What a CREATE has found, as long as only queries have followed it. */
+  found: { readonly open: Open; readonly info: v1.IFileInfo } | null;
 }
 
 /** The body of a response, in pieces so that file data is not copied. */
@@ -113,6 +115,13 @@ export class Request implements Cancellation {
       waits,
       cancellation: waits ? this : undefined,
     });
+  }
+
+  /** The metadata of an open's file. */
+  async info(open: Open): Promise<v1.IFileInfo> {
+    const { found } = this.compound;
+    if (found?.open === open) return found.info;
+    return (await this.call({ stat: { handle: open.handle } })).stat?.info ?? {};
   }
 
   /** Runs what changes a file's data or size, and restores LastWriteTime if the client has set it on this open. */

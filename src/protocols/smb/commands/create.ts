@@ -315,6 +315,9 @@ function opened(
   if (open.isReconnected) Object.assign(open, connection.server.disconnectedOpens.take(open.id));
   if (open.isReconnected && open.kind === v1.HandleKind.PERSISTENT)
     session.client.reclaimedMs = connection.server.runtime.clock.monotonicMs();
+  // The file of an older handle may be delete pending, which a create's reply does not say.
+  if (reply.info && !open.isReconnected && !request.replay)
+    request.compound.found = { open, info: reply.info };
 
   const responses: CreateContext[] = [];
   let OplockLevel = isOplock && !hidesOplock ? oplockLevelOf(granted.state ?? 0) : SMB2_OPLOCK_LEVEL_NONE;

@@ -102,10 +102,10 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
   }
   const matches = matcher(pattern);
   if (cursor.dots < DOTS.length) {
-    const { stat } = await request.call({ stat: { handle: open.handle } });
+    const info = await request.info(open);
     for (; cursor.dots < DOTS.length; cursor.dots++) {
       const name = DOTS[cursor.dots] ?? "";
-      if (matches(name) && !page.add(name, fileInformation(stat?.info))) return;
+      if (matches(name) && !page.add(name, fileInformation(info))) return;
     }
   }
   let directory: string | undefined;
@@ -120,7 +120,7 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
       const name = entry.name ?? "";
       let listed = wireName(name);
       if (decodeName(listed) !== name) {
-        directory ??= (await request.call({ stat: { handle: open.handle } })).stat?.info?.path ?? "";
+        directory ??= (await request.info(open)).path ?? "";
         listed = await listedName(request, directory, name);
       }
       if (!matches(listed)) skipped += 1;
@@ -140,10 +140,10 @@ const DOTS = [".", ".."];
 
 /** A pattern without special characters is a name: the directory need not be read for it. */
 async function addNamed(request: Request, open: Open, name: string, page: Page): Promise<void> {
-  const { stat } = await request.call({ stat: { handle: open.handle } });
-  if (DOTS.includes(name)) return void page.add(name, fileInformation(stat?.info));
+  const own = await request.info(open);
+  if (DOTS.includes(name)) return void page.add(name, fileInformation(own));
   if (/[\\/]/.test(name)) return;
-  const directory = stat?.info?.path ?? "";
+  const directory = own.path ?? "";
   const info = await statPath(request, await resolveChild(request, directory, name));
   if (info !== null) page.add(await listedName(request, directory, info.name ?? name), fileInformation(info));
 }

@@ -88,8 +88,7 @@ export async function queryInfo(request: Request): Promise<Body> {
 async function queryFile(request: Request, open: Open, infoClass: number): Promise<Output> {
   const query = FILE_QUERIES.get(infoClass) ?? STATUS_INVALID_INFO_CLASS;
   if (typeof query === "number") throw new SmbError(query);
-  const info =
-    open.pipe === null ? ((await request.call({ stat: { handle: open.handle } })).stat?.info ?? {}) : {};
+  const info = open.pipe === null ? await request.info(open) : {};
   return query({ file: fileInformation(info), info, open, request });
 }
 
