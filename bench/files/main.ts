@@ -223,14 +223,17 @@ async function overSmb(samba: Samba): Promise<void> {
     "sign",
     (round) => `prompt OFF; recurse ON; lcd ${small}; mkdir smb-${round}; cd smb-${round}; mput *`,
   );
-  const ls = entries.map((count) => {
-    for (const share of [samba.path, cluster.share]) writeEmptyFiles(join(share, `smb-list-${count}`), count);
-    return both(
-      `ls ${figure(count)} entries, signed`,
-      count,
-      "entries",
-      "sign",
-      () => `ls smb-list-${count}/*`,
+  const ls = entries.flatMap((count) => {
+    const directory = `smb-list-${count}`;
+    for (const share of [samba.path, cluster.share]) writeEmptyFiles(join(share, directory), count);
+    return ["*", "*7777"].map((pattern) =>
+      both(
+        `\`ls ${pattern}\` in ${figure(count)} entries`,
+        count,
+        "entries",
+        "sign",
+        () => `ls ${directory}/${pattern}`,
+      ),
     );
   });
   await rounds.inTurns(bulk.flat());

@@ -1,4 +1,5 @@
 import type { v1 } from "../../wire/index.js";
+import { folded } from "../../wire/folded.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
@@ -54,15 +55,18 @@ async function listDirectory(
   const hiding =
     core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;
   const entries: v1.IFileInfo[] = [];
+  // Without a kept listing, each page that the filter empties would read the directory again.
+  const containing = kept === null ? "" : folded(request.containing ?? "");
   let after = request.after ?? "";
   for (;;) {
-    const { names, more } = kept ? kept.names.page(after, limit) : await vfs.list(path, after, limit);
+    const { names: read, more } = kept ? kept.names.page(after, limit) : await vfs.list(path, after, limit);
+    const names = containing === "" ? read : read.filter((name) => folded(name).includes(containing));
     const all = await vfs.statAll(path, names);
     const stats = hiding === null ? all : await hiding.visible(path, names, all);
     stats.forEach((stat, i) => {
       if (stat !== null) entries.push(entryInfo(names[i] ?? "", stat));
     });
-    after = names.at(-1) ?? after;
+    after = read.at(-1) ?? after;
     core.admitReply(call.session);
     if (more && kept === null && entries.length === 0) continue;
     if (!more && kept !== null) core.listings.close(kept.id);

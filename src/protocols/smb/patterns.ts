@@ -16,6 +16,16 @@ export function matcher(pattern: string): (name: string) => boolean {
   return (name) => matches(masks, folded(name));
 }
 
+/** Wildcards, the substitutes of names.ts, and combining marks, which may join the character that was substituted. */
+const NOT_LITERAL = /[*?<>"\uf000-\uf029]|\p{M}/u;
+
+/** The longest text that the stored name of every match contains. Names without it need no stat. */
+export function literalOf(pattern: string): string {
+  return folded(pattern)
+    .split(NOT_LITERAL)
+    .reduce((longest, text) => (text.length > longest.length ? text : longest));
+}
+
 /** Follows all ways through the pattern at once, so that no pattern takes long. */
 function matches(masks: Masks, name: string): boolean {
   const lastDot = name.lastIndexOf(".");

@@ -3,7 +3,7 @@ import { mock } from "node:test";
 import { SMB2_QUERY_INFO } from "../../../src/protocols/smb/wire/header.js";
 import { STATUS_INVALID_PARAMETER, STATUS_NO_MORE_FILES } from "../../../src/protocols/smb/wire/status.js";
 import { context, fixed, PASSWORD, SmbClient } from "./client.js";
-import { listRequest, must, namesIn, OPEN_DIRECTORY, send } from "./requests.js";
+import { list, listRequest, must, namesIn, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const CREATE_GUID = Buffer.alloc(16, 0xc5);
@@ -75,6 +75,12 @@ describe("SMB: listings and free space", () => {
     const next = await must(anna, listRequest(file, "", RETURN_SINGLE_ENTRY));
     assert.deepEqual([found.body, next.body].map(namesIn), [["3900.tmp"], ["3901.tmp"]]);
     assert.ok(statAll.callCount() < 20, `${statAll.callCount()} calls`);
+  });
+
+  it("a search does not stat the names that lack its text", async () => {
+    const { anna, statAll } = await largeDirectory();
+    assert.deepEqual(await list(anna, "d", "?777.T*"), ["1777.tmp", "2777.tmp", "3777.tmp"]);
+    assert.equal(statAll.calls.flatMap(({ arguments: [, names] }) => names).length, 3);
   });
 
   it("blocks that are reserved for root do not count as free", async () => {

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
-import { matcher, PATTERN_LENGTH_MAX } from "../../../src/protocols/smb/patterns.js";
+import { encodeName, wireName } from "../../../src/protocols/smb/names.js";
+import { literalOf, matcher, PATTERN_LENGTH_MAX } from "../../../src/protocols/smb/patterns.js";
 import { STATUS_OBJECT_NAME_INVALID } from "../../../src/protocols/smb/wire/status.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
+import { folded } from "../../../src/wire/folded.js";
 import { list, listRequest, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -32,6 +34,22 @@ describe("SMB: search patterns", () => {
       if (expected) matched += 1;
     }
     assert.ok(matched > 1_000);
+  });
+
+  it("have a literal text that the stored name of each match contains", () => {
+    const random = new Prng([1, 2, 3, 4]);
+    const alphabet = [..."aAi. <:\u00e4\u00df\u0130\u0307\u0308\u0338\uf000\uf023\u1100\u1161\u{10428}"];
+    let withText = 0;
+    for (let round = 0; round < 20_000; round++) {
+      const name = Array.from({ length: 1 + random.below(6) }, () => random.pick(alphabet)).join("");
+      const sent = random.pick([wireName, encodeName])(name);
+      const pattern = Array.from(sent, (each) => random.pick([each, each, each, "*", "?"])).join("");
+      if (!matcher(pattern)(sent)) continue;
+      const text = folded(literalOf(pattern));
+      assert.ok(folded(name).includes(text), JSON.stringify({ name, pattern, text }));
+      if (text !== "") withText += 1;
+    }
+    assert.ok(withText > 5_000);
   });
 
   it("ignore case and Unicode form, and no letter becomes two", () => {

@@ -2,7 +2,7 @@ import { limits } from "../../../wire/limits.js";
 import { fileInformation, type FileInformation } from "../file-information.js";
 import type { Cursor, Open } from "../model.js";
 import { decodeName, wireName } from "../names.js";
-import { isPattern, matcher, PATTERN_LENGTH_MAX } from "../patterns.js";
+import { isPattern, literalOf, matcher, PATTERN_LENGTH_MAX } from "../patterns.js";
 import type { Body, Request } from "../request.js";
 import { listedName, resolveChild, statPath } from "../resolve-path.js";
 import { SmbError } from "../wire/errors.js";
@@ -109,12 +109,13 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
     }
   }
   let directory: string | undefined;
-  let skipped = 0;
-  while (!page.isFull) {
+  const wanted = { handle: open.handle, containing: literalOf(pattern) };
+  for (let skipped = 0; !page.isFull; ) {
     // The fewer names match, the more are fetched.
     const limit = Math.min(limits.pageMax, Math.ceil(page.left / ENTRY_BYTES) + skipped);
+    skipped += limit;
     const { after, listing } = cursor;
-    const { list } = await request.call({ list: { handle: open.handle, after, listing, limit } });
+    const { list } = await request.call({ list: { ...wanted, after, listing, limit } });
     cursor.listing = list?.listing || NEW_LISTING;
     for (const entry of list?.entries ?? []) {
       const name = entry.name ?? "";
@@ -123,8 +124,10 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
         directory ??= (await request.info(open)).path ?? "";
         listed = await listedName(request, directory, name);
       }
-      if (!matches(listed)) skipped += 1;
-      else if (!page.add(listed, fileInformation(entry))) return;
+      if (matches(listed)) {
+        if (!page.add(listed, fileInformation(entry))) return;
+        skipped -= 1;
+      }
       cursor.after = name;
     }
     // Files that were deleted meanwhile have no entry.
