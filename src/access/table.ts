@@ -162,6 +162,7 @@ export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   handlesAwaiting: "member",
   nameChangesBy: "member",
   preview: "member",
+  changedBy: "member",
 };
 
 /** Calls of the file node, from every protocol. A client's concern its own session alone. */

@@ -6,6 +6,8 @@ import { sameBytes } from "../wire/same-bytes.js";
 import { previewOpen } from "./commands/delegations.js";
 import { type Id, idOf } from "./ids.js";
 import type { HeldLock } from "./rules/lock-conflict.js";
+import { parentKeyOf } from "./steps/changes.js";
+import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
 import { obstructsReader } from "./steps/unlogged.js";
@@ -169,6 +171,16 @@ export class View {
   previewOpen(open: v1.IOpenHandle): v1.ICommandResult | null {
     const whole = v1.OpenHandle.decode(v1.OpenHandle.encode(open).finish()) as Decoded<v1.IOpenHandle>;
     return previewOpen(new Tx(this.store, 0, this.cluster().clusterTimeMs), whole);
+  }
+
+  /** True if a change through this handle would break a lease of its file's directory. */
+  isListingCached(handleId: Uint8Array): boolean {
+    const handle = this.store.handles.byId.get(idOf(handleId));
+    if (handle === undefined) return false;
+    const tx = new Tx(this.store, 0, this.cluster().clusterTimeMs);
+    // The outcome of its create may be deferred still.
+    const parentKey = parentKeyOf(tx, handle) || idOf(handle.extras?.leaseRequest?.parentKey);
+    return isListingCached(tx, handle.share, directoryOf(handle.path), handle.client, parentKey);
   }
 
   /** True if some session has a delegation of the directory that holds this file. */

@@ -57,24 +57,39 @@ describe("the last write time, set through a handle that writes", () => {
     assert.deepEqual([modifiedMs, modifiedTicks, operations], [1_000, 7, ["setAttributes", "sync"]]);
   });
 
-  it("breaks a lease of the directory and reaches the watchers of each node, with the next entry", async () => {
+  it("reaches the watchers of each node with the next entry", async () => {
     const w = await written();
-    await w.cacheListing();
     const changes: (ShareChange | null)[] = [];
     for (const { node } of [w.n1, w.n2]) node.onChange((change) => changes.push(change));
     await w.set(TIME);
     await w.flush();
     assert.deepEqual(
-      [w.breaks(), changes.map((change) => `${change?.action} ${change?.path}`)],
-      [1, ["modified d/f", "modified d/f"]],
+      changes.map((change) => `${change?.action} ${change?.path}`),
+      ["modified d/f", "modified d/f"],
     );
   });
 
-  it("survives a failover that loses that entry, and the close breaks the lease", async () => {
+  it("waits for one commit, which breaks another client's lease of the directory", async () => {
     const w = await written();
     await w.cacheListing();
+    assert.deepEqual([await w.set(TIME), w.breaks()], [1, 1]);
+  });
+
+  it("does not wait for the lease that the handle names as its parent", async () => {
+    const w = await written();
+    const lease = { key: guidOf("d"), state: 3, version: 2 };
+    await w.alice.openFile("d", { ...PLAIN, ...READING, lease });
+    const child = { key: guidOf("g"), parentKey: lease.key, state: 7, version: 2 };
+    assert.equal(await w.set(TIME, await w.alice.openFile("d/g", { ...PLAIN, lease: child })), 0);
+    await w.flush();
+    assert.deepEqual(w.alice.notices, []);
+  });
+
+  it("survives a failover that loses its entry, and the close breaks a lease that the node had missed", async () => {
+    const w = await written();
     await w.set(TIME);
     w.n1.node.core.deferred.stop();
+    await w.cacheListing();
     w.world.kill(w.n1);
     await w.alice.resume(w.n2);
     const { createGuid = null, lease = null } = leased("f");

@@ -26,11 +26,17 @@ export async function setWriteTime(
   if (call.replay || handle.inDoubt > 1) return false;
   const [isSet] = await Promise.all([setAndSync(core, call, handle, times), firstUse(core, handle)]);
   if (!isSet) return false;
-  const { session, record } = handle;
-  const command = { useHandle: { fence: session.fence(), handleId: record.id ?? null, modified: true } };
-  if (core.deferred.hasCapacity(session.id)) core.deferFor(handle, command).catch(() => {});
-  else await core.execute(command, call.deadlineMs);
+  await announce(core, call, handle);
   return true;
+}
+
+/** Tells watchers and directory leases. The response waits for that only if this node knows of such a lease. */
+async function announce(core: NodeCore, { session, deadlineMs }: Call, handle: OpenHandle): Promise<void> {
+  const handleId = handle.record.id ?? null;
+  const { listingCached } = await core.options.coordinator.query({ stale: true, changedBy: handleId });
+  const command = { useHandle: { fence: session.fence(), handleId, modified: true } };
+  if (listingCached || !core.deferred.hasCapacity(session.id)) await core.execute(command, deadlineMs);
+  else core.deferFor(handle, command).catch(() => {});
 }
 
 /**
