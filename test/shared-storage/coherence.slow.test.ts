@@ -9,8 +9,9 @@ import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
-import { SMB2_LOGOFF, SMB2_QUERY_INFO } from "../../src/protocols/smb/wire/header.js";
+import { SMB2_LOGOFF, SMB2_QUERY_INFO, SMB2_SET_INFO } from "../../src/protocols/smb/wire/header.js";
 import { fixed } from "../../src/testing/smb/talker.js";
+import { closeRequest, must, writeRequest } from "../protocols/smb/requests.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
 import { coherenceCases, contentOf } from "./coherence.js";
@@ -78,6 +79,25 @@ function onAnyStorage(lab: () => Lab): void {
     smb.socket.destroy();
     const inode = await n1.host.must(["stat", "--format=%i", `${lab().mountPoint}/demo/numbered`]);
     assert.equal(body.readBigUInt64LE(8), BigInt(inode.trim()));
+  });
+
+  it("shows another host the write time that an SMB writer has set, before the close and after it", async () => {
+    const [n1, n2] = lab().nodes;
+    const smb = await (await TcpSmbClient.connect(n1.address)).ready();
+    const { file } = await smb.create("dated");
+    await must(smb, writeRequest(file, "text"));
+    const head = fixed(33, { u8_2: 1, u8_3: 4, u32_4: 40, u16_8: 96, b_16: file });
+    // MS-FSCC 2.4.7, FileBasicInformation: 1,000,000,000 s after 1970.
+    await smb.must(
+      SMB2_SET_INFO,
+      Buffer.concat([head, fixed(40, { u64_0: 0, u64_16: 126_444_736_000_000_000n })]),
+    );
+    const seen = () => at(n2, async (session) => (await session.stat("demo:/dated")).modifiedMs);
+    const before = await seen();
+    await must(smb, closeRequest(file));
+    await smb.must(SMB2_LOGOFF, fixed(4));
+    smb.socket.destroy();
+    assert.deepEqual([before, await seen()], [1e12, 1e12]);
   });
 
   it("passes the coherence probe and check host", async () => {
