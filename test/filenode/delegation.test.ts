@@ -113,6 +113,13 @@ describe("directory delegation: awaited rounds of the log", () => {
     assert.equal((await close(w.alice, open)).close?.info?.size, 4);
   });
 
+  it("a close reports the time that was set", async () => {
+    await begin({ level: 8 });
+    const open = await w.alice.openFile("d/old", plain());
+    await call(w.alice, { setInfo: { handle: open.handle ?? null, modifiedMs: 1_000 } });
+    assert.equal((await close(w.alice, open)).close?.info?.modifiedMs, 1_000);
+  });
+
   it("a name that does not exist: none", async () => {
     const request = w.alice.openRequest("d/none", plain(READING));
     assert.equal(await log.rounds(() => w.alice.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, request)), 0);

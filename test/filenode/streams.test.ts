@@ -5,6 +5,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
@@ -65,6 +66,13 @@ describe("named streams", () => {
       list?.entries?.map(({ name }) => name),
       ["b"],
     );
+  });
+
+  it("set the write time of their file", async () => {
+    const { alice } = await share.start();
+    const { handle } = await alice.openFile(stream("a", "s"), { ...plain, unrecorded: true });
+    await alice.must({ setInfo: { handle: handle ?? null, modifiedMs: 1_000 } });
+    assert.equal(statSync(share.at("a")).mtimeMs, 1_000);
   });
 
   it("keep their handle, lock and data over a failover, whatever their size", async () => {

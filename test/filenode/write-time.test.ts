@@ -132,8 +132,17 @@ describe("the last write time, set through a handle that writes", () => {
   });
 
   describe("takes an intent and an outcome", () => {
-    it("below cluster version 8", async () => {
-      assert.equal(await (await written(7)).set(TIME), 2);
+    it("below cluster version 8, where the state ignores the field as an older member does", async () => {
+      const w = await written(7);
+      assert.equal(await w.set(TIME), 2);
+      await w.cacheListing();
+      const [session] = w.n1.node.core.sessions.values();
+      const handleId = w.open.handle?.persistent ?? null;
+      await w.n1.node.core.execute({
+        useHandle: { fence: session?.fence() ?? null, handleId, modified: true },
+      });
+      await quiet();
+      assert.equal(w.breaks(), 0);
     });
 
     it("with attributes or a creation time, and for the access time alone", async () => {
@@ -142,11 +151,12 @@ describe("the last write time, set through a handle that writes", () => {
         assert.equal(await w.set({ ...TIME, accessed: { ms: 5 }, ...more }), 2);
     });
 
-    it("through a handle that may not write, and for a client that relies on stored responses", async () => {
+    it("without write access, for a client that relies on stored responses, and for a directory", async () => {
       const w = await written();
       for (const [path, more] of Object.entries({
         a: { ...PLAIN, desiredAccess: access.writeAttributes },
         b: { ...PLAIN, unrecorded: false },
+        c: { ...PLAIN, wantDirectory: true },
       }))
         assert.equal(await w.set(TIME, await w.alice.openFile(path, more)), 2);
     });

@@ -44,7 +44,7 @@ async function announce(core: NodeCore, { session, deadlineMs }: Call, handle: O
  * file's, and a delegation has a way of its own.
  */
 function isWriter({ respondsEarly, delegated, record, path, access: granted }: OpenHandle): boolean {
-  const writes = (granted & access.writeData) !== 0 && !record.directory && !record.putsOnly;
+  const writes = (granted & access.writeData) !== 0 && !record.directory;
   return writes && respondsEarly && delegated === null && fileOfStream(path) === null;
 }
 
