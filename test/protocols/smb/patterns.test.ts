@@ -38,7 +38,9 @@ describe("SMB: search patterns", () => {
 
   it("have a literal text that the stored name of each match contains", () => {
     const random = new Prng([1, 2, 3, 4]);
-    const alphabet = [..."aAi. <:\u00e4\u00df\u0130\u0307\u0308\u0338\uf000\uf023\u1100\u1161\u{10428}"];
+    const alphabet = Array.from(
+      "aAi. <:\u00e4\u00df\u0130\u0307\u0308\u0338\uf000\uf023\u1100\u1161\u{10428}",
+    );
     let withText = 0;
     for (let round = 0; round < 20_000; round++) {
       const name = Array.from({ length: 1 + random.below(6) }, () => random.pick(alphabet)).join("");
