@@ -77,6 +77,15 @@ describe("a call that meets writes which another client has cached", () => {
     assert.equal((await opening).info?.size, CACHED.length);
   });
 
+  it("open for attributes: its replay describes its own file, not the one that has the name now", async () => {
+    const request = bob.openRequest("f", { ...OWN, desiredAccess: access.readAttributes });
+    const first = await bob.must(request);
+    await alice.must({ rename: { handle: cached.handle ?? null, targetPath: "g" } });
+    await n1.vfs.create("f");
+    const again = await bob.must(request, { replay: true });
+    assert.equal(again.open?.info?.fileId, first.open?.info?.fileId);
+  });
+
   it("unlogged read: has the size of a flush and a close that came before its look at the state", async () => {
     const inner = world.coordinator.client();
     const n3 = await world.start("n3", {

@@ -34,7 +34,8 @@ export async function statGranted(
 
 /**
  * The same where `seen` is from just before the grant. If the file has not been written since, its DOS attributes are not read again.
- * A handle without a lease or the file's data caches nothing, and needs no second look. One that is only for reading gets its descriptor here, which saves a lookup.
+ * A handle without a lease or the file's data caches nothing, and needs no second look.
+ * One that is only for reading gets its descriptor here, which saves a lookup.
  */
 export async function statAgain(
   core: NodeCore,
@@ -42,7 +43,10 @@ export async function statAgain(
   vfs: Vfs,
   seen: VfsStat,
 ): Promise<VfsStat | null> {
-  if (!handle.record.leaseKey?.length && (seen.directory || (handle.access & CONTENT) === 0)) return seen;
+  const { leaseKey, fileId } = handle.record;
+  const mayCache = !!leaseKey?.length || (!seen.directory && (handle.access & CONTENT) !== 0);
+  // The file of a replayed create may have been renamed since.
+  if (!mayCache && seen.fileId === fileId) return seen;
   const reads =
     (handle.access & DATA) === access.readData && !seen.directory && !handle.closed && handle.file === null;
   const now = await (reads ? openDescriptor(core, handle, vfs) : vfs.stat(handle.path, { bare: true })).catch(
