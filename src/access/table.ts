@@ -163,6 +163,7 @@ export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   nameChangesBy: "member",
   preview: "member",
   changedBy: "member",
+  fileOf: "member",
 };
 
 /** Calls of the file node, from every protocol. A client's concern its own session alone. */

@@ -173,6 +173,17 @@ export class View {
     return previewOpen(new Tx(this.store, 0, this.cluster().clusterTimeMs), whole);
   }
 
+  /** True if any handle has set delete pending for the name that this one has open. */
+  isDeletePending(handleId: Uint8Array): boolean {
+    const { handles } = this.store;
+    const handle = handles.byId.get(idOf(handleId));
+    if (handle === undefined) return false;
+    const { share, path, fileId } = handle;
+    return handles
+      .onFile(share, path, fileId, ({ deleteSet }) => deleteSet)
+      .some((other) => other.path === path);
+  }
+
   /** True if a change through this handle would break a lease of its file's directory. */
   isListingCached(handleId: Uint8Array): boolean {
     const handle = this.store.handles.byId.get(idOf(handleId));

@@ -126,6 +126,7 @@ async function measure(bytes: { stored: number; sent: number }): Promise<Costs> 
   await lockAndUnlock(" that another node enforces", exclusive);
   await call("read", bob, { read: { handle: his, offset: 0, length: 1 } });
   await call("write", bob, { write: { handle: his, offset: 3, data: new Uint8Array(1) } });
+  await call("stat", bob, { stat: { handle: his } });
   await call("fetch", bob, { fetch: { share: "demo", path: "file" } });
   await alice.must(lockRequest(hers, exclusive));
   await call("close with a lock", alice, { close: { handle: hers } });

@@ -152,6 +152,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     handlesAwaiting: () => [],
     nameChangesBy: () => [],
     previewOpen: () => null,
+    isDeletePending: () => false,
     isListingCached: () => false,
     isDelegated: () => false,
     key: (key) => keys.get(key),

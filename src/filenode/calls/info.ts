@@ -55,13 +55,10 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
 }
 
 /** Any handle of the file, at any node, may have set delete pending. */
-async function isDeletePending(
-  core: NodeCore,
-  { share, path, session, mayDelete }: OpenHandle,
-): Promise<boolean> {
+async function isDeletePending(core: NodeCore, { record, session, mayDelete }: OpenHandle): Promise<boolean> {
   if (mayDelete) await core.deferred.committed(session.id);
-  const { handles } = await core.options.coordinator.query({ stale: true, file: { share, path } });
-  return (handles ?? []).some((other) => other.path === path && other.deleteOnCloseSet);
+  const { deletePending } = await core.options.coordinator.query({ stale: true, fileOf: record.id ?? null });
+  return deletePending ?? false;
 }
 
 /** The size and free space of a share's storage. */
