@@ -125,11 +125,11 @@ export class Request implements Cancellation {
   }
 
   /** Runs what changes a file's data or size, and restores LastWriteTime if the client has set it on this open. */
-  changeData<T>({ stickyWriteTime, handle }: Open, change: () => Promise<T>): Promise<T> {
+  changeData<T>(open: Open, change: () => Promise<T>): Promise<T> {
+    const { stickyWriteTime, handle } = open;
     if (stickyWriteTime === null) return change();
     return stickyWriteTime.across(change, {
-      get: async () =>
-        fileTime(fileInformation((await this.call({ stat: { handle } })).stat?.info).LastWriteTime),
+      get: async () => fileTime(fileInformation(await this.info(open)).LastWriteTime),
       set: (modified) => this.call({ setInfo: { handle, basic: { modified } } }, { once: true }),
       onError: (error) =>
         this.connection.server.runtime.log.debug({ error: String(error) }, "SMB write time not kept"),

@@ -56,9 +56,9 @@ function streamEntry(stream: v1.IFileInfo): Buffer {
 }
 
 /** The path for a rename to `:STREAM` (MS-FSA 2.1.5.15.12.1). The unnamed stream can be neither its source nor its target. */
-export async function renamedStream(request: Request, { handle }: Open, name: string): Promise<string> {
+export async function renamedStream(request: Request, open: Open, name: string): Promise<string> {
   const { stream } = splitStream(name);
-  const file = fileOfStream((await request.call({ stat: { handle } })).stat?.info?.path ?? "");
+  const file = fileOfStream((await request.info(open)).path ?? "");
   if (file === null || stream === "") throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   return streamPath(file, stream);
 }

@@ -43,8 +43,8 @@ function startWatch(request: Request, open: Open, options: WatchOptions): Watch 
   const watch = new Watch(open.tree.share?.name ?? "", options);
   watch.unsubscribe = request.connection.server.node.onChange((change) => watch.onChange(change));
   // If this fails, so do the client's other requests on the handle.
-  request.call({ stat: { handle: open.handle } }).then(
-    ({ stat }) => watch.setPath(stat?.info?.path ?? ""),
+  request.info(open).then(
+    ({ path }) => watch.setPath(path ?? ""),
     () => {},
   );
   return watch;

@@ -173,7 +173,6 @@ function setEndOfFile(request: Request, open: Open, end: bigint): Promise<v1.IFi
 /** Space is allocated by writes, so only an AllocationSize that truncates the file has an effect. */
 async function setAllocation(request: Request, open: Open, data: Buffer): Promise<void> {
   const { AllocationSize } = FILE_ALLOCATION_INFORMATION.read(data);
-  const { stat } = await request.call({ stat: { handle: open.handle } });
-  if (AllocationSize < fileInformation(stat?.info).EndOfFile)
+  if (AllocationSize < fileInformation(await request.info(open)).EndOfFile)
     await setEndOfFile(request, open, AllocationSize);
 }
