@@ -96,6 +96,28 @@ describe("a listing", () => {
     assert.deepEqual(seen, kept);
   });
 
+  it("is filtered only while it is kept, so that no call reads the folder for each page", async () => {
+    assert.deepEqual((await ask({ listing: 1, containing: "KEPT" })).entries, []);
+    assert.equal((await ask({ containing: "KEPT" })).entries?.length, 4);
+  });
+
+  it("is kept beside others up to 2,000,000 names", async () => {
+    const { listings } = node.node.core;
+    const keep = (count: number) => {
+      const names = async function* () {
+        for (let left = count; left > 0; left -= 1_000) yield Array<string>(Math.min(left, 1_000)).fill("a");
+      };
+      return listings.open(1, Object.assign(new Vanishing(world.share, "n1"), { names }), "demo", "other");
+    };
+    const { after = "", listing = 0 } = await ask({ listing: 1 });
+    await keep(2_000_000 - kept.length - old.length);
+    await ask({ after, listing });
+    assert.equal(vfs.reads, 1);
+    await keep(2_000_000 - kept.length - old.length + 1);
+    await ask({ after, listing });
+    assert.equal(vfs.reads, 2);
+  });
+
   it("goes on at another node, and after a long pause", async () => {
     const first = await ask({ listing: 1 });
     world.time.advance(120_000);

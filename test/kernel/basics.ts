@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { CLUSTER_NAME } from "../lab/addresses.js";
 import type { Guest } from "../lab/guest/guest.js";
 import type { Lab } from "../lab/lab.js";
@@ -34,6 +34,17 @@ export function describeBasics(lab: () => Lab, guest: () => Guest): void {
         await guest().must(["bash", "-ec", `${APPEND}; sync /a/$0 /b/$0`, name]);
         assert.equal(stored(name), "first\nsecond\n");
       }
+    });
+
+    it("keeps the write time of what tar and cp -p have written", async () => {
+      await script(
+        guest(),
+        `seq 9 >/dated; touch -d @1000000000 /dated
+         tar -C / -c dated | tar -C /a -x --no-same-owner; cp -p /dated /a/dated-copy`,
+      );
+      const stored = ["dated", "dated-copy"].map((name) => statSync(onStorage(lab(), name)).mtimeMs);
+      assert.deepEqual(stored, [1e12, 1e12]);
+      assert.equal(await script(guest(), "stat -c %Y /b/dated /b/dated-copy"), "1000000000\n1000000000\n");
     });
 
     it("keeps a mount at another node out of a locked file", async () => {
