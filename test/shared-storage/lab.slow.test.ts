@@ -57,16 +57,15 @@ describe("the lab", function () {
   });
 
   it("corrects a client whose ARP entry of the virtual IP names another host", async () => {
-    const { client } = lab();
-    const stray = "02:00:00:00:00:01";
+    const { client, nodes } = lab();
+    const owner = await until("an owner", WITHIN_MS, () => lab().virtualIpOwner());
+    const others = nodes.filter((node) => node !== owner);
     const entry = [VIRTUAL_IP, "dev", "eth0"];
     // More often than a new owner announces itself.
-    for (let round = 0; round < 3; round++) {
-      await client.must(["ip", "neighbor", "replace", ...entry, "lladdr", stray, "nud", "reachable"]);
-      await until(
-        "the owner announces it",
-        5_000,
-        async () => !(await client.must(["ip", "neighbor", "show", ...entry])).includes(stray),
+    for (const { host } of [...others, ...others]) {
+      await client.must(["ip", "neighbor", "replace", ...entry, "lladdr", host.mac, "nud", "reachable"]);
+      await until("the owner announces it", 5_000, async () =>
+        (await client.must(["ip", "neighbor", "show", ...entry])).includes(owner.host.mac),
       );
     }
   });
