@@ -5,6 +5,7 @@
 import type { Identity } from "../auth/identity.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
+import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
@@ -92,7 +93,7 @@ export async function resolve(
   const features = core.featuresOf(share);
   const { file, stream } = parsePath(
     asked,
-    wanted.allowsStream ? features : { ...features, streams: false },
+    wanted.allowsStream ? features : copyOf(features, { streams: false }),
     !!wanted.allowsRoot,
   );
   const root = resolveShare(core, core.identityOf(caller.session), share, wanted.use);
@@ -137,10 +138,11 @@ async function resolveFile(
     const found = { share, asked, path, stat, link, vfs: parent.vfs, close: parent.close };
     // Deleting or renaming what a link leads to would surprise a client that has named the link.
     const most = link === undefined ? access.all : access.all & ~access.delete;
-    if (core.aclMode(share) === "off") return { ...found, permissions: null, rights: most };
+    if (core.aclMode(share) === "off") return copyOf(found, { permissions: null, rights: most });
     const permissions = await permissionsOn(core, caller, found);
     try {
-      return { ...found, permissions, rights: most & (await authorizeFile(permissions, path, stat, wanted)) };
+      const rights = most & (await authorizeFile(permissions, path, stat, wanted));
+      return copyOf(found, { permissions, rights });
     } catch (error) {
       // It was removed between the stat and the read of its descriptor.
       const isGone = error instanceof HoldfastError && error.code === ErrorCode.OBJECT_NAME_NOT_FOUND;

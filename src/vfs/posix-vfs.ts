@@ -11,6 +11,7 @@ import {
   statfs,
   unlink,
 } from "node:fs/promises";
+import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type {
   OpenDirectory,
@@ -108,8 +109,8 @@ export class PosixVfs implements Vfs {
           // After a failure the caller asks again, and gets the error.
           options?.withDescriptor ? this.extended?.readDescriptor(name).catch(() => undefined) : undefined,
         ]);
-        const whole = descriptor === undefined ? marked : { ...marked, descriptor };
-        const stat: VfsStat = this.openInodes.has(stats.ino) ? { ...whole, openHere: true } : whole;
+        const whole = descriptor === undefined ? marked : copyOf(marked, { descriptor });
+        const stat: VfsStat = this.openInodes.has(stats.ino) ? copyOf(whole, { openHere: true }) : whole;
         return isForeign(stats) ? { ...stat, foreign: true } : stat;
       });
     } catch (error) {

@@ -94,7 +94,7 @@ async function closeOnce(
   }
   const early = handle?.respondsEarly ? { early: true } : {};
   const result = await core.execute(
-    { closeHandle: { ...closeHandle, ...early, request: call.request } },
+    { closeHandle: { request: call.request, ...early, ...closeHandle } },
     call.deadlineMs,
   );
   if (handle !== undefined) dropHandle(core, handle);

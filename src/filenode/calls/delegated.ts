@@ -1,6 +1,7 @@
 /** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
+import { copyOf } from "../../wire/copy.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -156,7 +157,7 @@ function grant(
     copy(open.lease?.key),
     copy(open.lease?.parentKey),
   ];
-  const lease = open.lease ? { ...open.lease, key, parentKey, state: granted.lease?.state ?? 0 } : null;
+  const lease = open.lease ? copyOf(open.lease, { key, parentKey, state: granted.lease?.state ?? 0 }) : null;
   const use = {
     path: open.path ?? "",
     fileId,
@@ -181,7 +182,7 @@ function record(
   handle?: OpenHandle,
 ) {
   const command = {
-    useDelegation: { ...use, fence: session.fence(), id: under.id, number: under.nextNumber++ },
+    useDelegation: copyOf(use, { fence: session.fence(), id: under.id, number: under.nextNumber++ }),
   };
   void core.deferred.linger(session.id, command).then(({ error }) => {
     if (!error || !handle || handle.closed) return;

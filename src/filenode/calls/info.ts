@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
@@ -119,13 +120,12 @@ async function setDisposition(
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   const directoryEmpty = await isEmpty();
   const command = {
-    setDisposition: {
-      ...target,
+    setDisposition: copyOf(target, {
       request: call.request,
       delete: pending,
       observed: observed(stat, revision),
       directoryEmpty,
-    },
+    }),
   };
   handle.mayDelete ||= pending;
   // The state cannot reject it. Its request id keeps a late copy from undoing what follows.

@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -48,7 +49,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     : undefined;
   for (let tries = 1; ; tries++) {
     const revision = core.revision;
-    const resolved = await resolve(core, call, request, { ...wantedBy(request), holds });
+    const resolved = await resolve(core, call, request, copyOf(wantedBy(request), { holds }));
     const { vfs, share, path, stat } = resolved;
     checkChangeable(resolved, request);
     if (request.sparesMarked && TRUNCATING_DISPOSITIONS.has(request.disposition ?? 0))
@@ -148,8 +149,8 @@ function checkChangeable({ path, link }: Resolved, { deleteOnClose, disposition 
 function wantedBy(request: v1.IOpenRequest): Wanted {
   const { disposition, wantDirectory } = request;
   const wanted = { use: useOf(request), opens: true, allowsStream: true, access: accessNeeded(request) };
-  if (disposition === v1.Disposition.OPEN) return { ...wanted, allowsRoot: true };
-  return { ...wanted, creates: wantDirectory ? "directory" : "file" };
+  if (disposition === v1.Disposition.OPEN) return { allowsRoot: true, ...wanted };
+  return { creates: wantDirectory ? "directory" : "file", ...wanted };
 }
 
 /** Of a file that exists (MS-FSA 2.1.5.1.2). A CREATE fails there for another reason. */

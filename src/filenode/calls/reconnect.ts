@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
@@ -27,7 +28,7 @@ async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectReque
   const path = await pathKnown(core, call.session, request);
   const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);
   const result = await core.execute(
-    { reconnectHandle: { ...command, request: call.request } },
+    { reconnectHandle: copyOf(command, { request: call.request }) },
     call.deadlineMs,
     (response) => takeHandle(core, call.session, response),
   );

@@ -1,5 +1,6 @@
 import type { Take } from "../../coordinator/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { OpenDirectory, Vfs } from "../../vfs/api.js";
@@ -68,7 +69,6 @@ export function performEarly(
   let isAcknowledged = false;
   return new Promise((done, failed) => {
     perform(core, record, session, {
-      ...performance,
       // The tables have moved on since the response.
       take: (response) => (isAcknowledged ? undefined : take?.(response)),
       acknowledge: (outcome) => {
@@ -76,6 +76,7 @@ export function performEarly(
         acknowledge?.(outcome);
         done(null);
       },
+      ...performance,
     }).then(done, failed);
   });
 }
@@ -274,7 +275,7 @@ async function commitOutcome(
   const { finish, failure } = performed;
   const id = record.id ?? 0;
   const { incarnation } = core.options.lease;
-  const finishEffect = { ...finish, node: core.node, nodeIncarnation: incarnation };
+  const finishEffect = copyOf(finish, { node: core.node, nodeIncarnation: incarnation });
   const takeAll: Take = (response) => {
     for (const take of takers) take(response);
   };

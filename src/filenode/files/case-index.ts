@@ -1,5 +1,6 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
@@ -86,7 +87,7 @@ export class CaseIndex {
     options?: StatOptions,
   ): Promise<Found> {
     try {
-      return { ...(await this.entry(parent.vfs, share, path, options)), parent };
+      return copyOf(await this.entry(parent.vfs, share, path, options), { parent });
     } catch (error) {
       parent.close();
       throw error;

@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { ByteRange, VfsFile } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
@@ -47,7 +48,7 @@ export class WritePipe {
 
   private enqueue(write: Omit<QueuedWrite, "done" | "failed">): Promise<void> {
     return new Promise((done, failed) => {
-      this.queue.push({ ...write, done, failed });
+      this.queue.push(copyOf(write, { done, failed }));
       if (!this.busy) void this.pump();
     });
   }

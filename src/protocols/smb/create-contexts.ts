@@ -142,7 +142,7 @@ export function leaseResponse(
   const parent = parentKey?.length
     ? { ParentLeaseKey: Buffer.from(parentKey), Flags: Flags | SMB2_LEASE_FLAG_PARENT_LEASE_KEY_SET }
     : {};
-  return [SMB2_CREATE_REQUEST_LEASE, LeaseV2.write({ ...lease, Epoch: grant.epoch ?? 0, ...parent })];
+  return [SMB2_CREATE_REQUEST_LEASE, LeaseV2.write({ Epoch: grant.epoch ?? 0, ...lease, ...parent })];
 }
 
 export function durableHandleResponse(kind: v1.HandleKind, Timeout: number, isV2: boolean): CreateContext {

@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -172,7 +173,7 @@ function resumedNow(
   const resumed = handle.isConnected ? null : reconnect(tx, session, command);
   if (resumed?.error) return resumed;
   // What it says of the file is of now, and so must its revision be.
-  const open = { ...openResult(tx, handle, false), reconnected: true };
+  const open = copyOf(openResult(tx, handle, false), { reconnected: true });
   return { ...result, revision: tx.revision, open };
 }
 
@@ -198,7 +199,7 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
     return fail(ErrorCode.ACCESS_DENIED, "the handle belongs to another principal");
   if (isElsewhere(tx, session, handle)) return endFirst(tx, handle.session);
   const refused = resumeHandle(tx, session, handle, { keepReplayEligible: false });
-  return refused ?? { open: { ...openResult(tx, handle, false), reconnected: true } };
+  return refused ?? { open: copyOf(openResult(tx, handle, false), { reconnected: true }) };
 }
 
 /** By the persistent id; a persistent one also by its guid, when the id was never learned. */

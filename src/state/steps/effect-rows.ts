@@ -6,9 +6,9 @@ import type { Tx } from "../tx.js";
 
 /** Announces an effect. */
 export function addEffect(tx: Tx, record: v1.IEffectRecord): EffectRow {
-  const row = new EffectRow(
-    effectRecord({ ...record, id: tx.store.nextEffectId(), begunRevision: tx.revision }),
-  );
+  const row = new EffectRow(effectRecord(record));
+  row.r.id = tx.store.nextEffectId();
+  row.r.begunRevision = tx.revision;
   const session = tx.store.sessions.byId.get(row.r.sessionId);
   if (session !== undefined && levelOf(tx.store.cluster.r) >= 4) row.r.clientGuid = session.r.clientGuid;
   tx.store.effects.add(row);

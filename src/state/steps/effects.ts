@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { Attribute } from "../../wire/attributes.js";
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
@@ -104,7 +105,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
     if (nodes.length > 0) return closeTailFirst(tx, attempt, nodes, from);
   }
   if (attempt.parked?.r.preparing.length) return parkedEffect(attempt.parked);
-  const row = addEffect(tx, { ...effect, earlierOffsets: earlierOffsets(tx, attempt.session, effect) });
+  const row = addEffect(tx, copyOf(effect, { earlierOffsets: earlierOffsets(tx, attempt.session, effect) }));
   if (attempt.command.early) allowEarly(tx, row);
   if (handle !== null) tx.touchHandle(handle);
   return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...row.r } } };
@@ -415,8 +416,7 @@ export function effectOf(
   digest: Id,
 ): v1.IEffectRecord {
   const given = orEmpty(command.effect, v1.EffectRecord);
-  const effect: v1.IEffectRecord = {
-    ...given,
+  const effect: v1.IEffectRecord = copyOf(given, {
     sessionId: session.r.id,
     owner: session.r.owner,
     ownerIncarnation: session.r.ownerIncarnation,
@@ -425,17 +425,12 @@ export function effectOf(
     expiry: false,
     early: false,
     parentKey: handle === null ? given.parentKey : bytesOf(parentKeyOf(tx, handle)),
-  };
+  });
   if (command.request) effect.request = { ...command.request };
   else delete effect.request;
   if (handle === null) return effect;
-  return {
-    ...effect,
-    share: handle.share,
-    path: handle.path,
-    fileId: handle.fileId,
-    directory: handle.directory,
-  };
+  const { share, path, fileId, directory } = handle;
+  return Object.assign(effect, { share, path, fileId, directory });
 }
 
 /** The handle of an effect, if it still exists. */

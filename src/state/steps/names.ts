@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { directoryOf } from "../../wire/paths.js";
@@ -23,7 +24,7 @@ function note(tx: Tx, change: v1.INameChangeRecord): void {
   const { store } = tx;
   const number = store.cluster.r.nextNameChange;
   store.cluster.r.nextNameChange = number + 1;
-  const row = new NameChangeRow(nameChangeRecord({ ...change, number, revision: tx.revision }));
+  const row = new NameChangeRow(nameChangeRecord(copyOf(change, { number, revision: tx.revision })));
   store.names.add(row);
   store.touch(row);
   while (store.names.byNumber.size > limits.nameChangesKeptMax) {

@@ -1,3 +1,4 @@
+import { copyOf } from "../../wire/copy.js";
 import { v1 } from "../../wire/index.js";
 import { bytesOf, idOf } from "../ids.js";
 import type { DispositionOutcome } from "../rules/disposition.js";
@@ -162,9 +163,8 @@ function perform(
 }
 
 function copyLease(lease: v1.ILeaseRequest): v1.ILeaseRequest {
-  return {
-    ...lease,
+  return copyOf(lease, {
     key: new Uint8Array(lease.key ?? []),
     parentKey: new Uint8Array(lease.parentKey ?? []),
-  };
+  });
 }

@@ -12,7 +12,7 @@ import {
   parseCreateContexts,
   type Reconnect,
 } from "../create-contexts.js";
-import { fileInformation, volumeIdOf } from "../file-information.js";
+import { type FileInformation, fileInformation, volumeIdOf } from "../file-information.js";
 import { deferBreaks, isOplockKey, OPLOCK_STATES, oplockKey, oplockLevelOf } from "../leases.js";
 import { fileIdOf, type Open, persistentOf, type Session, type Tree } from "../model.js";
 import { replayedCreate } from "../replays.js";
@@ -235,7 +235,7 @@ async function reconnect(
   deferBreaks(request, lease);
   const wanted = { handleId: persistentOf(fileId), createGuid, byId: createGuid === null, persistent, lease };
   const { open } = await request.call(
-    { reconnect: { ...wanted, path, ignoreCase: true } },
+    { reconnect: { path, ignoreCase: true, ...wanted } },
     { once: true, replay: false },
   );
   return opened(request, open ?? {}, { lease, contexts, desiredAccess: 0, gone: null });
@@ -338,7 +338,7 @@ function opened(
   if (contexts.all.has(SMB2_CREATE_QUERY_ON_DISK_ID) && !open.isReconnected)
     responses.push(onDiskIdResponse(file.IndexNumber, volumeIdOf(tree.share?.name ?? "")));
   const CreateAction = CREATE_ACTIONS.get(reply.createAction ?? v1.CreateAction.OPENED) ?? FILE_OPENED;
-  return respond(request, open, { ...file, CreateAction, OplockLevel }, responses);
+  return respond(request, open, { CreateAction, OplockLevel, ...file }, responses);
 }
 
 /**
@@ -375,17 +375,17 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
 function respond(
   request: Request,
   open: Open,
-  fields: Partial<ValuesOf<typeof CreateResponse>>,
+  fields: FileInformation & { readonly CreateAction: number; readonly OplockLevel?: number },
   contexts: readonly CreateContext[],
 ): Body {
   request.session.opens.add(open);
   request.compound.fileId = open.id;
   const list = writeContexts(contexts);
   const head = CreateResponse.write({
-    ...fields,
     FileId: open.id,
     CreateContextsOffset: list.length === 0 ? 0 : HEADER + CreateResponse.length,
     CreateContextsLength: list.length,
+    ...fields,
   });
   return Buffer.concat([head, list]);
 }

@@ -176,7 +176,7 @@ class Page {
   add(name: string, file: FileInformation): boolean {
     const text = utf16(name);
     const entry = this.layout.write(
-      { ...file, FileId: file.IndexNumber, FileNameLength: text.length },
+      { FileId: file.IndexNumber, FileNameLength: text.length, ...file },
       text.length,
     );
     text.copy(entry, this.layout.length);
