@@ -372,6 +372,18 @@ describe("directory delegation", () => {
     assert.deepEqual(w.delegations(), []);
   });
 
+  it("several are returned in one entry", async () => {
+    for (const path of ["e", "f"]) {
+      await w.n1.vfs.makeDirectory(path);
+      await close(w.alice, await w.alice.openFile(`${path}/new`, plain()));
+    }
+    await w.pass(filenodeLimits.delegationIdleMs);
+    assert.equal(w.delegations().length, 3);
+    const before = w.entries.length;
+    await w.pass(filenodeLimits.delegationIdleMs);
+    assert.deepEqual([w.delegations(), w.entries.length - before], [[], 1]);
+  });
+
   it("is not requested again right after a recall", async () => {
     const work = async () => {
       for (const path of ["d/first", "d/old", "d/first"])

@@ -169,7 +169,8 @@ export class Delegations {
   /** Resolves when that is committed, with all that was done under them. */
   async giveAllBack(session: OwnedSession): Promise<void> {
     const held = [...(this.delegates.get(session)?.held.values() ?? [])];
-    await Promise.all(held.map((delegation) => this.giveBack(session, delegation, true)));
+    await Promise.all(held.map((delegation) => this.giveBack(session, delegation)));
+    if (held.length > 0) await this.core.deferred.committed(session.id);
   }
 
   /** The state has ended them, with the session's connection. */
