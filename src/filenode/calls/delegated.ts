@@ -1,8 +1,8 @@
 /** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
-import { copyOf } from "../../wire/copy.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isInSnapshot } from "../../wire/paths.js";

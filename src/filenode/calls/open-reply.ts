@@ -1,4 +1,5 @@
 import { access } from "../../wire/access.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
@@ -69,7 +70,7 @@ export async function statAtClose(core: NodeCore, handle: OpenHandle): Promise<V
   if (!delegated?.stat || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
   if (handle.unmodified) return delegated.stat;
   const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
-  return { ...delegated.stat, size, modifiedMs, modifiedTicks, archived: false };
+  return copyOf(delegated.stat, { size, modifiedMs, modifiedTicks, archived: false });
 }
 
 /** A client that took one of these for the outcome would give up a handle that the state has connected. */

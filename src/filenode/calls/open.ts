@@ -1,5 +1,5 @@
-import { copyOf } from "../../wire/copy.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";

@@ -1,5 +1,5 @@
-import { copyOf } from "../../wire/copy.js";
 import { Attribute } from "../../wire/attributes.js";
+import { copyOf } from "../../wire/copy.js";
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";

@@ -35,7 +35,9 @@ function leaseIdentity({ key, parentKey, oplock }: Decoded<v1.ILeaseRequest>): v
 
 /** As above, of a reconnect: any answer about the lease is the same call. */
 export function reconnectIdentity(command: Decoded<v1.IReconnectHandle>): Uint8Array {
-  return v1.ReconnectHandle.encode({ ...command, fence: null, channelSequence: 0, lease: null }).finish();
+  return v1.ReconnectHandle.encode(
+    copyOf(command, { fence: null, channelSequence: 0, lease: null }),
+  ).finish();
 }
 
 /** As above, of a close: the handle and the request id alone. */
@@ -48,12 +50,9 @@ export function closeIdentity(command: Decoded<v1.ICloseHandle>): Uint8Array {
 
 /** As above, of a delete mark: without what the node saw. */
 export function dispositionIdentity(command: Decoded<v1.ISetDisposition>): Uint8Array {
-  return v1.SetDisposition.encode({
-    ...command,
-    fence: null,
-    observed: null,
-    directoryEmpty: false,
-  }).finish();
+  return v1.SetDisposition.encode(
+    copyOf(command, { fence: null, observed: null, directoryEmpty: false }),
+  ).finish();
 }
 
 /** As above, of locks and unlocks: whether it would have waited makes no other call of it. */
@@ -89,7 +88,6 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
   // Of a handle it is its lease's; absent it takes no byte, as before there was one.
   const named = !effect.handleId.length && effect.parentKey.length;
   return v1.EffectRecord.encode({
-    ...(named ? { parentKey: effect.parentKey } : {}),
     kind: effect.kind,
     handleId: effect.handleId,
     share: effect.share,
@@ -102,6 +100,7 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
     key: effect.key,
     attributes: effect.attributes,
     request: command.request ?? null,
+    ...(named ? { parentKey: effect.parentKey } : {}),
   }).finish();
 }
 
