@@ -226,7 +226,8 @@ async function overSmb(samba: Samba): Promise<void> {
   const ls = entries.flatMap((count) => {
     const directory = `smb-list-${count}`;
     for (const share of [samba.path, cluster.share]) writeEmptyFiles(join(share, directory), count);
-    return ["*", "*7777"].map((pattern) =>
+    // smbclient fails when nothing matches.
+    return (count > 7_777 ? ["*", "*7777"] : ["*"]).map((pattern) =>
       both(
         `\`ls ${pattern}\` in ${figure(count)} entries`,
         count,
