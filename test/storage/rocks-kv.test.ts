@@ -200,7 +200,8 @@ describe("openRocks", () => {
 
   it("says so when a table turns out damaged while it is read, and lets the process end", async () => {
     const path = join(folder(), "db");
-    const store = await openRocks(path, { writeBufferBytes: 64 * 1024 });
+    // The next open makes one table of the log. Several would be compacted, and vanish before they are damaged.
+    const store = await openRocks(path);
     for (let i = 0; i < 400; i++) await put(store, `k${i}`, "v".repeat(1000), i % 20 === 0);
     await store.close();
     const script = `import { openRocks } from ${JSON.stringify(new URL("../../src/storage/rocksdb/rocks-kv.js", import.meta.url).href)};
