@@ -141,6 +141,11 @@ export interface Vfs {
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]>;
   /** The names in the directory are on stable storage when it resolves. */
   syncDirectory(path: string): Promise<void>;
+  /**
+   * Opens a directory for its fsyncs ahead of a change, which shows that the node may. It lasts as long as the directory's handle.
+   * False: it was not done, for any reason, such as a directory without a handle.
+   */
+  prepareSync?(path: string): Promise<boolean>;
   /** Durable when it resolves. */
   setAttributes(path: string, attributes: VfsAttributes): Promise<void>;
   /** The file's security descriptor, as Samba's NTACL attribute has it; null: none. Absent: the storage cannot keep them. */

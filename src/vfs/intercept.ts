@@ -26,15 +26,12 @@ export function interceptVfs(
     around({ kind, path, isOpen: false }, run);
   const file = (path: string, open: VfsFile) =>
     interceptFile(open, (kind, run) => around({ kind, path, isOpen: true }, run));
-  return {
+  const intercepted: Vfs = {
     stat: (path, options) => byName("lookup", path, () => vfs.stat(path, options)),
     open: async (path, options) => file(path, await byName("lookup", path, () => vfs.open(path, options))),
     create: async (path) => file(path, await byName("change", path, () => vfs.create(path))),
     link: (from, to) => byName("change", to, () => vfs.link(from, to)),
     rename: (from, to) => byName("change", to, () => vfs.rename(from, to)),
-    ...(vfs.renameNew && {
-      renameNew: (from, to) => byName("change", to, async () => (await vfs.renameNew?.(from, to)) ?? false),
-    }),
     unlink: (path) => byName("change", path, () => vfs.unlink(path)),
     makeDirectory: (path, mode) => byName("change", path, () => vfs.makeDirectory(path, mode)),
     removeDirectory: (path) => byName("change", path, () => vfs.removeDirectory(path)),
@@ -59,13 +56,20 @@ export function interceptVfs(
     adopt: (path, from) => byName("change", path, () => vfs.adopt(path, from)),
     copy: (from, to) => byName("change", to, () => vfs.copy(from, to)),
     space: () => byName("lookup", "", () => vfs.space()),
-    ...(vfs.openDirectory && {
-      async openDirectory(path) {
-        const directory = await byName("lookup", path, () => openDirectory(vfs, path));
-        return { vfs: wrap(directory.vfs), close: directory.close };
-      },
-    }),
   };
+  // Not spread into the literal: this runs for each layer of each open directory, and V8 would then build it field by field.
+  if (vfs.renameNew)
+    intercepted.renameNew = (from, to) =>
+      byName("change", to, async () => (await vfs.renameNew?.(from, to)) ?? false);
+  if (vfs.prepareSync)
+    intercepted.prepareSync = (path) =>
+      byName("lookup", path, async () => (await vfs.prepareSync?.(path)) ?? false);
+  if (vfs.openDirectory)
+    intercepted.openDirectory = async (path) => {
+      const directory = await byName("lookup", path, () => openDirectory(vfs, path));
+      return { vfs: wrap(directory.vfs), close: directory.close };
+    };
+  return intercepted;
 }
 
 export function interceptFile(

@@ -69,12 +69,14 @@ export function guardsFiles(directory: OwnedStat): boolean {
 export async function checkSyncable(vfs: Vfs, { kind, path, targetPath }: v1.IEffectRecord): Promise<void> {
   if (!CHANGES_NAMES.has(kind ?? 0)) return;
   const changed = kind === v1.EffectKind.EFFECT_LINK ? [targetPath] : [path, targetPath];
-  for (const directory of new Set(changed.map((name) => parentOf(name ?? ""))))
-    if (directory !== "" && directory !== EFFECTS_DIRECTORY && !(await opens(vfs, directory, false)))
+  for (const directory of new Set(changed.map((name) => parentOf(name ?? "")))) {
+    if (directory === "" || directory === EFFECTS_DIRECTORY || (await vfs.prepareSync?.(directory))) continue;
+    if (!(await opens(vfs, directory, false)))
       throw new HoldfastError(
         ErrorCode.ACCESS_DENIED,
         `${directory}: the node's user may not read this directory, so it cannot fsync a change there`,
       );
+  }
 }
 
 const CHANGES_NAMES: ReadonlySet<v1.EffectKind> = new Set([

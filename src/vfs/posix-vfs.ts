@@ -1,4 +1,4 @@
-import { type BigIntStats, closeSync, constants, type Dirent } from "node:fs";
+import { type BigIntStats, constants, type Dirent } from "node:fs";
 import {
   chmod,
   link,
@@ -33,7 +33,7 @@ import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } f
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
-import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
+import { closeFd, fullSync, O_PATH, openFd, statFd, statName } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
@@ -101,7 +101,8 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     try {
       return await this.lookup(path, what, async (name) => {
-        const stats = await lstat(name, { bigint: true });
+        const stats = await statName(name);
+        if (stats === null) return null;
         checkKind(stats, this.walk.device, what);
         const plain = toVfsStat(stats);
         const [marked, descriptor] = await Promise.all([
@@ -317,8 +318,11 @@ export class PosixVfs implements Vfs {
   syncDirectory(path: string): Promise<void> {
     this.guard.check();
     const what = `fsync directory ${path}`;
-    // Closing a directory flushes nothing, so it needs no thread.
-    return this.walk.inDirectory(path, what, (directory) => this.syncNamed(directory, what, closeSync));
+    return this.walk.withReadable(path, what, (fd) => this.sync(fd, what));
+  }
+
+  prepareSync(path: string): Promise<boolean> {
+    return this.walk.keepReadable(path);
   }
 
   space(): Promise<VfsSpace> {
@@ -406,18 +410,20 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  private async syncNamed(
-    name: string,
-    what: string,
-    close: (fd: number) => unknown = closeFd,
-  ): Promise<void> {
+  private async syncNamed(name: string, what: string): Promise<void> {
     const fd = await openFd(name, constants.O_RDONLY);
+    try {
+      await this.sync(fd, what);
+    } finally {
+      await closeFd(fd);
+    }
+  }
+
+  private async sync(fd: number, what: string): Promise<void> {
     try {
       await fullSync(fd);
     } catch (error) {
       throw this.guard.failed(errnoOf(error), fileError(error, what));
-    } finally {
-      await close(fd);
     }
   }
 

@@ -14,6 +14,8 @@ const DIRECTORY = O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 /** An O_PATH descriptor of a directory. Closing it asks nothing of the storage, so that is done at once, by its last user. */
 class Descriptor {
   private users = 1;
+  /** A second descriptor, which can be fsynced. Closing a directory flushes nothing, so that needs no thread either. */
+  readable: number | null = null;
 
   constructor(readonly fd: number) {}
 
@@ -24,7 +26,9 @@ class Descriptor {
 
   release(): void {
     this.users -= 1;
-    if (this.users === 0) closeSync(this.fd);
+    if (this.users > 0) return;
+    closeSync(this.fd);
+    if (this.readable !== null) closeSync(this.readable);
   }
 }
 
@@ -103,7 +107,42 @@ export class PosixWalk {
   }
 
   isAnchoredAt(path: string): boolean {
-    return this.anchors.some((anchor) => anchor.path === path && anchor.descriptor !== null);
+    return this.anchorAt(path) !== null;
+  }
+
+  /** Opens an anchored directory for reading, for as long as it is anchored. False: it is none, or the open has failed. */
+  async keepReadable(path: string): Promise<boolean> {
+    const anchor = this.anchorAt(path)?.retain();
+    if (anchor === undefined) return false;
+    try {
+      const fd = anchor.readable ?? (await openReadable(`/proc/self/fd/${anchor.fd}/.`).catch(() => null));
+      if (fd === null) return false;
+      anchor.readable ??= fd;
+      // A concurrent call was first.
+      if (anchor.readable !== fd) closeSync(fd);
+      return true;
+    } finally {
+      anchor.release();
+    }
+  }
+
+  /** Runs `use` with the directory open for reading. */
+  async withReadable(path: string, what: string, use: (fd: number) => Promise<void>): Promise<void> {
+    const anchor = this.anchorAt(path);
+    if (anchor !== null && anchor.readable !== null) {
+      anchor.retain();
+      return use(anchor.readable).finally(() => anchor.release());
+    }
+    return this.inDirectory(path, what, async (name) => {
+      const fd = await openReadable(name);
+      return use(fd).finally(() => closeSync(fd));
+    });
+  }
+
+  private anchorAt(path: string): Descriptor | null {
+    return (
+      this.anchors.find((anchor) => anchor.path === path && anchor.descriptor !== null)?.descriptor ?? null
+    );
   }
 
   /** The same walk, with `path` open until `close`. */
@@ -228,6 +267,10 @@ export class PosixWalk {
       );
     return fileError(error, what);
   }
+}
+
+function openReadable(directory: string): Promise<number> {
+  return openFd(directory, constants.O_RDONLY);
 }
 
 /** Symbolic links are rejected, wherever they lead: an alias would also pass by the open table, which goes by path. */

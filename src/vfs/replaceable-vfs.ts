@@ -119,6 +119,10 @@ class ForwardingVfs implements Vfs {
     return this.on((vfs) => vfs.syncDirectory(path));
   }
 
+  prepareSync(path: string): Promise<boolean> {
+    return this.on(async (vfs) => (await vfs.prepareSync?.(path)) ?? false);
+  }
+
   setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
     return this.on((vfs) => vfs.setAttributes(path, attributes));
   }

@@ -52,6 +52,7 @@ export function routedVfs(
     unlisted: (path) => at(path, "lookup", (there, stored) => there.unlisted(stored)),
     statAll: (path, names) => at(path, "lookup", (there, stored) => there.statAll(stored, names)),
     syncDirectory: (path) => at(path, "sync", (there, stored) => there.syncDirectory(stored)),
+    prepareSync: async (path) => !isRouted(path) && ((await vfs.prepareSync?.(path)) ?? false),
     setAttributes: (path, attributes) =>
       at(path, "change", (there, stored) => there.setAttributes(stored, attributes)),
     descriptor: (path) => at(path, "lookup", (there, stored) => readDescriptor(there, stored)),
