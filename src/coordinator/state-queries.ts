@@ -2,6 +2,7 @@ import type { HandleRecord, LeaseRecord, StateView } from "../state/index.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { hex } from "../wire/format.js";
+import { isBelow, parentOf } from "../wire/paths.js";
 
 /**
  * Answers a query from the local state, which is as fresh as `revision` says. The answer belongs to the asker: nothing in
@@ -36,7 +37,7 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
   if (query.owned) return ownedAnswer(state, query.owned, revision);
   if (query.slot) return slotAnswer(state, query.slot, revision);
-  if (query.effects) return { revision, effects: [...state.effects()] };
+  if (query.effects) return { revision, effects: effectsAt(state, query.effects) };
   if (query.cluster) return { revision, cluster: state.cluster(), members: [...state.members()] };
   if (query.operation) return operationAnswer(state, query.operation, revision);
   if (query.handlesAwaiting?.length)
@@ -44,6 +45,15 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   if (query.nameChangesBy?.length)
     return { revision, nameChanges: [...state.nameChangesBy(query.nameChangesBy)] };
   return { revision, error: errorDetail(ErrorCode.INVALID_ARGUMENT, "the query has no body") };
+}
+
+function effectsAt(state: StateView, { share, directory }: v1.IEffectsQuery): v1.IEffectRecord[] {
+  const all = [...state.effects()];
+  if (!share) return all;
+  const at = directory ?? "";
+  const meets = (path: string) =>
+    path !== "" && (isBelow(path, at) ? parentOf(path) === at : path === at || isBelow(at, path));
+  return all.filter((effect) => effect.share === share && (meets(effect.path) || meets(effect.targetPath)));
 }
 
 function operationAnswer(state: StateView, id: string, revision: number): v1.IStateAnswer {

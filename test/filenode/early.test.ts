@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
 import { access } from "../../src/wire/access.js";
+import { Attribute } from "../../src/wire/attributes.js";
 import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { assertWaits, DEFER_MS, earlyWorld, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
@@ -208,6 +209,28 @@ describe("a response before its last command is committed", () => {
     await alice.openFile("name", PLAIN);
     assert.equal((await bob.must(asked)).stat?.info?.path, "name");
     await flush();
+  });
+
+  it("the lookup of a missing name is told only of the effects in, at and above its directory", async () => {
+    const { world, n1, alice } = await earlyWorld();
+    for (const path of ["a", "a/from", "b", "bb"]) await n1.vfs.makeDirectory(path);
+    await alice.must(
+      { rename: { share, path: "a/from", targetPath: "b/to" } },
+      { request: alice.requestId() },
+    );
+    const count = async (effects: v1.IEffectsQuery) =>
+      (await world.coordinator.client().query({ stale: true, effects })).effects?.length;
+    for (const directory of ["a", "a/from", "b", "b/to", "b/to/below"])
+      assert.equal(await count({ share, directory }), 1, directory);
+    for (const directory of ["", "bb", "b/too"])
+      assert.equal(await count({ share, directory }), 0, directory);
+    assert.deepEqual([await count({ share: "other", directory: "a" }), await count({})], [0, 1]);
+  });
+
+  it("the response to a create has the attributes that it has set", async () => {
+    const { alice } = await earlyWorld();
+    const fileAttributes = Attribute.HIDDEN;
+    assert.equal((await alice.openFile("f", { ...PLAIN, fileAttributes })).info?.attributes, fileAttributes);
   });
 
   it("a new file has one link", async () => {

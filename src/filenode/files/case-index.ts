@@ -97,8 +97,8 @@ export class CaseIndex {
   private async entry(vfs: Vfs, share: string, path: string, options?: StatOptions): Promise<Entry> {
     const stat = await vfs.stat(path, options);
     if (stat !== null || path === "") return { path, stat };
-    await this.noteEarlyEffects();
     const [directory, name] = [parentOf(path), baseName(path)];
+    await this.noteEarlyEffects(share, directory);
     const variants = (await this.namesOf(vfs, share, directory)).get(folded(name)) ?? [];
     for (const variant of [...variants].sort()) {
       const found = below(directory, variant);
@@ -109,8 +109,8 @@ export class CaseIndex {
   }
 
   /** Their clients may have a response, while the event of the outcome is still to come (semantics.md C7). */
-  private async noteEarlyEffects(): Promise<void> {
-    const { effects } = await this.coordinator.query({ stale: true, effects: {} });
+  private async noteEarlyEffects(share: string, directory: string): Promise<void> {
+    const { effects } = await this.coordinator.query({ stale: true, effects: { share, directory } });
     for (const effect of effects ?? []) if (effect.early) this.changed(effect);
   }
 
