@@ -205,7 +205,7 @@ export class NodeCore {
     this.givenUp = true;
     const { running } = this.effects;
     while (running.size > 0 || this.writesInKernel > 0) {
-      await Promise.allSettled([...running.values()].map(({ end }) => end));
+      await Promise.allSettled(running.values().map(({ end }) => end));
       await sleep(this.options.runtime.scheduler, DRAIN_POLL_MS);
     }
   }

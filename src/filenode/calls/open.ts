@@ -8,6 +8,7 @@ import type { VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { resolve, type Resolved, type Wanted } from "../resolve.js";
 import { perform, performEarly } from "../effects/runs.js";
+import type { Performed } from "../effects/table.js";
 import { observed, takeHandle, takenHandle } from "../files/handles.js";
 import { releaseOwn } from "../sessions/sole.js";
 import { permittedOpen } from "../../vfs/permissions.js";
@@ -225,10 +226,13 @@ async function opened(
   const { session } = call;
   const writeThrough = await isWriteThrough(core, result.open?.handle ?? {});
   let open = result.open ?? {};
+  // Until the outcome of an early create is committed, no other client can get at the file.
+  let created: VfsStat | undefined;
   if (open.status === v1.OpenResult.Status.PERFORM && open.effect) {
     const { effect, promised } = open;
     const take = (response: v1.ICommandResult) => takeHandle(core, session, response);
-    const acknowledge = ({ fileId }: v1.IFinishEffect) => {
+    const acknowledge = ({ finish: { fileId }, stat: made }: Performed) => {
+      created = made;
       open = { ...promised, handle: { ...promised?.handle, fileId: fileId ?? "" } };
       take({ open, revision: core.revision });
     };
@@ -255,6 +259,7 @@ async function opened(
   if (!result.repeated && !open.replayed) await removeReplacedStreams(core, record, vfs);
   const isJustSeen = stat !== null && !call.wasApart && record.createAction === v1.CreateAction.OPENED;
   const now =
+    created ??
     handle?.delegated?.stat ??
     (await (handle && isJustSeen ? statAgain(core, handle, vfs, stat) : statGranted(core, record, vfs)));
   if (handle?.delegated) handle.delegated.stat = now;

@@ -48,7 +48,13 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
         Promise.all([attributes === null ? fsync?.() : undefined, vfs.syncDirectory(parentOf(effect.path))]),
       );
     crashPoint(directory ? "mkdir.synced" : "create.synced");
-    return { fileId: stat.fileId, size: 0, directory, createAction: v1.CreateAction.CREATED };
+    return {
+      fileId: stat.fileId,
+      size: 0,
+      directory,
+      createAction: v1.CreateAction.CREATED,
+      stat: attributes === null ? stat : undefined,
+    };
   };
 
   if (found !== null) return directory ? finish(found) : finish(found, () => syncFile(vfs, effect.path));

@@ -1,3 +1,4 @@
+import type { VfsStat } from "../../vfs/api.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -12,6 +13,8 @@ export interface EffectOutcome {
   readonly createAction?: v1.CreateAction;
   /** Of an append that stands elsewhere than its intent says: an earlier attempt has put it there. */
   readonly offset?: number;
+  /** Of a new file or directory, if the effect has looked at it after its last change. It is not committed. */
+  readonly stat?: VfsStat | undefined;
 }
 
 /** The effect is rolled back; but the storage may still execute a former owner's late write. */

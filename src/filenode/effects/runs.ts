@@ -27,7 +27,7 @@ export interface Performance {
   readonly take?: Take | undefined;
   readonly how?: EffectRun;
   /** Called in place of waiting for the outcome of an early effect, before that is deferred. */
-  readonly acknowledge?: ((outcome: v1.IFinishEffect) => void) | undefined;
+  readonly acknowledge?: ((outcome: Performed) => void) | undefined;
   /** From `resolve()`. The state has rejected the intent if one of its directories was renamed or removed since. */
   readonly vfs?: Vfs | undefined;
 }
@@ -191,7 +191,7 @@ async function run(
   const mayRespond = acknowledge !== undefined && record.early === true && isComplete;
   const deferredFor =
     mayRespond && session !== null && core.deferred.hasCapacity(session.id) ? session : null;
-  if (deferredFor !== null) acknowledge?.(performed.finish);
+  if (deferredFor !== null) acknowledge?.(performed);
   const result = await commitOutcome(core, record, performed, takers, deferredFor);
   noteFinished(core.effects, record.id ?? 0);
   crashPoint("outcome.recorded");
@@ -231,7 +231,7 @@ async function performNow(
     const gated = gatedVfs(core, record.share ?? "", vfs, admit);
     const known = core.effects.workspacesIn(record.share ?? "");
     const outcome = await act(gated, known, await worksInPlace(core));
-    return { incarnation, finish: finishOf(record, outcome), failure: null };
+    return { incarnation, finish: finishOf(record, outcome), failure: null, stat: outcome.stat };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
     // Its progress is unknown, or this node may not finish it: it stays pending until it is resolved.

@@ -1,4 +1,6 @@
 import type { Take } from "../../coordinator/api.js";
+import { BusyMap } from "../../runtime/busy-map.js";
+import type { VfsStat } from "../../vfs/api.js";
 import type { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { KnownWorkspaces } from "./workspace.js";
@@ -6,7 +8,7 @@ import type { KnownWorkspaces } from "./workspace.js";
 /** The effects that a node works on, by id. */
 export class EffectRuns {
   /** In flight: a call and an event for the same effect must not run it twice. */
-  readonly running = new Map<number, Run>();
+  readonly running = new BusyMap<number, Run>();
   /** Those whose outcome this process has committed recently. */
   readonly finished = new Set<number>();
   /** Their progress is unknown, and they are still this node's: they are retried later. */
@@ -37,6 +39,8 @@ export interface Performed {
   readonly incarnation: number;
   readonly finish: v1.IFinishEffect;
   readonly failure: HoldfastError | null;
+  /** See `EffectOutcome.stat`. */
+  readonly stat?: VfsStat | undefined;
 }
 
 /** An operation that has failed to end for this long is reported to the operator. */

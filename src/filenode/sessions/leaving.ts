@@ -27,7 +27,7 @@ const KERNEL_MS = 500;
 export async function prepareLeaving(core: NodeCore, nextOwner: NextOwner): Promise<void> {
   const { scheduler } = core.options.runtime;
   core.stopping = true;
-  const effects = Promise.allSettled([...core.effects.running.values()].map(({ end }) => end));
+  const effects = Promise.allSettled(core.effects.running.values().map(({ end }) => end));
   const returned = Promise.all(
     [...core.sessions.values()].map((session) => core.delegations.giveAllBack(session)),
   );

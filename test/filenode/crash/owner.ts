@@ -45,5 +45,5 @@ process.exit(0);
 
 async function commitDeferred(): Promise<void> {
   world.time.advance(DEFER_MS);
-  await Promise.allSettled([...owner.node.core.effects.running.values()].map(({ end }) => end));
+  await Promise.allSettled(owner.node.core.effects.running.values().map(({ end }) => end));
 }

@@ -33,7 +33,7 @@ describe("a create or mkdir at the final name", () => {
     const created = await perform(vfs, FILE);
     assert.deepEqual([(await vfs.stat("x"))?.linkCount, await vfs.stat(".holdfast")], [1, null]);
     await (await vfs.open("x", { write: true })).write(0, Buffer.from("written"));
-    assert.deepEqual(await resolve(vfs, FILE), created);
+    assert.deepEqual(await resolve(vfs, FILE), { ...created, stat: await vfs.stat("x") });
     assert.deepEqual(await readTree(vfs), { x: "written" });
   });
 
