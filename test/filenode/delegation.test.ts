@@ -4,6 +4,7 @@ import type { ShareChange } from "../../src/filenode/api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
 import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
 import { createStateMachine } from "../../src/state/index.js";
+import { Attribute } from "../../src/wire/attributes.js";
 import { decodeCommand } from "../../src/wire/decoded.js";
 import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -118,6 +119,25 @@ describe("directory delegation: awaited rounds of the log", () => {
     const open = await w.alice.openFile("d/old", plain());
     await call(w.alice, { setInfo: { handle: open.handle ?? null, modifiedMs: 1_000 } });
     assert.equal((await close(w.alice, open)).close?.info?.modifiedMs, 1_000);
+  });
+
+  it("a writer sets its last write time through its descriptor: none, and watchers hear of it", async () => {
+    await begin({ level: 8 });
+    const changes: string[] = [];
+    w.n2.node.onChange((change) => changes.push(`${change?.action} ${change?.path}`));
+    w.n1.vfs.setAttributes = () => assert.fail("it was set by name");
+    const open = await w.alice.openFile("d/old", plain());
+    const setInfo = { handle: open.handle ?? null, modifiedMs: 1_000 };
+    assert.equal(await log.rounds(() => call(w.alice, { setInfo })), 0);
+    await close(w.alice, open);
+    await w.pass(LINGER_MS);
+    assert.deepEqual([(await w.n2.vfs.stat("d/old"))?.modifiedMs, changes], [1_000, ["modified d/old"]]);
+  });
+
+  it("a handle cannot delete the file that it has just made read-only", async () => {
+    const { handle = null } = await w.alice.openFile("d/old", plain());
+    await call(w.alice, { setInfo: { handle, attributes: Attribute.READ_ONLY } });
+    await assert.rejects(call(w.alice, { setInfo: { handle, deleteOnClose: true } }), /CANNOT_DELETE/);
   });
 
   it("a name that does not exist: none", async () => {

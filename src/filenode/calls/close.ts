@@ -8,7 +8,7 @@ import { mayDefer } from "../sessions/sole.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeUnrecorded, noteWritten } from "./delegated.js";
 import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
-import { statAtClose } from "./open-reply.js";
+import { statOfHandle } from "./open-reply.js";
 
 /**
  * Closes a handle, after its calls in flight. A close whose response was lost is replayed when the handle is
@@ -76,7 +76,7 @@ async function closeOnce(
   if (handle !== undefined) {
     await handle.running.drained();
     await recallHandles(core, call, handle);
-    const stat = request.briefly ? null : await statAtClose(core, handle).catch(unlessLeaseLost);
+    const stat = request.briefly ? null : await statOfHandle(core, handle).catch(unlessLeaseLost);
     if (stat !== null) info = entryInfo(baseName(handle.path), stat);
     if (!handle.unmodified) noteWritten(core, handle);
   } else if (call.request === null) {

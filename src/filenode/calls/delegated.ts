@@ -8,9 +8,7 @@ import { v1 } from "../../wire/index.js";
 import { isInSnapshot } from "../../wire/paths.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
-import { performEffect } from "../effects/index.js";
 import { fateOf, outcomeOpen } from "../effects/outcome.js";
-import { gatedVfs } from "../effects/runs.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
@@ -199,7 +197,7 @@ function record(
 export async function changeDelegated(
   core: NodeCore,
   handle: OpenHandle,
-  effect: v1.IEffectRecord,
+  change: () => Promise<unknown>,
 ): Promise<boolean> {
   const { session, delegated, share, path, openFile } = handle;
   if (delegated === null || delegated.hasEffects || !mayDefer(core, handle, 1)) return false;
@@ -210,10 +208,10 @@ export async function changeDelegated(
   )
     return false;
   const { fileId, parentKey } = delegated.command.useDelegation;
-  const vfs = gatedVfs(core, share, handle.vfs, () => core.admit(session));
+  delegated.stat = null;
   await core.delegations.alone(session, under, { share, path }, async () => {
     try {
-      await performEffect(vfs, effect);
+      await change();
     } finally {
       const use = unsentUse(core, handle);
       if (use) use.modified = true;

@@ -3,7 +3,8 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { perform, performEarly } from "../effects/runs.js";
+import { performEffect } from "../effects/index.js";
+import { gatedVfs, perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/outcome.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
@@ -90,8 +91,12 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
   const { handle } = requested;
   if (handle?.delegated) {
     handle.delegated.stat = null;
-    if (requested.isIdempotent && (await changeDelegated(core, handle, effectRecord(call, requested))))
-      return { done: {} };
+    const change = () =>
+      performEffect(
+        gatedVfs(core, handle.share, handle.vfs, () => core.admit(call.session)),
+        effectRecord(call, requested),
+      );
+    if (requested.isIdempotent && (await changeDelegated(core, handle, change))) return { done: {} };
     handle.delegated.hasEffects = true;
   }
   const beginEffect: v1.IBeginEffect = {

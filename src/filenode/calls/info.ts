@@ -20,6 +20,7 @@ import {
   executeToEnd,
 } from "./call.js";
 import { effectCall } from "./effect.js";
+import { statOfHandle } from "./open-reply.js";
 import { setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
@@ -113,7 +114,7 @@ async function setDisposition(
 ): Promise<Reply> {
   needAccess(handle, access.delete, "delete");
   const revision = core.revision;
-  const stat = await handle.vfs.stat(handle.path);
+  const stat = await statOfHandle(core, handle);
   if (pending && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
   const isEmpty = async () =>
     !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;

@@ -64,8 +64,8 @@ export async function statAgain(
 const CONTENT = access.readData | access.writeData | access.appendData;
 const DATA = CONTENT | access.delete;
 
-/** The file at the close of a handle. One that was opened a moment ago under a delegation knows all but what it has written. */
-export async function statAtClose(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
+/** The file of an open handle. One that was opened a moment ago under a delegation knows all but what it has written. */
+export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
   const { delegated } = handle;
   if (!delegated?.stat || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
   if (handle.unmodified) return delegated.stat;

@@ -10,6 +10,7 @@ import { descriptor } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { stillWanted } from "./barrier.js";
 import { type Call, firstUse } from "./call.js";
+import { changeDelegated } from "./delegated.js";
 
 /** False: the change needs an intent, although a part of it may have been made. */
 export async function setWriteTime(
@@ -24,10 +25,23 @@ export async function setWriteTime(
   if (!(await core.hasLevel(8)) || !isWriter(handle)) return false;
   // The intent of an earlier request may still be performed, and would undo this.
   if (call.replay || handle.inDoubt > 1) return false;
+  if (handle.delegated !== null) return setDelegated(core, call, handle, times);
   const [isSet] = await Promise.all([setAndSync(core, call, handle, times), firstUse(core, handle)]);
   if (!isSet) return false;
   await announce(core, call, handle);
   return true;
+}
+
+/** The delegation's record tells the watchers. */
+async function setDelegated(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  times: FileAttributes,
+): Promise<boolean> {
+  let isSet = false;
+  await changeDelegated(core, handle, async () => (isSet = await setAndSync(core, call, handle, times)));
+  return isSet;
 }
 
 /** Tells watchers and directory leases. The response waits for that only if this node knows of such a lease. */
@@ -41,11 +55,11 @@ async function announce(core: NodeCore, { session, deadlineMs }: Call, handle: O
 
 /**
  * If a failover loses the deferred command, the close of such a handle breaks the directory's leases. A stream's times are its
- * file's, and a delegation has a way of its own.
+ * file's.
  */
-function isWriter({ respondsEarly, delegated, record, path, access: granted }: OpenHandle): boolean {
+function isWriter({ respondsEarly, record, path, access: granted }: OpenHandle): boolean {
   const writes = (granted & access.writeData) !== 0 && !record.directory;
-  return writes && respondsEarly && delegated === null && fileOfStream(path) === null;
+  return writes && respondsEarly && fileOfStream(path) === null;
 }
 
 async function setAndSync(
