@@ -1,6 +1,7 @@
 /** Run under strace: a file node on the directory in argv[2]. It announces each operation by a system call that names it. */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { DEFER_MS, DELEGATE_AFTER } from "../../src/filenode/options.js";
 import { boundedVfs } from "../../src/vfs/bounded-vfs.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
 import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
@@ -8,6 +9,8 @@ import { MountWatch } from "../../src/vfs/shares/mount-watch.js";
 import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { access } from "../../src/wire/access.js";
 import { v1 } from "../../src/wire/index.js";
+import { smbOperations } from "../protocols/smb/operations.js";
+import { client as smbClient, smbServer } from "../protocols/smb/world.js";
 import { until } from "../until.js";
 import { openBelow } from "./open-below.js";
 import { quiet, TestClient, World } from "./world.js";
@@ -23,6 +26,8 @@ replaceable.stand(await PosixVfs.open(root));
 const bounds = { share, budget: new ThreadBudget(3), group: () => "", lease: null };
 const node = await world.start("n1", {
   vfs: boundedVfs(new MountWatch("n1", share, replaceable).vfs, bounds),
+  deferMs: DEFER_MS,
+  delegateAfter: DELEGATE_AFTER,
 });
 const client = await TestClient.make(1).open(node);
 await node.node.core.swept;
@@ -37,7 +42,7 @@ async function traced(name: string, operation: () => Promise<unknown>): Promise<
   // What follows the response counts too.
   world.time.advance(100);
   await quiet();
-  await Promise.all([...node.node.core.effects.running.values()].map(({ end }) => end));
+  await Promise.all(node.node.core.effects.running.values().map(({ end }) => end));
   await until("all is closed", 60_000, () => openBelow(root).length === 0);
   existsSync(join(root, "..", "end"));
 }
@@ -65,6 +70,19 @@ for (const [depth, directory] of [
   );
   await traced(`delete ${depth}`, () => call({ remove: { share, path: at("renamed") } }));
   await traced(`mkdir ${depth}`, () => call({ makeDirectory: { share, path: at("made") } }));
+}
+
+const smb = smbOperations(
+  await smbClient(smbServer({ name: "n1", runtime: world.time.runtime(77), node: node.node }, 0), "anna", 2),
+);
+mkdirSync(join(root, "smb"));
+for (const [operation, run] of Object.entries(smb)) {
+  // The first operations in a directory get its delegation.
+  for (let i = 0; i <= DELEGATE_AFTER; i++) {
+    const name = `${operation}-${i}`;
+    writeFileSync(join(root, "smb", name), "content");
+    await traced(`${operation} ${i === DELEGATE_AFTER ? "over SMB" : `SMB ${i}`}`, () => run(`smb\\${name}`));
+  }
 }
 
 await traced("concurrent", () =>

@@ -10,12 +10,15 @@ const NODE = fileURLToPath(new URL("system-calls-node.js", import.meta.url));
 
 /** System calls on the share, besides those that open the parent directory; and how often that may be opened. */
 const BUDGETS = {
-  create: { calls: 13, walks: 2 },
+  create: { calls: 12, walks: 2 },
   read: { calls: 8, walks: 2 },
-  rename: { calls: 10, walks: 1 },
-  delete: { calls: 10, walks: 1 },
-  mkdir: { calls: 8, walks: 1 },
+  rename: { calls: 9, walks: 1 },
+  delete: { calls: 9, walks: 1 },
+  mkdir: { calls: 7, walks: 1 },
 };
+
+/** The same for all requests that an SMB client sends for one operation, in a delegated directory. */
+const SMB_BUDGETS = { create: 10, read: 8, rename: 11, delete: 10, unlink: 10, mkdir: 9 };
 
 interface Trace {
   readonly calls: string[];
@@ -88,6 +91,14 @@ describe("system calls on the share", () => {
         assert.equal(fsyncsIn(trace), { create: 2, read: 0 }[operation] ?? 1, shown);
         assert.doesNotMatch(shown, /\.holdfast[/">]/);
       });
+
+  for (const [operation, calls] of Object.entries(SMB_BUDGETS))
+    it(`${operation} over SMB: at most ${calls}`, () => {
+      const trace = traceOf(`${operation} over SMB`);
+      const shown = trace.calls.join("\n");
+      assert.ok(trace.calls.length > 0 && trace.calls.length <= calls, shown);
+      assert.equal(fsyncsIn(trace), { create: 2, read: 0 }[operation] ?? 1, shown);
+    });
 
   it("concurrent operations in one directory share its fsyncs", () => {
     const trace = traceOf("concurrent");

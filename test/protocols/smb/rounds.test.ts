@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { SMB2_CREATE, SMB2_SET_INFO } from "../../../src/protocols/smb/wire/header.js";
+import { SMB2_CREATE } from "../../../src/protocols/smb/wire/header.js";
 import { DEFER_MS, SteppedLog } from "../../filenode/early-world.js";
 import { World } from "../../filenode/world.js";
 import { type Asked, context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
+import { DELETE_PENDING } from "./operations.js";
 import { closeRequest, MAY_DELETE, must, NO_FILE, related, renameRequest, writeRequest } from "./requests.js";
 import { client, smbServer, SmbWorld } from "./world.js";
 
@@ -22,11 +23,6 @@ const create = (name: string, more: Parameters<typeof createBody>[1]): Asked => 
   command: SMB2_CREATE,
   body: createBody(name, more),
 });
-
-const DELETE_PENDING: Asked = {
-  command: SMB2_SET_INFO,
-  body: Buffer.concat([fixed(33, { u8_2: 1, u8_3: 13, u32_4: 1, u16_8: 96, b_16: NO_FILE }), Buffer.of(1)]),
-};
 
 describe("SMB: awaited rounds of the log", () => {
   let log: SteppedLog;
