@@ -26,9 +26,11 @@ export function maker<I extends object>(type: RecordClass<I>): (from: I) => Full
     const empty = prototype[name];
     if (typeof empty !== "function" && !name.startsWith("$")) fields.push([name, empty]);
   }
+  // An object that grows by so many computed keys would become a hash table in V8.
+  const blank = Object.fromEntries(fields);
   return (from) => {
     const source = from as Record<string, unknown>;
-    const record: Record<string, unknown> = {};
+    const record: Record<string, unknown> = { ...blank };
     for (const [name, empty] of fields) {
       const value = source[name] ?? empty;
       if (value instanceof Uint8Array) record[name] = value.length === 0 ? EMPTY : new Uint8Array(value);

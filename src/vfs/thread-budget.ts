@@ -1,3 +1,5 @@
+import { BusyMap } from "../runtime/busy-map.js";
+
 /** Calls on one path or descriptor that may be in the kernel at once, and whose they are. */
 export interface Claim {
   /** Calls of a group tend to hang together: those on one mount. */
@@ -15,7 +17,7 @@ interface Lane {
 
 interface Group {
   running: number;
-  readonly lanes: Map<string, Lane>;
+  readonly lanes: BusyMap<string, Lane>;
   /** Lanes that have a free slot for a waiting call, in the order of their turn. */
   readonly ready: Set<Lane>;
 }
@@ -65,7 +67,7 @@ export class ThreadBudget {
   }
 
   private group(name: string): Group {
-    const group = this.groups.get(name) ?? { running: 0, lanes: new Map(), ready: new Set() };
+    const group = this.groups.get(name) ?? { running: 0, lanes: new BusyMap(), ready: new Set() };
     this.groups.set(name, group);
     return group;
   }
