@@ -52,8 +52,8 @@ export class PastCache {
   }
 
   private async toDisk(file: FileHandle, memory: Uint8Array, offset: number): Promise<Uint8Array> {
-    // A file grows by one write at a time; a second thread would spin.
-    await this.underWay.at(-1);
+    // The next write is in the kernel already when one ends, or the disk would wait for the event loop. More threads would only spin.
+    await this.underWay.at(-2);
     const taken = await file.write(memory, 0, memory.length, offset).catch(() => null);
     if (taken?.bytesWritten !== memory.length) {
       this.refused = true;
