@@ -1,4 +1,4 @@
-import { type BigIntStats, close, fdatasync, fstat, fsync, lstat, open, read, write } from "node:fs";
+import { type BigIntStats, close, fdatasync, fstat, fsync, open, read, write } from "node:fs";
 import { pieceOf } from "../wire/piece.js";
 
 /**
@@ -72,17 +72,6 @@ export function dataSync(fd: number): Promise<void> {
 export function fullSync(fd: number): Promise<void> {
   return new Promise((resolve, reject) => {
     fsync(fd, (error) => (error === null ? resolve() : reject(error)));
-  });
-}
-
-/** lstat(2). Null: no such name. Every create and rename looks for one, and an exception costs more than the call. */
-export function statName(path: string): Promise<BigIntStats | null> {
-  return new Promise((resolve, reject) => {
-    lstat(path, { bigint: true }, (error, stats) => {
-      if (error === null) resolve(stats);
-      else if (error.code === "ENOENT") resolve(null);
-      else reject(error);
-    });
   });
 }
 

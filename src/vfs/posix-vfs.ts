@@ -33,7 +33,7 @@ import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } f
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
-import { closeFd, fullSync, O_PATH, openFd, statFd, statName } from "./posix-calls.js";
+import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
@@ -101,8 +101,7 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     try {
       return await this.lookup(path, what, async (name) => {
-        const stats = await statName(name);
-        if (stats === null) return null;
+        const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what);
         const plain = toVfsStat(stats);
         const [marked, descriptor] = await Promise.all([

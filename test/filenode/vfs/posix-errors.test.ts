@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fs, { promises } from "node:fs";
+import { promises } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { constants, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,13 +19,13 @@ describe("what the storage refuses", () => {
 });
 
 describe("a lookup that fails with ENOMEM", () => {
-  const { lstat } = fs;
+  const { lstat } = promises;
   let root: string;
   let vfs: PosixVfs;
   let failures = 0;
 
   function useLstat(replacement: unknown): void {
-    Object.assign(fs, { lstat: replacement });
+    Object.assign(promises, { lstat: replacement });
     syncBuiltinESMExports();
   }
 
@@ -33,10 +33,12 @@ describe("a lookup that fails with ENOMEM", () => {
     root = await promises.mkdtemp(join(tmpdir(), "holdfast-enomem-"));
     await promises.writeFile(join(root, "short-of-memory"), "abc");
     vfs = await PosixVfs.open(root);
-    useLstat((path: string, options: object, done: (error: Error | null) => void) =>
-      path.endsWith("/short-of-memory") && failures-- > 0
-        ? done(Object.assign(new Error("lstat"), { code: "ENOMEM", errno: -constants.errno.ENOMEM }))
-        : lstat(path, options, done),
+    useLstat((...asked: Parameters<typeof lstat>) =>
+      String(asked[0]).endsWith("/short-of-memory") && failures-- > 0
+        ? Promise.reject(
+            Object.assign(new Error("lstat"), { code: "ENOMEM", errno: -constants.errno.ENOMEM }),
+          )
+        : lstat(...asked),
     );
   });
   after(async () => {
@@ -53,5 +55,24 @@ describe("a lookup that fails with ENOMEM", () => {
   it("is repeated only once", async () => {
     failures = 2;
     await assert.rejects(vfs.stat("short-of-memory"), /short-of-memory: ENOMEM/);
+  });
+});
+
+describe("a work directory that was removed, and made again by another node", () => {
+  it("is opened again by the stat of a name in it", async () => {
+    const root = await promises.mkdtemp(join(tmpdir(), "holdfast-replaced-"));
+    const work = join(root, ".holdfast");
+    await promises.mkdir(work);
+    const vfs = await PosixVfs.open(root);
+    try {
+      assert.equal(await vfs.stat(".holdfast/e1"), null);
+      await promises.rmdir(work);
+      await promises.mkdir(work);
+      await promises.writeFile(join(work, "e1"), "abc");
+      assert.equal((await vfs.stat(".holdfast/e1"))?.size, 3);
+    } finally {
+      await vfs.close();
+      await promises.rm(root, { recursive: true });
+    }
   });
 });
