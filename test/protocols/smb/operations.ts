@@ -27,10 +27,10 @@ const CLOSE: Asked = {
   body: fixed(24, { u16_2: SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB, b_8: NO_FILE }),
 };
 
-/** A persistent handle with an RWH lease. */
-function persistent(name: string): CreateWish {
+/** An RWH lease and a durable v2 context, as Windows sends them. */
+export function leased(name: string, persistent = true): CreateWish {
   const guid = Buffer.from(guidOf(name));
-  const durable = fixed(32, { u32_4: 2, b_16: guid }).fill(0, 0, 4);
+  const durable = fixed(32, { u32_4: persistent ? 2 : 0, b_16: guid }).fill(0, 0, 4);
   return { oplock: 0xff, contexts: context.list(["DH2Q", durable], ["RqLs", leaseOf(guid, 7)]) };
 }
 
@@ -42,9 +42,9 @@ export function smbOperations(client: SmbClient) {
   const opening = (name: string, wish: CreateWish, ...more: Asked[]) =>
     send({ command: SMB2_CREATE, body: createBody(name, wish) }, ...[...more, CLOSE].map(related));
   return {
-    create: (name) => opening(`${name}.new`, { disposition: Disposition.CREATE, ...persistent(name) }),
+    create: (name) => opening(`${name}.new`, { disposition: Disposition.CREATE, ...leased(name) }),
     read: (name) =>
-      opening(name, { disposition: Disposition.OPEN, access: FILE_GENERIC_READ, ...persistent(name) }, READ),
+      opening(name, { disposition: Disposition.OPEN, access: FILE_GENERIC_READ, ...leased(name) }, READ),
     rename: (name) => opening(name, DELETING, renameRequest(NO_FILE, `${name}.new`)),
     delete: (name) => opening(name, DELETING, DELETE_PENDING),
     unlink: (name) => send(...requests.unlink(name)),

@@ -2,22 +2,13 @@ import assert from "node:assert/strict";
 import { SMB2_CREATE } from "../../../src/protocols/smb/wire/header.js";
 import { DEFER_MS, SteppedLog } from "../../filenode/early-world.js";
 import { World } from "../../filenode/world.js";
-import { type Asked, context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
-import { DELETE_PENDING } from "./operations.js";
+import { type Asked, createBody, type SmbClient } from "./client.js";
+import { DELETE_PENDING, leased } from "./operations.js";
 import { closeRequest, MAY_DELETE, must, NO_FILE, related, renameRequest, writeRequest } from "./requests.js";
 import { client, smbServer, SmbWorld } from "./world.js";
 
 const OPEN = 1;
 const CREATE = 2;
-
-/** An RWH lease and a durable v2 context, as Windows sends them. */
-function leased(persistent: boolean) {
-  const durable = fixed(32, { u32_4: persistent ? 2 : 0, b_16: Buffer.alloc(16, 9) }).fill(0, 0, 4);
-  return {
-    oplock: 0xff,
-    contexts: context.list(["DH2Q", durable], ["RqLs", leaseOf(Buffer.alloc(16, 5), 7)]),
-  };
-}
 
 const create = (name: string, more: Parameters<typeof createBody>[1]): Asked => ({
   command: SMB2_CREATE,
@@ -48,14 +39,17 @@ describe("SMB: awaited rounds of the log", () => {
   it("a persistent create with a lease: one, and one for its close", async () => {
     let file: Buffer = NO_FILE;
     const creating = async () =>
-      ({ file } = await anna.create("new", { disposition: CREATE, ...leased(true) }));
+      ({ file } = await anna.create("new", { disposition: CREATE, ...leased("new") }));
     assert.equal(await log.rounds(creating), 1);
     assert.equal(await log.rounds(() => must(anna, closeRequest(file))), 1);
   });
 
   it("create, write and close of a durable handle with a lease: one", async () => {
     assert.equal(
-      await rounds(create("new", { disposition: CREATE, ...leased(false) }), writeRequest(NO_FILE, "x")),
+      await rounds(
+        create("new", { disposition: CREATE, ...leased("new", false) }),
+        writeRequest(NO_FILE, "x"),
+      ),
       1,
     );
   });
