@@ -47,8 +47,8 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   return { revision, error: errorDetail(ErrorCode.INVALID_ARGUMENT, "the query has no body") };
 }
 
-function effectsAt(state: StateView, { share, directory }: v1.IEffectsQuery): v1.IEffectRecord[] {
-  const all = [...state.effects()];
+function effectsAt(state: StateView, { share, directory, sessionId }: v1.IEffectsQuery): v1.IEffectRecord[] {
+  const all = sessionId ? state.effectsOfSession(sessionId) : [...state.effects()];
   if (!share) return all;
   const at = directory ?? "";
   const meets = (path: string) =>
@@ -84,7 +84,7 @@ function sessionAnswer(state: StateView, id: number, revision: number): v1.IStat
     sessions: [session],
     handles,
     leases: leasesOf(state, handles),
-    effects: [...state.effects()].filter((effect) => effect.sessionId === id),
+    effects: state.effectsOfSession(id),
     pending: [...state.pending()].filter((pending) => pending.sessionId === id),
     locks,
   };

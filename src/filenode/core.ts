@@ -2,7 +2,7 @@ import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
 import type { CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
-import { Signal } from "../runtime/signal.js";
+import { SessionWaits } from "./sessions/session-waits.js";
 import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
@@ -76,8 +76,7 @@ export class NodeCore {
   /** Set by what revokes permissions, see `FileNode.identityChanged`. */
   onIdentityChanged: (sessionId: number) => void = () => {};
   readonly accounts: Accounts;
-  /** Some session has become disconnected, or has another owner. */
-  readonly sessionLet = new Signal();
+  readonly sessionWaits = new SessionWaits();
   readonly pauses: Pauses;
   readonly rejectedOpens: RejectedOpens;
   readonly listings: Listings;

@@ -47,9 +47,9 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   },
   [EventKind.operationBegun]: (core, { operation }) => void movesSoon(core, operation ?? {}),
   [EventKind.sessionFrozen]: (core, { session }) => sessionFrozen(core, session ?? {}),
-  [EventKind.sessionDisconnected]: (core) => core.sessionLet.fire(),
+  [EventKind.sessionDisconnected]: (core, { session }) => core.sessionWaits.wake(session ?? {}),
   [EventKind.sessionMoved]: (core, { session }) => {
-    core.sessionLet.fire();
+    core.sessionWaits.wake(session ?? {});
     sessionMoved(core, session ?? {});
   },
   [EventKind.sessionEnding]: (core, event) => void sessionEnding(core, event),
@@ -97,10 +97,10 @@ function effectToPerform(result: v1.ICommandResult | null | undefined): v1.IEffe
 }
 
 function leaseBreak(core: NodeCore, { leaseBreak: notice, sessionId }: v1.IEvent): void {
+  if (sessionId) return core.sessions.get(sessionId)?.notify({ leaseBreak: notice ?? {} });
   const guid = idKey(notice?.clientGuid);
   for (const session of core.sessions.values())
-    if (sessionId ? session.id === sessionId : idKey(session.record.clientGuid) === guid)
-      session.notify({ leaseBreak: notice ?? {} });
+    if (idKey(session.record.clientGuid) === guid) session.notify({ leaseBreak: notice ?? {} });
 }
 
 /** Another open renamed the file, here or at another node: what this handle does next has to find it. */
@@ -119,7 +119,7 @@ function handleClosed(core: NodeCore, event: v1.IEvent): void {
 }
 
 function sessionEnded(core: NodeCore, event: v1.IEvent): void {
-  core.sessionLet.fire();
+  core.sessionWaits.wake(event.session ?? {});
   const session = core.sessions.get(event.sessionId ?? event.session?.id ?? 0);
   if (session === undefined) return;
   dropSession(core, session);
@@ -132,7 +132,8 @@ function sessionEnded(core: NodeCore, event: v1.IEvent): void {
 
 // Effects that were in flight when their session ended have no call any more, but still block their names.
 async function endOrphans(core: NodeCore, sessionId: number): Promise<void> {
-  const owned = { node: core.node, incarnation: core.options.lease.incarnation };
-  const { effects } = await core.options.coordinator.query({ stale: true, owned });
-  for (const effect of effects ?? []) if (effect.sessionId === sessionId) await endEffect(core, effect);
+  const { effects } = await core.options.coordinator.query({ stale: true, effects: { sessionId } });
+  // An older coordinator responds with all effects.
+  for (const effect of effects ?? [])
+    if (effect.sessionId === sessionId && core.owns(effect)) await endEffect(core, effect);
 }

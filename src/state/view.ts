@@ -219,6 +219,10 @@ export class View {
     for (const row of this.store.effects.byId.values()) yield row.r;
   }
 
+  effectsOfSession(id: number): EffectRecord[] {
+    return this.store.effects.ofSession(id).map(({ r }) => r);
+  }
+
   *pending(): Iterable<PendingRecord> {
     for (const row of this.store.pending.byId.values()) yield row.r;
   }

@@ -160,6 +160,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     leases: () => [],
     lease: () => undefined,
     effects: () => [],
+    effectsOfSession: () => [],
     pending: () => [],
     preparingLocks: () => [],
     obstructsReader: () => false,

@@ -61,17 +61,19 @@ async function replacing(core: NodeCore, openSession: v1.IOpenSession): Promise<
   if (!openSession.previousSessionId) return core.execute({ openSession }, undefined, take);
   const { clock, scheduler } = core.options.runtime;
   const untilMs = clock.monotonicMs() + core.limits.drainMs;
-  for (;;) {
-    const left = core.sessionLet.next();
-    try {
-      return await core.execute({ openSession }, undefined, take);
-    } catch (thrown) {
-      const error = HoldfastError.from(thrown);
-      const awaited = error.code === ErrorCode.NOT_READY && !!error.extras.sessionId;
-      if (!awaited || clock.monotonicMs() >= untilMs) throw error;
+  return core.sessionWaits.watch(openSession.previousSessionId, async (changed) => {
+    for (;;) {
+      const left = changed.next();
+      try {
+        return await core.execute({ openSession }, undefined, take);
+      } catch (thrown) {
+        const error = HoldfastError.from(thrown);
+        const awaited = error.code === ErrorCode.NOT_READY && !!error.extras.sessionId;
+        if (!awaited || clock.monotonicMs() >= untilMs) throw error;
+      }
+      await within(scheduler, ASK_AGAIN_MS, left);
     }
-    await within(scheduler, ASK_AGAIN_MS, left);
-  }
+  });
 }
 
 /**

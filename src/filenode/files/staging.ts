@@ -35,6 +35,9 @@ export class Staging {
   private readonly directories = new Map<string, StagedDirectory>();
   /** By session: the workspaces below the roots in which it has staged something at this node. */
   private readonly visited = new Map<number, Map<string, Place>>();
+  /** Inherited sessions that have ended, and wait for the next sweep. */
+  private unswept = new Set<number>();
+  private swept: Promise<void> = Promise.resolve();
 
   constructor(private readonly core: Host) {}
 
@@ -178,10 +181,22 @@ export class Staging {
     const isOver = async (sessionId: number) => sessionId === id;
     const visited = [...(this.visited.get(id)?.values() ?? [])];
     this.visited.delete(id);
-    if (record.previousOwner) return this.sweep(isOver);
+    if (record.previousOwner) return this.sweepInherited(id);
     if (!staged) return;
     for (const [share, vfs] of this.core.options.shares) await this.sweepIn({ share, vfs }, isOver);
     for (const place of visited) await this.sweepIn(place, isOver);
+  }
+
+  /** After a failover the sessions of all SMB clients end at once. Those that end during a sweep share the next. */
+  private sweepInherited(sessionId: number): Promise<void> {
+    const sweep = () => {
+      const ended = this.unswept;
+      this.unswept = new Set();
+      return this.sweep(async (id) => ended.has(id));
+    };
+    if (this.unswept.size === 0) this.swept = this.swept.then(sweep, sweep);
+    this.unswept.add(sessionId);
+    return this.swept;
   }
 
   /** Removes what the sessions have left that `isOver` names. */

@@ -34,33 +34,31 @@ const MOVES_WITHIN_MS = 200;
  * with the session if it moves to this node, with undefined if the log has to decide; throws NOT_OWNER if it
  * has moved elsewhere.
  */
-export async function arrival(
-  core: NodeCore,
-  id: number,
-  lostOwner: boolean,
-): Promise<OwnedSession | undefined> {
+export function arrival(core: NodeCore, id: number, lostOwner: boolean): Promise<OwnedSession | undefined> {
   const { clock, scheduler } = core.options.runtime;
   const untilMs = clock.monotonicMs() + MOVES_WITHIN_MS;
-  for (let ownerBefore = ""; ; ) {
-    const moved = core.sessionLet.next();
-    const { sessions } = await core.options.coordinator.query({ stale: true, sessionId: id });
-    const here = core.sessions.get(id);
-    const record = sessions?.[0];
-    if (here !== undefined || record === undefined) return here;
-    const owner = record.owner ?? "";
-    if (ownerBefore !== "" && owner !== ownerBefore && owner !== core.node) {
-      const address = (await addresses(core))(owner);
-      const extras = { owner: address, epoch: record.epoch ?? 0 };
-      throw new HoldfastError(ErrorCode.NOT_OWNER, `session ${id} has moved to ${owner}`, extras);
+  return core.sessionWaits.watch(id, async (changed) => {
+    for (let ownerBefore = ""; ; ) {
+      const moved = changed.next();
+      const { sessions } = await core.options.coordinator.query({ stale: true, sessionId: id });
+      const here = core.sessions.get(id);
+      const record = sessions?.[0];
+      if (here !== undefined || record === undefined) return here;
+      const owner = record.owner ?? "";
+      if (ownerBefore !== "" && owner !== ownerBefore && owner !== core.node) {
+        const address = (await addresses(core))(owner);
+        const extras = { owner: address, epoch: record.epoch ?? 0 };
+        throw new HoldfastError(ErrorCode.NOT_OWNER, `session ${id} has moved to ${owner}`, extras);
+      }
+      ownerBefore = owner;
+      const leftMs = untilMs - clock.monotonicMs();
+      // Its owner has disconnected the client: the session may be taken anywhere. One that has just moved is
+      // its new owner's first. And a client that has not lost the owner may only have asked the wrong node.
+      const isFree = record.connected ? !lostOwner : !record.failoverId;
+      if (isFree || leftMs <= 0) return undefined;
+      await within(scheduler, leftMs, moved);
     }
-    ownerBefore = owner;
-    const leftMs = untilMs - clock.monotonicMs();
-    // Its owner has disconnected the client: the session may be taken anywhere. One that has just moved is
-    // its new owner's first. And a client that has not lost the owner may only have asked the wrong node.
-    const isFree = record.connected ? !lostOwner : !record.failoverId;
-    if (isFree || leftMs <= 0) return undefined;
-    await within(scheduler, leftMs, moved);
-  }
+  });
 }
 
 /** Clients of sessions that are about to move connect to where they go before anything is frozen. Only a hint. */

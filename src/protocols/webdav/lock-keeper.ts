@@ -11,7 +11,7 @@ import { Files } from "./files.js";
 import { type Lock, type LockNote, lockBlob, lockOf, locksAt, noteOf } from "./locks.js";
 import type { Place } from "./places.js";
 import type { LapsedLock, PropertyStore } from "./property-store.js";
-import type { DavSession, Sessions } from "./sessions.js";
+import { CLIENT_NAME, type DavSession, type Sessions } from "./sessions.js";
 
 const LOOK_EVERY_MS = 10_000;
 /** Clients refresh late now and then. */
@@ -131,7 +131,8 @@ export class LockKeeper {
   // Until its handles are taken up, they keep readers off too.
   private async takeUp(id: number): Promise<void> {
     const session = this.view.session(id);
-    if (this.stopped || session?.owner !== this.view.node) return;
+    if (this.stopped || session?.owner !== this.view.node || !session.clientName?.startsWith(CLIENT_NAME))
+      return;
     const locks = [...this.view.handlesOfSession(id)].filter((handle) => lockOf(this.view, handle) !== null);
     if (locks.length === 0 || this.sessions.at(id) !== undefined) return;
     try {
