@@ -36,9 +36,16 @@ export interface FileNode {
   onUnattended(listener: (peer: PeerInfo, attach: v1.IAttachRequest) => void): void;
   /**
    * Reports changes in the shares, through any protocol and node; null: some were missed. The returned
-   * function unsubscribes.
+   * function unsubscribes. `scope` spares the listener most changes elsewhere. It is asked after each report; null: not known yet.
    */
-  onChange(listener: (change: ShareChange | null) => void): () => void;
+  onChange(listener: (change: ShareChange | null) => void, scope?: () => ChangeScope | null): () => void;
+}
+
+/** A directory with its entries, or with the whole `tree` below it. */
+export interface ChangeScope {
+  readonly share: string;
+  readonly path: string;
+  readonly tree: boolean;
 }
 
 /** A change in a directory. */

@@ -113,8 +113,8 @@ export class FileNodeImpl implements FileNode {
     return this.core.rightOf(who, share);
   }
 
-  onChange(listener: Parameters<FileNode["onChange"]>[0]): () => void {
-    return this.core.changes.listen(listener);
+  onChange(...[listener, scope]: Parameters<FileNode["onChange"]>): () => void {
+    return this.core.changes.listen(listener, scope);
   }
 
   onUnattended(listener: NodeCore["onUnattended"]): void {

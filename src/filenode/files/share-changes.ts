@@ -1,9 +1,10 @@
 import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
-import type { ShareChange } from "../api.js";
+import type { ChangeScope, ShareChange } from "../api.js";
 import type { DeferredCommands } from "../sessions/deferred.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { fileOfStream } from "../../wire/paths.js";
+import { ChangeListeners } from "./change-listeners.js";
 
 /** What the effects that change a directory do to the name in it. */
 const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
@@ -19,19 +20,23 @@ const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES, "modified"],
 ]);
 
-type Listener = (change: ShareChange | null) => void;
+interface Listener {
+  readonly report: (change: ShareChange | null) => void;
+  readonly scope: () => ChangeScope | null;
+  /** The changes that were made before it began to listen, and are not committed yet. */
+  readonly earlier: string[];
+}
 
 /**
  * Reports changes in the shares, through any protocol and node. Nothing is stored: each listener is notified
  * once.
  */
 export class ShareChanges {
-  /** Each with the changes that were made before it began to listen, and are not committed yet. */
-  private readonly listeners = new Map<Listener, string[]>();
+  private readonly listeners = new ChangeListeners<Listener>();
 
   constructor(private readonly deferred: DeferredCommands) {}
 
-  listen(listener: Listener): () => void {
+  listen(report: Listener["report"], scope: Listener["scope"] = () => null): () => void {
     const earlier = this.deferred
       .commandsOf()
       .flatMap(({ useDelegation: use }) => [
@@ -40,7 +45,8 @@ export class ShareChanges {
       ]);
     // They are sent now, so that they take in no later change.
     if (earlier.length > 0) void this.deferred.committed().then(() => earlier.splice(0));
-    this.listeners.set(listener, earlier);
+    const listener = { report, scope, earlier };
+    this.listeners.set(listener, scope());
     return () => this.listeners.delete(listener);
   }
 
@@ -91,10 +97,12 @@ export class ShareChanges {
     const file = fileOfStream(told?.path ?? "");
     const change =
       told && file !== null ? { ...told, action: "modified" as const, path: file, target: "" } : told;
-    for (const [listener, earlier] of this.listeners) {
+    for (const listener of this.listeners.of(change)) {
+      const { report, scope, earlier } = listener;
       const at = earlier.indexOf(key);
-      if (at < 0) listener(change);
+      if (at < 0) report(change);
       else earlier.splice(at, 1);
+      if (this.listeners.has(listener)) this.listeners.set(listener, scope());
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { AclMode, ShareChange } from "../../filenode/api.js";
+import type { AclMode, ChangeScope, ShareChange } from "../../filenode/api.js";
 import { limits } from "../../wire/limits.js";
 import type { Cancellation } from "../caller.js";
 import { wirePath } from "./names.js";
@@ -88,6 +88,10 @@ export class Watch {
   setPath(path: string): void {
     this.path = path;
     for (const change of this.early.splice(0)) this.onChange(change);
+  }
+
+  scope(): ChangeScope | null {
+    return this.path === null ? null : { share: this.share, path: this.path, tree: this.options.watchTree };
   }
 
   onChange(change: ShareChange | null): void {

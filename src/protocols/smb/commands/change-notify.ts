@@ -41,7 +41,10 @@ export async function changeNotify(request: Request): Promise<Body> {
 
 function startWatch(request: Request, open: Open, options: WatchOptions): Watch {
   const watch = new Watch(open.tree.share?.name ?? "", options);
-  watch.unsubscribe = request.connection.server.node.onChange((change) => watch.onChange(change));
+  watch.unsubscribe = request.connection.server.node.onChange(
+    (change) => watch.onChange(change),
+    () => watch.scope(),
+  );
   // If this fails, so do the client's other requests on the handle.
   request.info(open).then(
     ({ path }) => watch.setPath(path ?? ""),
