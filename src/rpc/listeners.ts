@@ -2,10 +2,17 @@ import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { parseAddress } from "../wire/address.js";
+import { limits } from "../wire/limits.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /** A name may have addresses that this host lacks, as where IPv6 is off. */
 const NOT_HERE = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT"]);
+
+/**
+ * After a failover all clients of a node connect at once. Beyond the backlog the kernel drops their SYN, and
+ * they wait a second or more. `net.core.somaxconn` caps it.
+ */
+const BACKLOG = limits.smbConnectionsMax;
 
 /** Listens on one port of all addresses that a host name has here, and knows every connection that came that way. */
 export class Listeners {
@@ -36,7 +43,7 @@ export class Listeners {
         socket.once("close", () => this.sockets.delete(socket));
         onConnection(socket);
       });
-      server.listen({ host, port });
+      server.listen({ host, port, backlog: BACKLOG });
       try {
         await once(server, "listening");
       } catch (error) {
