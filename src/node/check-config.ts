@@ -5,6 +5,7 @@ import { plainName, plainPrincipal } from "../auth/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
+import { errnoOf } from "../wire/errno.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
@@ -22,10 +23,11 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
   const config = loadConfig(sources);
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, nullLog);
   for (const { name, path } of config.shares) {
-    if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) continue;
+    const problem = directoryProblem(path);
+    if (problem === null) continue;
     throw new NodeExitError(
       NODE_EXIT.usage,
-      `share ${name}: there is no directory ${path}`,
+      `share ${name}: ${problem}`,
       "mount the storage there, or correct the path",
     );
   }
@@ -54,6 +56,16 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
 }
 
+function directoryProblem(path: string): string | null {
+  try {
+    if (statSync(path).isDirectory()) return null;
+  } catch (error) {
+    const errno = errnoOf(error);
+    if (errno !== "ENOENT" && errno !== "ENOTDIR") return `${path} cannot be reached: ${errno}`;
+  }
+  return `there is no directory ${path}`;
+}
+
 /** Whether this user could append to the audit log, as far as that shows without making it. */
 function auditProblem({ audit, data }: NodeConfig): string[] {
   if (audit === undefined) return [];
@@ -63,7 +75,8 @@ function auditProblem({ audit, data }: NodeConfig): string[] {
   try {
     const there = statSync(file, { throwIfNoEntry: false });
     if (there?.isDirectory()) return [`audit.file ${file} is a directory`];
-    if (there === undefined) accessSync(dirname(file), constants.W_OK | constants.X_OK);
+    // Node 24 takes ENOTDIR for a missing entry. The dot brings that error back.
+    if (there === undefined) accessSync(`${dirname(file)}/.`, constants.W_OK | constants.X_OK);
     else accessSync(file, constants.W_OK);
     return [];
   } catch (error) {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkedConfig } from "../../src/node/check-config.js";
@@ -39,6 +39,10 @@ describe("holdfast node --check", () => {
       { users: "users", dav: { listen: "127.0.0.1:7701", certificate: "c.pem", key: "k.pem" } },
       /certificate of dav .*c\.pem/,
     );
+    for (const path of ["none", "users", "users/below"])
+      refuses({ shares: [{ name: "plans", path }] }, /^share plans: there is no directory /);
+    symlinkSync("loop", join(folder, "loop"));
+    refuses({ shares: [{ name: "plans", path: "loop" }] }, /^share plans: .*loop cannot be reached: ELOOP/);
     writeUsers("anna\n");
     refuses({ users: "users" }, /line 1/);
   });

@@ -1,4 +1,4 @@
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { mkdtemp, open, readFile, rm, statfs } from "node:fs/promises";
 import { lookup } from "node:dns/promises";
 import { createServer } from "node:net";
@@ -131,7 +131,7 @@ async function peer({ name, http }: NodeConfig["cluster"]["members"][number]): P
 /** The owner of a file, by name, if this process is root and the owner is another user; else null. */
 export async function otherOwner(path: string): Promise<string | null> {
   let at = path;
-  while (statSync(at, { throwIfNoEntry: false }) === undefined) at = dirname(at);
+  while (!existsSync(at)) at = dirname(at);
   const { uid } = statSync(at);
   if (process.getuid?.() !== 0 || uid === 0) return null;
   const users = await readFile("/etc/passwd", "utf8").catch(() => "");
