@@ -72,17 +72,26 @@ for (const [depth, directory] of [
   await traced(`mkdir ${depth}`, () => call({ makeDirectory: { share, path: at("made") } }));
 }
 
-const smb = smbOperations(
-  await smbClient(smbServer({ name: "n1", runtime: world.time.runtime(77), node: node.node }, 0), "anna", 2),
-);
+const server = smbServer({ name: "n1", runtime: world.time.runtime(77), node: node.node }, 0);
+const smb = smbOperations(await smbClient(server, "anna", 2));
 mkdirSync(join(root, "smb"));
 for (const [operation, run] of Object.entries(smb)) {
   // The first operations in a directory get its delegation.
   for (let i = 0; i <= DELEGATE_AFTER; i++) {
     const name = `${operation}-${i}`;
     writeFileSync(join(root, "smb", name), "content");
-    await traced(`${operation} ${i === DELEGATE_AFTER ? "over SMB" : `SMB ${i}`}`, () => run(`smb\\${name}`));
+    await traced(`${operation} ${i === DELEGATE_AFTER ? "under a delegation" : `SMB ${i}`}`, () =>
+      run(`smb\\${name}`),
+    );
   }
+}
+
+// A session's first operation has no delegation.
+for (const [i, operation] of (Object.keys(smb) as (keyof typeof smb)[]).entries()) {
+  const path = `a/b/c/d/e/f/${operation}`;
+  writeFileSync(join(root, path), "content");
+  const run = smbOperations(await smbClient(server, "anna", 3 + i))[operation];
+  await traced(`${operation} without a delegation`, () => run(path.replaceAll("/", "\\")));
 }
 
 await traced("concurrent", () =>

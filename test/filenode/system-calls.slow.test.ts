@@ -17,8 +17,12 @@ const BUDGETS = {
   mkdir: { calls: 7, walks: 1 },
 };
 
-/** The same for all requests that an SMB client sends for one operation, in a delegated directory. */
-const SMB_BUDGETS = { create: 10, read: 8, rename: 11, delete: 10, unlink: 10, mkdir: 9 };
+/** The same for all requests that an SMB client sends for one operation. */
+const SMB_BUDGETS = {
+  "under a delegation": { create: 10, read: 8, rename: 11, delete: 10, unlink: 10, mkdir: 9 },
+  // The create is the first in its directory, and reads that for case variants.
+  "without a delegation": { create: 16, read: 8, rename: 11, delete: 14, unlink: 10, mkdir: 9 },
+};
 
 interface Trace {
   readonly calls: string[];
@@ -92,13 +96,14 @@ describe("system calls on the share", () => {
         assert.doesNotMatch(shown, /\.holdfast[/">]/);
       });
 
-  for (const [operation, calls] of Object.entries(SMB_BUDGETS))
-    it(`${operation} over SMB: at most ${calls}`, () => {
-      const trace = traceOf(`${operation} over SMB`);
-      const shown = trace.calls.join("\n");
-      assert.ok(trace.calls.length > 0 && trace.calls.length <= calls, shown);
-      assert.equal(fsyncsIn(trace), { create: 2, read: 0 }[operation] ?? 1, shown);
-    });
+  for (const [where, budgets] of Object.entries(SMB_BUDGETS))
+    for (const [operation, calls] of Object.entries(budgets))
+      it(`${operation} over SMB ${where}: at most ${calls}`, () => {
+        const trace = traceOf(`${operation} ${where}`);
+        const shown = trace.calls.join("\n");
+        assert.ok(trace.calls.length > 0 && trace.calls.length <= calls, shown);
+        assert.equal(fsyncsIn(trace), { create: 2, read: 0 }[operation] ?? 1, shown);
+      });
 
   it("concurrent operations in one directory share its fsyncs", () => {
     const trace = traceOf("concurrent");
