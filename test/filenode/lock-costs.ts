@@ -1,8 +1,7 @@
-// A worker thread that counts what calls cost on a file with many locks. V8 counts the blocks of code that run, but only in
-// modules that are loaded after it was told to.
-import { Session } from "node:inspector/promises";
+// A worker thread that counts what calls cost on a file with many locks.
 import { parentPort, workerData } from "node:worker_threads";
 import type { v1 } from "../../src/wire/index.js";
+import { countBlocks } from "../block-counts.js";
 
 /** How the locks of the file are held. */
 export type Shape = "on one handle" | "on a handle each";
@@ -15,21 +14,11 @@ export interface Job {
 /** By call and measure, as in "lock: bytes stored". */
 export type Costs = Record<string, number>;
 
-const inspector = new Session();
-inspector.connect();
-await inspector.post("Profiler.enable");
-await inspector.post("Profiler.startPreciseCoverage", { callCount: true, detailed: true });
+const blocksRun = await countBlocks();
 const wire = (await import("../../src/wire/index.js")).v1;
 const { wholeCommand } = await import("../../src/wire/decoded.js");
 const { ErrorCode } = await import("../../src/wire/errors.js");
 const { quiet, TestClient, World } = await import("./world.js");
-
-/** Since the last call. */
-async function blocksRun(): Promise<number> {
-  const { result } = await inspector.post("Profiler.takePreciseCoverage");
-  const functions = result.filter(({ url }) => url.includes("/dist/src/")).flatMap((s) => s.functions);
-  return functions.flatMap(({ ranges }) => ranges).reduce((sum, { count }) => sum + count, 0);
-}
 
 /** Counts the bytes that leave a state machine. */
 function countBytes(state: InstanceType<typeof World>["coordinator"]["state"]) {
