@@ -1,4 +1,4 @@
-import stringWidth from "string-width";
+import { textWidth } from "./text-width.js";
 
 /** Nothing is made narrower than this. */
 const NARROWEST = 8;
@@ -21,13 +21,13 @@ export function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
   for (let word of text.split(" ")) {
-    if (line !== "" && stringWidth(`${line} ${word}`) > width) {
+    if (line !== "" && textWidth(`${line} ${word}`) > width) {
       lines.push(line);
       line = "";
     }
-    while (line === "" && stringWidth(word) > width) {
+    while (line === "" && textWidth(word) > width) {
       let end = width;
-      while (end > 1 && stringWidth(word.slice(0, end)) > width) end--;
+      while (end > 1 && textWidth(word.slice(0, end)) > width) end--;
       lines.push(word.slice(0, end));
       word = word.slice(end);
     }

@@ -1,8 +1,8 @@
-import stringWidth from "string-width";
 import { type CliContext, USUAL_WIDTH } from "./context.js";
 import { isForPrograms, printDocument } from "./document.js";
 import { printable } from "../wire/format.js";
 import { fitted, wrapped } from "./fit.js";
+import { textWidth } from "./text-width.js";
 
 export { isForPrograms, printAnswer, printDocument, SCHEMA_VERSION } from "./document.js";
 
@@ -116,7 +116,5 @@ interface Cell {
 }
 
 function cell(text: string): Cell {
-  return { text, width: ASCII.test(text) ? text.length : stringWidth(text) };
+  return { text, width: textWidth(text) };
 }
-
-const ASCII = /^[ -~]*$/;
