@@ -128,7 +128,8 @@ export class Host {
     const settings = {
       stdio,
       detached: true,
-      env: { ...process.env, TMPDIR: join(this.site.directory, "tmp") },
+      // A lab has no route out, and the machine's CA certificates would only slow each start of Node.
+      env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined, TMPDIR: join(this.site.directory, "tmp") },
     };
     return inPidNamespace(this.site.initPid, () => spawn("nsenter", args, settings));
   }

@@ -34,7 +34,7 @@ interface Report {
 }
 
 /** Bounds against hangs, far above what any job or test needs. */
-const JOB_LIMIT_MS = 20 * 60_000;
+const JOB_LIMIT_MS = 30 * 60_000;
 const TEST_LIMIT_MS = 120_000;
 
 /** Absolute names are for the runner's own tests. */
@@ -47,13 +47,15 @@ export async function runJob(job: Job, conditions: Conditions): Promise<Result> 
   return { ...result, failed: [...result.failed, ...forbidden], skipped: [] };
 }
 
-/** ONLY is meant for the runner; some programs that tests start have a setting of that name. */
 function environment(job: Job): NodeJS.ProcessEnv {
-  return { ...process.env, ONLY: undefined, ...job.env };
+  // Every Node process parses these at its start, and only a job that may ask the registry needs them.
+  const certificates = job.asCaller ? {} : { NODE_EXTRA_CA_CERTS: undefined };
+  // ONLY is meant for the runner; some programs that tests start have a setting of that name.
+  return { ...process.env, ...certificates, ONLY: undefined, ...job.env };
 }
 
 async function runCommand(job: Job, command: readonly string[], { idle }: Conditions): Promise<Result> {
-  if (job.stage === "chaos" && (!isRoot || spawnSync("ip", ["-V"]).status !== 0))
+  if (job.area === "chaos" && (!isRoot || spawnSync("ip", ["-V"]).status !== 0))
     return { passed: 0, failed: [], skipped: ["it needs root and iproute2"], output: "" };
   const options = { cwd: root, env: environment(job), limitMs: JOB_LIMIT_MS, idle };
   const { ok, how, output } = await runProcess(command, options);

@@ -81,7 +81,7 @@ console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "job
 const parallel = queueOf("parallel");
 await Promise.all([work(parallel, { lane: 0 }), work(parallel, { lane: 1 })]);
 const virtual = queueOf("virtual");
-await Promise.all([work(queueOf("chaos")).then(() => work(virtual)), work(virtual, { idle: true })]);
+await Promise.all([work(queueOf("serial")).then(() => work(virtual)), work(virtual, { idle: true })]);
 await work(queueOf("alone"));
 const paired = queueOf("paired");
 await Promise.all([work(paired, { lane: 0 }), work(paired, { lane: 1 })]);

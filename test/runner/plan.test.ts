@@ -45,11 +45,21 @@ describe("the plan of the tests", () => {
     );
   });
 
-  it("gives each test on shared storage or in a guest the machine to itself", () => {
+  it("runs the tests on shared storage or in a guest one at a time", () => {
     for (const file of ["shared-storage/a.slow", "shared-storage/b.slow", "kernel/cifs.slow"]) {
       const { stage, files, asCaller } = jobOf(file);
-      assert.deepEqual({ stage, files, asCaller }, { stage: "alone", files: [file], asCaller: true });
+      assert.deepEqual({ stage, files, asCaller }, { stage: "serial", files: [file], asCaller: true });
     }
+  });
+
+  it("gives a test that asserts failover times the machine to itself", () => {
+    const timed = plan(["shared-storage/dead-host.slow", "kernel/failover.slow"]).filter(
+      (job) => !job.command,
+    );
+    assert.deepEqual(
+      timed.map(({ stage }) => stage),
+      ["alone", "alone"],
+    );
   });
 
   it("selects by ONLY: areas, directories and files", () => {

@@ -6,12 +6,12 @@ export type Tier = "fast" | "slow";
 
 /**
  * - `parallel`: two at a time, which fills two cores.
- * - `chaos`: one at a time; beside it run the `virtual` jobs, at idle priority.
+ * - `serial`: chaos runs and labs, one at a time. They often wait, so beside them run the `virtual` jobs, at idle priority.
  * - `virtual`: simulations in virtual time, whose results do not depend on the load.
- * - `alone`: asserts times, and has the machine to itself.
+ * - `alone`: has the machine to itself.
  * - `paired`: labs with leases of several seconds, two at a time. They come last, when the guests' kernels have been downloaded.
  */
-export type Stage = "parallel" | "chaos" | "virtual" | "alone" | "paired";
+export type Stage = "parallel" | "serial" | "virtual" | "alone" | "paired";
 
 /** One process of a test run. */
 export interface Job {
@@ -46,12 +46,17 @@ const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/h
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
 /** These mount something, or build with the caller's npm settings. */
 const AS_CALLER = ["integration/alerts", "integration/caching-mounts", MIXED_PROGRAMS];
-/** These assert no times, and a stall of the machine costs them no lease. A whole lab in one guest is too slow for that. */
+/** These assert no times, and a stall of the machine costs them no lease. */
 const PAIRED = [
   ...["deployment", "suites"].map((name) => `shared-storage/${name}.slow`),
   "kernel/systemd.slow",
 ];
-const MEASURING = "integration/flight-recorder";
+/** These assert tight times, or run a whole lab on the one CPU of a guest. */
+const ALONE = [
+  ...["dead-host", "nfs", "ceph-kernel"].map((name) => `shared-storage/${name}.slow`),
+  "kernel/failover.slow",
+  "integration/flight-recorder",
+];
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
   ...REFERENCES,
@@ -60,7 +65,7 @@ const NAMED = [
   ...FULL_STORES,
   ...AS_CALLER,
   ...PAIRED,
-  MEASURING,
+  ...ALONE,
   PRODUCT_SIMULATION,
 ];
 
@@ -102,8 +107,9 @@ function placeOf(file: string): Omit<Job, "files"> {
     asCaller: NEEDS_ROOT.test(file) || AS_CALLER.includes(file),
   } as const;
   if (PAIRED.includes(file)) return { ...slow, stage: "paired" };
-  if (HOSTS.test(file) || file === MEASURING) return { ...slow, stage: "alone" };
-  if (["chaos", "moving-address"].includes(slow.area)) return { ...slow, stage: "chaos" };
+  if (ALONE.includes(file)) return { ...slow, stage: "alone" };
+  if (HOSTS.test(file) || ["chaos", "moving-address"].includes(slow.area))
+    return { ...slow, stage: "serial" };
   if (["simulation", "explore"].includes(area)) return { ...slow, stage: "virtual" };
   if (DISKS.includes(file)) return { ...slow, name: "integration/disks", asCaller: true };
   if (FULL_STORES.includes(file)) return { ...slow, name: "storage/full", asCaller: true };
@@ -123,7 +129,7 @@ function programs(mutants: readonly string[]): Job[] {
     },
     {
       ...program,
-      ...{ name: "chaos/faults", area: "chaos", stage: "chaos" },
+      ...{ name: "chaos/faults", area: "chaos", stage: "serial" },
       command: [process.execPath, "dist/test/chaos/main.js"],
       env: { SECONDS_MAX: "180" },
     },

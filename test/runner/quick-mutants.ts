@@ -1,4 +1,4 @@
-const PER_RUN = 11;
+const DAYS_FOR_ALL = 4;
 const DAY_MS = 86_400_000;
 
 /** Planted bugs that the simulator finds within seconds on a quiet machine. `make mutants` looks for all. */
@@ -28,8 +28,8 @@ const QUICK = [
   ],
 ];
 
-/** A few of them, others each day. */
+/** A few of them, others each day. Neighbours cost alike, so they go to different days. */
 export function mutantsOfToday(): string[] {
-  const first = (Math.floor(Date.now() / DAY_MS) * PER_RUN) % QUICK.length;
-  return [...QUICK, ...QUICK].slice(first, first + PER_RUN);
+  const today = Math.floor(Date.now() / DAY_MS) % DAYS_FOR_ALL;
+  return QUICK.filter((_, i) => i % DAYS_FOR_ALL === today);
 }
