@@ -1,2 +1,2 @@
 #!/usr/bin/env node
-void require("./start.js").start("node/companion/main.js");
+void require("./start.js").start("companion.js");

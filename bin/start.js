@@ -5,7 +5,7 @@ const { pathToFileURL } = require("node:url");
 /** Runs a compiled program. Says in one line what to do where there is none, or where this Node cannot run it. */
 async function start(program) {
   const { engines } = require("../package.json");
-  const main = path.join(__dirname, "..", "dist", "src", program);
+  const main = path.join(__dirname, "..", "dist", "src", "bundle", program);
   const isCheckout = existsSync(path.join(__dirname, "..", "Makefile"));
   if (isOlder(process.versions.node, engines.node))
     refuse(`needs Node.js ${engines.node}, this is ${process.versions.node}. Next: install a newer one`);

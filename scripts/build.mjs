@@ -1,4 +1,4 @@
-// One build: protobuf code, then TypeScript, then the `holdfast` command for npx in this checkout. What is built already is
+// One build: protobuf code, TypeScript, the bundle, the `holdfast` command for npx in this checkout. What is built already is
 // left alone. Where the packages that this takes are missing, it fails; with --install, as `npm pack` asks it, they are installed
 // first; with --if-installed, as npm asks it wherever it puts this folder into use, nothing is built.
 import { execFileSync } from "node:child_process";
@@ -26,10 +26,10 @@ const compiled = ["src", "test", "bench", "examples"];
 const stamp = join(root, "dist", ".sources");
 
 const sources = digest([...compiled, "proto", "scripts", "tsconfig.json", "package-lock.json"]);
-if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== sources) build();
+if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== sources) await build();
 link();
 
-function build() {
+async function build() {
   if (!existsSync(compiler)) install();
   rmSync(stamp, { force: true });
   run(process.execPath, join(root, "scripts", "gen-proto.mjs"));
@@ -44,7 +44,9 @@ function build() {
   removeOrphans();
   const messages = join("src", "gen", "holdfast.js");
   writeFileSync(join(root, "dist", messages), shorten(readFileSync(join(root, messages), "utf8")));
-  ignoreInternalDeclarations();
+  // Imported here, where the bundler is known to be installed.
+  await (await import("./bundle.mjs")).bundle(join(root, "dist", "src"));
+  ignoreInternalFiles();
   // Tells two builds apart: equal where the sources and the packages are, whatever else differs.
   const id = digest(["src", "proto", "package-lock.json"]).slice(0, 8);
   writeFileSync(join(root, "dist", "src", "build-id"), `${id}\n`);
@@ -101,19 +103,19 @@ function removeOrphans() {
   }
 }
 
-/** A package has the declarations that its entry points reach, and no others. */
-function ignoreInternalDeclarations() {
+/** A package has the declarations that its entry points reach, and no module that the bundle replaces. */
+function ignoreInternalFiles() {
   const top = join(root, "dist", "src");
   const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const reached = new Set(Object.values(exports).flatMap(({ types }) => (types ? [join(root, types)] : [])));
   for (const file of reached)
     for (const [, target] of readFileSync(file, "utf8").matchAll(/(?:from |import ?\(?)"(\.[^"]+)\.js"/g))
       reached.add(join(dirname(file), `${target}.d.ts`));
-  const internal = filesIn(top).filter((file) => file.endsWith(".d.ts") && !reached.has(file));
-  // Those of protobufjs are few, and import each other in their own way.
+  const internal = filesIn(top).filter((file) => /\.(d\.ts|js)$/.test(file) && !reached.has(file));
+  // The declarations of protobufjs are few, and import each other in their own way.
   const lines = internal
     .map((file) => `/${relative(top, file).replaceAll(sep, "/")}\n`)
-    .filter((line) => !line.startsWith("/gen/"));
+    .filter((line) => !/^\/(gen\/|(bundle|wire|console\/page)\/.*\.js\n)/.test(line));
   writeFileSync(join(top, ".npmignore"), lines.join(""));
 }
 

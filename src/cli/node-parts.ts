@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { packagePath } from "../runtime/package-path.js";
 import { usageError } from "./usage-error.js";
 
 /** Only a data folder of that store needs it, and says so when it is opened. */
@@ -9,9 +10,9 @@ const ROCKSDB = "@salto-io/rocksdb";
  * any of it is missing, before a node is started that would fail with a stack trace.
  */
 export function requireNodeParts(): void {
-  const { optionalDependencies } = JSON.parse(
-    readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
-  ) as { optionalDependencies: Record<string, string> };
+  const { optionalDependencies } = JSON.parse(readFileSync(packagePath("package.json"), "utf8")) as {
+    optionalDependencies: Record<string, string>;
+  };
   const missing = Object.keys(optionalDependencies).filter((name) => name !== ROCKSDB && !isInstalled(name));
   if (missing.length > 0)
     throw usageError(

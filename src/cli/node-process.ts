@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Server } from "node:net";
-import { fileURLToPath } from "node:url";
+import { packagePath } from "../runtime/package-path.js";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
 import { startCompanion } from "../node/companion/companion.js";
 import type { CliContext } from "./context.js";
 import { askHttp, type LocalNode } from "./local-cluster.js";
 
-const bin = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
+const bin = packagePath("bin/holdfast.js");
 
 /** Longest wait until all nodes answer a linearizable read; the first start makes three databases. */
 export const READY_WITHIN_MS = 60_000;

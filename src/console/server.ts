@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { packagePath } from "../runtime/package-path.js";
 import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
 import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -249,7 +250,7 @@ function readPage(): ReadonlyMap<string, { readonly type: string; readonly conte
       path,
       {
         type: `text/${type}; charset=utf-8`,
-        content: readFileSync(new URL(`./page/${file}`, import.meta.url)),
+        content: readFileSync(packagePath(`dist/src/console/page/${file}`)),
       },
     ] as const;
   return new Map([

@@ -46,6 +46,27 @@ describe("what is packed", function () {
     assert.deepEqual(new Set(own), new Set(reached));
   });
 
+  it("has every module that its modules import, or start as a thread or process", () => {
+    const modules = packed.filter((path) => /^dist\/.*\.js$/.test(path));
+    const used = modules.flatMap((path) => namedIn(path, /(?:from |import ?\(?|new URL\()"([^"]+\.js)"/g));
+    assert.ok(used.includes("dist/src/bundle/tables-thread.js"));
+    assert.deepEqual(
+      used.filter((path) => !packed.includes(path)),
+      [],
+    );
+  });
+
+  it("has chunks that load in any order: no cycle, and none waits for the command that imports it", () => {
+    const chunks = packed.filter((path) => path.startsWith("dist/src/bundle/"));
+    const imports = new Map(chunks.map((path) => [path, namedIn(path, /^import .*"(\.\/[^"]+)";$/gm)]));
+    assert.ok(imports.get("dist/src/bundle/holdfast.js")?.length);
+    for (const chunk of chunks) {
+      const reached = new Set(imports.get(chunk));
+      for (const path of reached) for (const next of imports.get(path) ?? []) reached.add(next);
+      assert.ok(!reached.has(chunk) && !reached.has("dist/src/bundle/holdfast.js"), chunk);
+    }
+  });
+
   it("has no source maps, since it has no sources", () => {
     assert.deepEqual(
       packed.filter((path) => path.endsWith(".map")),
@@ -79,6 +100,12 @@ describe("what is packed", function () {
     }
   });
 });
+
+/** The files that a module names in the first group of `pattern`. */
+function namedIn(module: string, pattern: RegExp): string[] {
+  const matches = readFileSync(join(root, module), "utf8").matchAll(pattern);
+  return [...matches].map(([, to = ""]) => posix.join(posix.dirname(module), to));
+}
 
 /** The files and folders that a page links to. */
 function linksOf(page: string): string[] {

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { stringify } from "yaml";
+import { packagePath } from "../../runtime/package-path.js";
 import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
 
 /** Where `install` puts things. The templates in deploy/ say the same. */
@@ -58,7 +59,7 @@ export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<str
 
 /** A file of deploy/, without its opening instructions for a manual installation. */
 function template(name: string): string {
-  const text = readFileSync(new URL(`../../../../deploy/${name}`, import.meta.url), "utf8");
+  const text = readFileSync(packagePath(`deploy/${name}`), "utf8");
   return text.replace(/^(#.*\n)*/, "# Written by holdfast init.\n");
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from "node:fs";
 import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
+import { packagePath } from "../../runtime/package-path.js";
 import type { NodeConfig } from "../../node/config.js";
 import { mountOf } from "../../node/fence/check.js";
 import { isLocalStorage } from "../../node/preflight/directory.js";
@@ -11,7 +11,7 @@ import { readYaml, type Site, virtualAddress } from "./plan.js";
 import { attempt, interfaceFor, ownAddresses, unfit } from "./this-host.js";
 
 /** Where this package is installed. */
-export const PROGRAM = fileURLToPath(new URL("../../../..", import.meta.url)).replace(/\/$/, "");
+export const PROGRAM = packagePath(".");
 
 /** ProtectHome and PrivateTmp hide these from the units. */
 const HIDDEN = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];

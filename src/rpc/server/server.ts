@@ -1,10 +1,10 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
-import { fileURLToPath } from "node:url";
 import type { Server, ServiceDefinition, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import { ReflectionService } from "@grpc/reflection";
 import { HealthImplementation } from "grpc-health-check";
+import { packagePath } from "../../runtime/package-path.js";
 import { realScheduler } from "../../runtime/index.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -153,10 +153,12 @@ export class GrpcServer {
 }
 
 function loadContracts() {
-  const directory = fileURLToPath(new URL("../../../../proto/", import.meta.url));
+  const directory = packagePath("proto");
   const files = ["coordinator", "files", "witness", "admin", "raft"].map(
     (name) => `holdfast/v1/${name}.proto`,
   );
   // Under the names in the .proto files, so that a client that uses reflection can follow the documentation.
-  return loadSync(files, { includeDirs: [directory], longs: String, keepCase: true });
+  const types = loadSync(files, { includeDirs: [directory], longs: String, keepCase: true });
+  // Every message carries the descriptors of all files, and reflection decodes them again for each one that it is given.
+  return Object.fromEntries(Object.entries(types).filter(([name]) => name === "holdfast.v1.FileRequest"));
 }
