@@ -111,12 +111,12 @@ function ignoreInternalFiles() {
   for (const file of reached)
     for (const [, target] of readFileSync(file, "utf8").matchAll(/(?:from |import ?\(?)"(\.[^"]+)\.js"/g))
       reached.add(join(dirname(file), `${target}.d.ts`));
-  const internal = filesIn(top).filter((file) => /\.(d\.ts|js)$/.test(file) && !reached.has(file));
+  const declarations = [...reached].map((file) => relative(top, file).replaceAll(sep, "/"));
   // The declarations of protobufjs are few, and import each other in their own way.
-  const lines = internal
-    .map((file) => `/${relative(top, file).replaceAll(sep, "/")}\n`)
-    .filter((line) => !/^\/(gen\/|(bundle|wire|console\/page)\/.*\.js\n)/.test(line));
-  writeFileSync(join(top, ".npmignore"), lines.join(""));
+  const kept = [...declarations, "gen/**", "bundle/*.js", "wire/*.js", "console/page/*.js"];
+  // As exceptions, which are far fewer: npm matches every file against every line.
+  const lines = ["*.js", "*.d.ts", ...kept.map((pattern) => `!/${pattern}`)];
+  writeFileSync(join(top, ".npmignore"), `${lines.join("\n")}\n`);
 }
 
 function filesIn(folder) {
