@@ -2,7 +2,7 @@ import { EventKind, type NodeRecord } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { count, num } from "../../wire/format.js";
-import { isOperationStep, openEffects, operationStep, reply, span, step, stepOf } from "./text.js";
+import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
 /** Explains a file node's state and whether it accepts new sessions. */
@@ -103,7 +103,7 @@ function stateOf(world: ExplainWorld, node: NodeRecord): { text: string; next: s
     };
   const busy = own.filter((session) => session.takenOver === true);
   if (busy.length > 0) {
-    const effects = busy.reduce((sum, each) => sum + openEffects(world, each.id).length, 0);
+    const effects = busy.reduce((sum, each) => sum + world.state.effectsOfSession(each.id).length, 0);
     return {
       text: `up, with ${has}; ${count(busy.length, "inherited session")} not ready yet, ${count(effects, "effect")} to recover.`,
       next: `holdfast explain session ${num(busy[0]?.id)}`,

@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isOfSession, sessionChain } from "./chain.js";
 import { count, num } from "../../wire/format.js";
-import { effectStep, openEffects, reply, span } from "./text.js";
+import { effectStep, reply, span } from "./text.js";
 import type { SessionRecord } from "../../state/index.js";
 import type { ExplainWorld } from "./world.js";
 
@@ -11,7 +11,7 @@ export function explainSession(world: ExplainWorld, id: number): v1.IExplainRepl
   const session = world.state.session(id);
   const chain = sessionChain(world, id);
   if (session === undefined) return goneSession(world, id);
-  chain.push(...openEffects(world, id).map(effectStep));
+  chain.push(...world.state.effectsOfSession(id).map(effectStep));
   chain.sort((a, b) => a.revision - b.revision);
   const { state, next } = sessionState(world, session);
   const where = `Session ${id} of client ${session.clientName || "(unnamed)"} is owned by ${session.owner} at epoch ${session.epoch}`;
@@ -73,7 +73,7 @@ export function sessionState(
       next: `start a node (holdfast node --config FILE), then holdfast nodes`,
     };
   if (session.takenOver === true) {
-    const effects = openEffects(world, id).length;
+    const effects = world.state.effectsOfSession(id).length;
     const why =
       effects > 0
         ? `recovers ${count(effects, "inherited file system operation")}`

@@ -1,7 +1,7 @@
 import { hex, num } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
 import { type EffectRecord, EventKind } from "../../state/index.js";
-import type { ExplainWorld, Step } from "./world.js";
+import type { Step } from "./world.js";
 
 /** Steps per explanation; those between the first and the latest are omitted. */
 const STEPS_MAX = 40;
@@ -43,11 +43,6 @@ function effectText(effect: EffectRecord): string {
 export function effectStep(effect: EffectRecord): Step {
   const text = `file system operation ${effect.id} has an intent but no outcome yet: ${effectText(effect)}, at ${effect.owner}`;
   return step(effect.begunRevision, 0, text);
-}
-
-/** A session's file system operations that have an intent and no outcome. */
-export function openEffects(world: ExplainWorld, sessionId: number): EffectRecord[] {
-  return [...world.state.effects()].filter((effect) => effect.sessionId === sessionId);
 }
 
 /** The step in which an operation began, with its requester and reason, or in which it ended. */
