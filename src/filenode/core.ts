@@ -5,6 +5,7 @@ import type { Runtime } from "../runtime/api.js";
 import { sleep } from "../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
+import { SharedRuns } from "../runtime/shared-runs.js";
 import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { ReportedSize } from "../vfs/reported-size.js";
 import type { ShareFeatures, Vfs } from "../vfs/api.js";
@@ -91,7 +92,8 @@ export class NodeCore {
   /** Handles whose descriptor is open, in order of use. */
   readonly descriptors = new Set<OpenHandle>();
   /** Resolves when the sweep that was asked for last has ended. */
-  swept: Promise<void> = Promise.resolve();
+  swept: Promise<unknown> = Promise.resolve();
+  readonly sweeps = new SharedRuns();
   /** It accepts no new sessions. */
   stopping = false;
   /** It accepts no calls either: its sessions are about to be transferred. */

@@ -1,5 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeLease } from "../runtime/api.js";
+import { SharedRuns } from "../runtime/shared-runs.js";
 import type { Vfs, VfsStat } from "./api.js";
 import { type Interceptor, interceptVfs, type VfsCall } from "./intercept.js";
 import type { Claim, ThreadBudget } from "./thread-budget.js";
@@ -41,7 +42,7 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
       return run();
     });
   };
-  const syncs = new SharedSyncs();
+  const syncs = new SharedRuns();
   const wrap = (inner: Vfs): Vfs => {
     const bounded = interceptVfs(inner, around, wrap);
     return { ...bounded, syncDirectory: (path) => syncs.run(path, () => bounded.syncDirectory(path)) };
@@ -65,35 +66,4 @@ export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): V
       return stat;
     },
   };
-}
-
-interface Sync {
-  readonly running: Promise<void>;
-  /** For callers that asked while it ran: it may not cover what they have done. */
-  next: Promise<void> | null;
-}
-
-/** Directory fsyncs: callers that ask while one runs, or waits for its turn, share the next. */
-export class SharedSyncs {
-  private readonly syncs = new Map<string, Sync>();
-
-  run(path: string, sync: () => Promise<void>): Promise<void> {
-    const present = this.syncs.get(path);
-    if (present === undefined) return this.begin(path, sync);
-    present.next ??= present.running.then(
-      () => this.begin(path, sync),
-      () => this.begin(path, sync),
-    );
-    return present.next;
-  }
-
-  private begin(path: string, sync: () => Promise<void>): Promise<void> {
-    const present: Sync = { running: sync(), next: null };
-    this.syncs.set(path, present);
-    const ended = () => {
-      if (present.next === null) this.syncs.delete(path);
-    };
-    present.running.then(ended, ended);
-    return present.running;
-  }
 }

@@ -108,6 +108,8 @@ export class World {
     options: {
       faults?: MemoryFaults;
       vfs?: Vfs;
+      /** Served besides `demo`, and listed before it. */
+      otherShares?: Record<string, Vfs>;
       features?: ShareFeatures;
       fence?: "copy-on-takeover";
       deferMs?: number;
@@ -140,7 +142,7 @@ export class World {
       lease,
       deferMs: options.deferMs ?? 0,
       ...(options.delegateAfter ? { delegateAfter: options.delegateAfter } : {}),
-      shares: new Map([["demo", vfs]]),
+      shares: new Map(Object.entries({ ...options.otherShares, demo: vfs })),
       features: () => options.features,
       ...(options.fence ? { fence: options.fence } : {}),
       ...(options.rights ? { rights: ({ name }, share) => options.rights?.(name, share) ?? "write" } : {}),

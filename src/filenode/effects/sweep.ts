@@ -9,26 +9,28 @@ import { allWorkspaces } from "./workspace.js";
 
 /** Removes what effects and sessions of failed nodes left on the shares; several nodes may do it at once. */
 export function sweep(core: NodeCore): void {
-  core.swept = core.swept.then(() => sweepOnce(core));
+  // Side by side: a share that hangs must not keep the others full.
+  const shares = [...core.options.shares.keys()];
+  core.swept = Promise.all(shares.map((share) => core.sweeps.run(share, () => sweepOnce(core, share))));
 }
 
 // What cannot be swept now is swept after the next node failure or start.
-async function sweepOnce(core: NodeCore): Promise<void> {
+async function sweepOnce(core: NodeCore, share: string): Promise<void> {
   const { coordinator, shares } = core.options;
+  const vfs = shares.get(share);
+  if (vfs === undefined) return;
   const pending = async <T>(what: (effect: v1.IEffectRecord) => T): Promise<ReadonlySet<T>> => {
     const result = await coordinator.query({ effects: {} });
     if (result.error) throw HoldfastError.fromDetail(result.error);
     return new Set((result.effects ?? []).map(what));
   };
-  for (const vfs of shares.values()) {
-    await cleanLeavings(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
-    await clearGone(vfs, () => pending(({ targetPath }) => targetPath ?? "")).catch(() => undefined);
-  }
+  await cleanLeavings(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
+  await clearGone(vfs, () => pending(({ targetPath }) => targetPath ?? "")).catch(() => undefined);
   const isOver = async (sessionId: number) => {
     const result = await coordinator.query({ sessionId });
     return result.error?.code === ErrorCode.UNKNOWN_SESSION;
   };
-  await core.staging.sweep(isOver).catch(() => undefined);
+  await core.staging.sweep(share, isOver).catch(() => undefined);
 }
 
 const GONE = "gone-";

@@ -1,5 +1,6 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { SharedRuns } from "../../runtime/shared-runs.js";
 import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { msOf } from "../effects/attributes.js";
 import { birthplace, makeAsIn } from "../effects/birth.js";
@@ -35,9 +36,9 @@ export class Staging {
   private readonly directories = new Map<string, StagedDirectory>();
   /** By session: the workspaces below the roots in which it has staged something at this node. */
   private readonly visited = new Map<number, Map<string, Place>>();
-  /** Inherited sessions that have ended, and wait for the next sweep. */
-  private unswept = new Set<number>();
-  private swept: Promise<void> = Promise.resolve();
+  /** By share: inherited sessions that have ended, and wait for the next sweep. */
+  private readonly unswept = new Map<string, Set<number>>();
+  private readonly sweeps = new SharedRuns();
 
   constructor(private readonly core: Host) {}
 
@@ -181,28 +182,31 @@ export class Staging {
     const isOver = async (sessionId: number) => sessionId === id;
     const visited = [...(this.visited.get(id)?.values() ?? [])];
     this.visited.delete(id);
-    if (record.previousOwner) return this.sweepInherited(id);
-    if (!staged) return;
-    for (const [share, vfs] of this.core.options.shares) await this.sweepIn({ share, vfs }, isOver);
-    for (const place of visited) await this.sweepIn(place, isOver);
+    if (!staged && !record.previousOwner) return;
+    // Side by side: a share that hangs or fails must not keep the others full.
+    const sweeps = [...this.core.options.shares].map(async ([share, vfs]) => {
+      if (record.previousOwner) return this.sweepInherited(share, id);
+      await this.sweepIn({ share, vfs }, isOver);
+      for (const place of visited) if (place.share === share) await this.sweepIn(place, isOver);
+    });
+    await Promise.all(sweeps);
   }
 
   /** After a failover the sessions of all SMB clients end at once. Those that end during a sweep share the next. */
-  private sweepInherited(sessionId: number): Promise<void> {
-    const sweep = () => {
-      const ended = this.unswept;
-      this.unswept = new Set();
-      return this.sweep(async (id) => ended.has(id));
-    };
-    if (this.unswept.size === 0) this.swept = this.swept.then(sweep, sweep);
-    this.unswept.add(sessionId);
-    return this.swept;
+  private sweepInherited(share: string, sessionId: number): Promise<void> {
+    const ended = (this.unswept.get(share) ?? new Set()).add(sessionId);
+    this.unswept.set(share, ended);
+    return this.sweeps.run(share, () => {
+      this.unswept.delete(share);
+      return this.sweep(share, async (id) => ended.has(id));
+    });
   }
 
-  /** Removes what the sessions have left that `isOver` names. */
-  async sweep(isOver: (sessionId: number) => Promise<boolean>): Promise<void> {
-    for (const [share, root] of this.core.options.shares)
-      for (const { vfs } of await allWorkspaces(root)) await this.sweepIn({ share, vfs }, isOver);
+  /** Removes from a share what the sessions have left that `isOver` names. */
+  async sweep(share: string, isOver: (sessionId: number) => Promise<boolean>): Promise<void> {
+    const root = this.core.options.shares.get(share);
+    if (root === undefined) return;
+    for (const { vfs } of await allWorkspaces(root)) await this.sweepIn({ share, vfs }, isOver);
     for (const id of this.visited.keys()) if (await isOver(id)) this.visited.delete(id);
   }
 
