@@ -1,4 +1,5 @@
 import { sleep } from "../../runtime/wait.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
@@ -11,6 +12,14 @@ export const HEARD_WITHIN_MS = 1000;
 
 /** Delay before a failed stat is retried. */
 const SIZE_RETRY_MS = 200;
+
+/** No retry cures these. A handle without a descriptor is like a closed one: the storage has all that it wrote. */
+const CANNOT_OPEN: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
+  ErrorCode.OBJECT_PATH_NOT_FOUND,
+  ErrorCode.FILE_IS_A_DIRECTORY,
+  ErrorCode.ACCESS_DENIED,
+]);
 
 /** Only effects that raise a write barrier name a file; the others do not concern it. */
 export function effectFinished(core: NodeCore, { share, fileId }: v1.IEffectRecord): void {
@@ -52,14 +61,19 @@ export function questionOf(pending: v1.IPendingRecord): v1.ILockPrepare {
  * append elsewhere goes after that. Unresponsive storage is retried until it responds, or the file is closed.
  */
 async function sizeLeft(core: NodeCore, file: OpenFile<OpenHandle>, from: number): Promise<number> {
+  const unopened = new Set<OpenHandle>();
   for (;;) {
     await file.writesEnded(from);
-    const [writer] = file.writers;
+    const writer = [...file.writers].find((handle) => !unopened.has(handle));
     if (writer === undefined) return 0;
     writer.running.begin();
     try {
       return (await (await descriptor(core, writer)).stat()).size;
     } catch (error) {
+      if (writer.file === null && CANNOT_OPEN.has(HoldfastError.from(error).code)) {
+        unopened.add(writer);
+        continue;
+      }
       core.options.runtime.log.warn(
         { path: writer.path, error: String(error) },
         "the size of a file is not known",
