@@ -54,7 +54,12 @@ function indexNumberOf(fileId: string): bigint {
   return BigInt.asUintN(64, sign === "-" ? -inode : inode);
 }
 
+/** By the name of a configured share. Windows and Linux ask for it with every create. */
+const volumeIds = new Map<string, bigint>();
+
 /** The same on every node. */
 export function volumeIdOf(share: string): bigint {
-  return createHash("sha256").update(share).digest().readBigUInt64LE();
+  const id = volumeIds.get(share) ?? createHash("sha256").update(share).digest().readBigUInt64LE();
+  volumeIds.set(share, id);
+  return id;
 }
