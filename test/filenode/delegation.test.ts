@@ -4,64 +4,19 @@ import type { ShareChange } from "../../src/filenode/api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
 import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
 import { createStateMachine } from "../../src/state/index.js";
+import { access } from "../../src/wire/access.js";
 import { Attribute } from "../../src/wire/attributes.js";
 import { decodeCommand } from "../../src/wire/decoded.js";
 import { ErrorCode, errorDetail } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
-import { assertWaits, DEFER_MS, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
-import { guidOf, quiet, TestClient, World } from "./world.js";
+import { call, close, delegatedWorld, durable, plain } from "./delegated-world.js";
+import { assertWaits, leased, PLAIN, READING, SteppedLog } from "./early-world.js";
+import { guidOf, quiet } from "./world.js";
 
 const share = "demo";
 const D = v1.Disposition;
 const { DURABLE } = v1.HandleKind;
-
-let ids = 0;
-/** As SMB sends it. */
-const plain = (more: Partial<v1.IOpenRequest> = {}) => ({
-  ...PLAIN,
-  handleId: guidOf(`handle ${++ids}`),
-  ignoreCase: true,
-  ...more,
-});
-const durable = (name: string) => plain(leased(name, DURABLE));
-
-const call = (client: TestClient, request: v1.IFileRequest) =>
-  client.must(request, { request: client.requestId() });
-const close = (client: TestClient, { handle }: v1.IOpenReply) =>
-  call(client, { close: { handle: handle ?? null } });
-
-/** Alice at n1 has the delegation of the directory d, which holds the file old. Bob is at n2. */
-async function delegatedWorld({
-  through = (inner: CoordinatorClient) => inner,
-  isAvailable = false,
-  level = 6,
-} = {}) {
-  const entries: v1.LogRecord[] = [];
-  const world = new World({ append: (record) => void entries.push(v1.LogRecord.decode(record)) });
-  world.init(level);
-  world.coordinator.apply({ defineShare: { share: { name: share, continuouslyAvailable: isAvailable } } });
-  const inner = through(world.coordinator.client());
-  let isFrozen = false;
-  const execute: typeof inner.execute = (...call) =>
-    isFrozen ? new Promise(() => {}) : inner.execute(...call);
-  const coordinator = { ...inner, execute };
-  /** Nothing of n1 reaches the log any more. */
-  const freeze = () => void (isFrozen = true);
-  const n1 = await world.start("n1", { deferMs: DEFER_MS, delegateAfter: 2, coordinator });
-  const n2 = await world.start("n2", { deferMs: DEFER_MS });
-  const alice = await TestClient.make(1).open(n1);
-  const bob = await TestClient.make(2, "bob").open(n2);
-  await n1.vfs.makeDirectory("d");
-  const pass = async (ms: number) => {
-    world.time.advance(ms);
-    await quiet();
-  };
-  for (const path of ["d/first", "d/old"]) await close(alice, await alice.openFile(path, plain()));
-  await pass(LINGER_MS);
-  const delegations = () => world.coordinator.state.session(alice.info.sessionId ?? 0)?.delegations ?? [];
-  return { world, n1, n2, alice, bob, pass, delegations, freeze, entries };
-}
 
 describe("directory delegation: awaited rounds of the log", () => {
   let log: SteppedLog;
@@ -112,6 +67,13 @@ describe("directory delegation: awaited rounds of the log", () => {
     const open = await w.alice.openFile("d/new", plain());
     await w.alice.write(open, 0, "text");
     assert.equal((await close(w.alice, open)).close?.info?.size, 4);
+  });
+
+  it("and the attributes of a directory, although a write to it has failed", async () => {
+    await w.n1.vfs.makeDirectory("d/sub");
+    const open = await w.alice.openFile("d/sub", plain({ desiredAccess: access.writeData }));
+    await assert.rejects(w.alice.write(open, 0, "text"), /FILE_IS_A_DIRECTORY/);
+    assert.equal((await close(w.alice, open)).close?.info?.directory, true);
   });
 
   it("a close reports the time that was set", async () => {

@@ -4,7 +4,7 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
-import { DEFER_MS } from "./early-world.js";
+import { DEFER_MS, PLAIN } from "./early-world.js";
 import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 
 // The model is the cluster at level 4, where every command is awaited. A random program of two clients at two nodes, with
@@ -23,6 +23,7 @@ const D = v1.Disposition;
 const K = v1.HandleKind;
 
 interface Open {
+  readonly path: string;
   handle: v1.IHandleId | null;
   readonly createGuid: Uint8Array | null;
   readonly lease: v1.ILeaseRequest | null;
@@ -43,6 +44,8 @@ class Run {
 
   /** Opens that the log has not granted. */
   delegated = 0;
+  /** Those of them beside another handle. */
+  further = 0;
 
   constructor(
     private readonly seed: number,
@@ -65,6 +68,7 @@ class Run {
       // Or the first recall would be the last.
       player.node.node.core.delegations["contended"].clear();
       if (this.prng.chance(0.05)) await this.failOver(player);
+      else if (player.opens.length > 0 && this.prng.chance(0.25)) await this.reopen(player, step);
       else if (player.opens.length > 0 && this.prng.chance(0.55)) await this.onHandle(player);
       else if (this.prng.chance(0.65)) await this.open(player, step);
       else await this.ask(player, this.byPath());
@@ -139,17 +143,37 @@ class Run {
       shareMode: prng.pick([{}, { read: true, write: true, delete: true }]),
       deleteOnClose: prng.chance(0.1),
     });
+    await this.keep(player, request);
+  }
+
+  /** Opens again what the player has open, or had under that name, to stat or list it. */
+  private async reopen(player: Player, step: number): Promise<void> {
+    const { prng } = this;
+    const request = player.client.openRequest(prng.pick(player.opens).path, {
+      ...PLAIN,
+      handleId: guidOf(`handle ${step}`),
+      disposition: D.OPEN,
+      desiredAccess: access.readAttributes | prng.pick([0, 0, access.readData]),
+      shareMode: prng.pick([{}, { read: true, write: true, delete: true }]),
+    });
+    await this.keep(player, request);
+  }
+
+  private async keep(player: Player, request: v1.IFileRequest): Promise<void> {
     const { open } = await this.ask(player, request);
     if (!open) return;
     const lease = open.lease ? (request.open?.lease ?? null) : null;
     player.opens.push({
       handle: open.handle ?? null,
-      createGuid,
+      path: request.open?.path ?? "",
+      createGuid: request.open?.createGuid ?? null,
       lease,
       isPersistent: open.kind === K.PERSISTENT,
     });
-    if (this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0)) === undefined)
-      this.delegated++;
+    if (this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0)) !== undefined)
+      return;
+    this.delegated++;
+    if (player.node.node.core.files.find(share, open.info?.fileId ?? "")?.handles !== 1) this.further++;
   }
 
   private async onHandle(player: Player): Promise<void> {
@@ -210,7 +234,7 @@ describe("deferred commands against a cluster that awaits each one", function ()
 
   it("clients get the same responses", async () => {
     const first = Number(process.env["SEED"] ?? 1);
-    let delegated = 0;
+    let [delegated, further] = [0, 0];
     for (let seed = first; seed < first + RUNS; seed++) {
       const expected = await new Run(seed, { deferMs: DEFER_MS }).play(4);
       const run = new Run(seed, { deferMs: DEFER_MS, ...(seed % 5 > 0 && { delegateAfter: 1 }) });
@@ -219,7 +243,9 @@ describe("deferred commands against a cluster that awaits each one", function ()
       const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
       assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
       delegated += run.delegated;
+      further += run.further;
     }
     assert.ok(RUNS < 10 || delegated >= RUNS / 2, `${delegated} opens under a delegation`);
+    assert.ok(RUNS < 10 || further >= RUNS / 5, `${further} of them beside another handle`);
   });
 });

@@ -4,7 +4,7 @@ import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { dropHandle, entryInfo } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { mayDefer } from "../sessions/sole.js";
+import { mayDefer, unsentUse } from "../sessions/sole.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeUnrecorded, noteWritten } from "./delegated.js";
 import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
@@ -26,9 +26,10 @@ export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRe
   }
 }
 
-/** True if nothing depends on the close: no other handle, no lock, no delete, and no client after a failover. */
+/** True if nothing depends on the close: no other client's handle, no lock, no delete, and no client after a failover. */
 function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
-  return mayDefer(core, handle) && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
+  const concernsNobody = mayDefer(core, handle) || unsentUse(core, handle) !== null;
+  return concernsNobody && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
 }
 
 /** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */

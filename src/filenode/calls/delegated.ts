@@ -13,7 +13,7 @@ import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
 import type { Delegation, OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { mayDefer, unsentUse } from "../sessions/sole.js";
+import { mayDefer, releaseOwn, unsentUse } from "../sessions/sole.js";
 import type { Call } from "./call.js";
 
 /**
@@ -37,7 +37,8 @@ export async function openDelegated(
   if (core.options.delegateAfter === undefined || !(await core.hasLevel(6))) return null;
   const isFile =
     stat === null ? open.disposition !== v1.Disposition.OPEN && !open.wantDirectory : !stat.directory;
-  const under = core.delegations.forOpen(session, { share, path }, isFile);
+  const isReopened = stat !== null && core.files.find(share, stat.fileId) !== undefined;
+  const under = core.delegations.forOpen(session, { share, path }, isFile || isReopened);
   open.fence = session.fence();
   if (under === undefined) return null;
   if (
@@ -55,8 +56,8 @@ export async function openDelegated(
     !core.delegations.isFree(session, under, { share, path })
   )
     return null;
-  if ((stat !== null && core.files.find(share, stat.fileId)) || meetsUnrecorded(core, session, open))
-    return null;
+  if (meetsUnrecorded(core, session, open)) return null;
+  if (stat !== null && !makeWay(core, session, share, stat.fileId, preview)) return null;
   if (preview.error) throw HoldfastError.fromDetail(preview.error);
   const granted = preview.open ?? {};
   if (stat !== null) return grant(core, session, under, open, granted, stat.fileId, null);
@@ -72,6 +73,21 @@ export async function openDelegated(
       throw error;
     }
   });
+}
+
+/** If the file is open here, only a further handle can be granted. No handle of the file is sole from then on. */
+function makeWay(
+  core: NodeCore,
+  session: OwnedSession,
+  share: string,
+  fileId: string,
+  { open }: v1.ICommandResult,
+): boolean {
+  const file = core.files.find(share, fileId);
+  if (file === undefined) return true;
+  if (!open?.handle || open.handle.sole) return false;
+  releaseOwn(core, session, share, fileId);
+  return !file.sole?.sole;
 }
 
 /** One system call makes the file: it gets no attributes, and is not fsynced. */
@@ -144,7 +160,7 @@ function grant(
   fileId: string,
   created: Created | null,
 ): v1.ICommandResult {
-  const { kind = null, timeoutMs = 0 } = granted.handle ?? {};
+  const { kind = null, timeoutMs = 0, sole = false } = granted.handle ?? {};
   const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
   takeHandle(core, session, { open: result, revision: core.revision });
   const handle = session.handles.get(idKey(open.handleId));
@@ -161,7 +177,7 @@ function grant(
     fileId,
     parentKey,
     created: created !== null,
-    open: handle ? { ...open, request: null, askedPath: "", createGuid, kind, timeoutMs, lease } : null,
+    open: handle ? { ...open, request: null, askedPath: "", createGuid, kind, timeoutMs, lease, sole } : null,
   };
   const command = record(core, session, under, use, handle);
   if (handle) handle.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };

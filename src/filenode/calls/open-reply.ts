@@ -64,11 +64,11 @@ export async function statAgain(
 const CONTENT = access.readData | access.writeData | access.appendData;
 const DATA = CONTENT | access.delete;
 
-/** The file of an open handle. One that was opened a moment ago under a delegation knows all but what it has written. */
+/** The file of an open handle. A sole one that was opened a moment ago under a delegation knows all but what it has written. */
 export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
   const { delegated } = handle;
-  if (!delegated?.stat || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
-  if (handle.unmodified) return delegated.stat;
+  if (!delegated?.stat || !handle.sole || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
+  if (handle.unmodified || delegated.stat.directory) return delegated.stat;
   const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
   return copyOf(delegated.stat, { size, modifiedMs, modifiedTicks, archived: false });
 }

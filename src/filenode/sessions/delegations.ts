@@ -62,9 +62,9 @@ export class Delegations {
 
   /**
    * The delegation that covers a path. Without one, the open counts towards requesting it. A session that holds another is
-   * walking a tree: its first open of a file is enough.
+   * walking a tree: one open that `hastens` is enough.
    */
-  forOpen(session: OwnedSession, { share, path }: Name, isFile: boolean): Delegation | undefined {
+  forOpen(session: OwnedSession, { share, path }: Name, hastens: boolean): Delegation | undefined {
     const delegate = this.delegateOf(session);
     session.generation ||= 1;
     delegate.wasUsed = true;
@@ -84,7 +84,7 @@ export class Delegations {
     const count = (before?.count ?? 0) + (before?.last === path ? 0 : 1);
     delegate.opens.set(key, { count, last: path });
     keepLast(delegate.opens, filenodeLimits.delegationsPerSessionMax);
-    if ((isFile && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
+    if ((hastens && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
       this.request(session, delegate, share, parentOf(path));
     return undefined;
   }

@@ -44,7 +44,7 @@ export async function releaseSole(core: NodeCore, { id, sessionId }: v1.IHandleR
 export function releaseOwn(core: NodeCore, session: OwnedSession, share: string, fileId: string): void {
   const handle = core.files.find(share, fileId)?.sole;
   if (handle?.session !== session || !mayDefer(core, handle)) return;
-  core.defer(session, release(session, handle.record.id)).catch(() => {});
+  core.deferFor(handle, release(session, handle.record.id)).catch(() => {});
 }
 
 /** Nothing is deferred for the handle from now on. Returns the command that tells the state. */

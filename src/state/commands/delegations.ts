@@ -11,9 +11,11 @@ import { addDelegation, delegationOf, endDelegation, updateDelegation } from "..
 import { isAwaited, isListingCached, mayBeDeleted } from "../steps/early.js";
 import { enterSession } from "../steps/fence.js";
 import { presentFileId } from "../steps/file-ids.js";
+import { mayBeFurther } from "../steps/further-handle.js";
 import { changedSince, linkedSince, noteNameChangeBy } from "../steps/names.js";
 import { completeOpen, draftHandle, newHandle, openAlone } from "../steps/new-handle.js";
 import { outcomeOf, plainRules } from "../steps/open-rules.js";
+import { releaseSole } from "../steps/sole.js";
 import { openStreams } from "../steps/streams.js";
 import type { EffectRow } from "../tables/records.js";
 import { SessionRow } from "../tables/sessions.js";
@@ -120,11 +122,13 @@ function recordOpen(
   const isFragile = open.kind === v1.HandleKind.PLAIN || open.kind === v1.HandleKind.DURABLE;
   if (open.share !== share || open.path !== use.path || fileId === "" || !isFragile)
     return fail(ErrorCode.INVALID_ARGUMENT, `${open.share}:${open.path} is no open of delegation ${use.id}`);
-  if (isInUse(tx, session, open, fileId))
+  const isFurther = !open.sole && mayBeFurther(tx, session, open, fileId);
+  if (isTaken(tx, session, open) || (!isFurther && hasHandles(tx, open, fileId)))
     return fail(ErrorCode.SHARING_VIOLATION, `${share}:${use.path} is in use`);
+  if (isFurther) for (const other of tx.store.handles.ofFile(share, fileId)) releaseSole(tx, other);
   const handle = newHandle(tx, session, open);
   handle.volatileId = use.number;
-  handle.sole = true;
+  handle.sole = !isFurther;
   completeOpen(tx, handle, {
     fileId,
     action: use.created ? v1.CreateAction.CREATED : v1.CreateAction.OPENED,
@@ -136,14 +140,18 @@ function recordOpen(
   return {};
 }
 
-/** The file, the handle id or the lease key belongs to a handle. */
-function isInUse(tx: Tx, session: SessionRow, open: Decoded<v1.IOpenHandle>, fileId: string): boolean {
-  const { handles, leases } = tx.store;
+function hasHandles({ store }: Tx, { share, path }: Decoded<v1.IOpenHandle>, fileId: string): boolean {
   return (
-    handles.paths.at(open.share, open.path).some(({ holds }) => holds) ||
-    handles.among(open.share, fileId).some(({ holds }) => holds) ||
-    handles.byId.has(idOf(open.handleId)) ||
-    leases.get(session.client, idOf(open.lease?.key)) !== undefined
+    store.handles.paths.at(share, path).some(({ holds }) => holds) ||
+    store.handles.among(share, fileId).some(({ holds }) => holds)
+  );
+}
+
+/** The handle id or the lease key belongs to a handle. */
+function isTaken({ store }: Tx, session: SessionRow, open: Decoded<v1.IOpenHandle>): boolean {
+  return (
+    store.handles.byId.has(idOf(open.handleId)) ||
+    store.leases.get(session.client, idOf(open.lease?.key)) !== undefined
   );
 }
 
@@ -158,6 +166,9 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   const delegation = session?.r.delegations.find((each) => each.share === share && each.path === directory);
   if (session === undefined || delegation === undefined || delegation.recalled) return null;
   if (openProblem(tx, session, open) !== null || !concernsNobody(tx, session, open)) return null;
+  const fileId = open.observed?.fileId ?? "";
+  const isSole = !hasHandles(tx, open, fileId);
+  if (!isSole && !mayBeFurther(tx, session, open, fileId)) return null;
   const outcome = outcomeOf(open);
   const refusal = plainRules(tx, session, open, outcome);
   if (refusal !== null) return refusal;
@@ -173,15 +184,15 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   if (isDirectory && (open.lease?.key.length || access & Access.delete)) return null;
   const handle = draftHandle(tx, session, open);
   if (handle.isProtected) return null;
-  handle.fileId = open.observed?.fileId ?? "";
+  handle.fileId = fileId;
   handle.createAction = creates ? v1.CreateAction.CREATED : v1.CreateAction.OPENED;
-  handle.sole = true;
+  handle.sole = isSole;
   return { open: openAlone(tx, handle, isDirectory, open.lease?.key.length ? open.lease : null) };
 }
 
 const CHANGES = Access.writeData | Access.appendData | Access.writeAttributes;
 
-/** No handle, effect or parked call has to do with the file, and the observation is current. */
+/** No effect, parked call or named stream has to do with the file, and the observation is current. */
 function concernsNobody(tx: Tx, session: SessionRow, open: Decoded<v1.IOpenHandle>): boolean {
   const { handles, effects, pending } = tx.store;
   const { share, path, observed } = open;
@@ -191,7 +202,7 @@ function concernsNobody(tx: Tx, session: SessionRow, open: Decoded<v1.IOpenHandl
     fileOfStream(path) === null &&
     !open.appInstance?.id.length &&
     (open.createGuid.length === 0 || handles.withGuid(idOf(open.createGuid)).length === 0) &&
-    !isInUse(tx, session, open, fileId) &&
+    !isTaken(tx, session, open) &&
     !isPromised(tx, session, idOf(open.lease?.key)) &&
     openStreams(tx, share, path).length === 0 &&
     effects.atOrAbove(share, path).length + effects.ofFile(share, fileId).length === 0 &&
