@@ -4,8 +4,7 @@ import type { Series } from "./turns.js";
 
 /** Its calls go out on at most so many connections; those in flight are shared out among them. */
 const CONNECTIONS_MAX = 4;
-/** One stall delays all calls in flight. With too few calls it would be the p99.9 by itself. */
-const REQUESTS = 100_000;
+const REQUESTS = 20_000;
 /**
  * At one in flight the same seconds hold far fewer. There the targets differ less than the machine's speed does from second to second, so
  * they take several short turns in each round.
@@ -13,8 +12,7 @@ const REQUESTS = 100_000;
 const REQUESTS_ALONE = 1_000;
 const TURNS_ALONE = 4;
 /** The compiler takes seconds, for every target alike, and begins again with much when the second connection comes. */
-const WARM_TURNS = 4;
-const REQUESTS_WARM = 20_000;
+const WARM_ROUNDS = 4;
 
 /** One call over and over from h2load, a series for each level in flight. `stored`: counts what was carried out, to compare. */
 export function h2Series(
@@ -51,7 +49,7 @@ export function h2Series(
       };
     };
     const warm = async (): Promise<void> => {
-      for (let i = 0; i < WARM_TURNS * turns; i++) await load(Math.min(requests, REQUESTS_WARM));
+      for (let i = 0; i < WARM_ROUNDS * turns; i++) await measure();
     };
     return { warm, measure, turns };
   });
