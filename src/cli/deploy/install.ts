@@ -18,15 +18,15 @@ import {
   directory,
   file,
   isActive,
-  put,
   service,
   serviceAccount,
   systemctl,
 } from "./changes.js";
 import { connectWith } from "./cluster-directory.js";
+import { fenceSetup } from "./fence-setup.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
 import { checked, readYaml, type Site, siteSchema, virtualAddress } from "./plan.js";
-import { attempt, interfaceFor, requirePorts, run, unfit } from "./this-host.js";
+import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 
 /** Options of `holdfast install`. */
 export interface InstallOptions {
@@ -77,7 +77,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...directory(config.data, 0o750, account),
     ...config.shares.flatMap((share) => directory(share.path, 0o755, account)),
     ...files,
-    ...cephKey(bundle, account),
+    ...fenceSetup(bundle.path, config, account),
     ...(writes(...UNITS.map(unitFile)) ? [systemctl("daemon-reload")] : []),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),
@@ -148,28 +148,6 @@ function unitFor(template: string, { name, gid }: Account): string {
     .replace(/ \/opt\/holdfast(\S+)/, (_, rest: string) => ` ${unitWord(PROGRAM + rest)}`)
     .replace("file:///opt/holdfast", () => `file://${encodeURI(PROGRAM).replaceAll("%", "%%")}`);
   return withLine(withLine(text, "User=", name), "Group=", String(gid));
-}
-
-/** The key with which the fence evicts, unless the bundle or the host has it. The caps are those of docs/fencing.md. */
-function cephKey({ path, config }: Bundle, account: Account): Change[] {
-  const { user, keyring, conf } = config.fence.ceph ?? {};
-  if (keyring === undefined || existsSync(keyring) || existsSync(join(path, FENCE_KEYRING))) return [];
-  const ceph = ["ceph", "--connect-timeout=60", ...(conf === undefined ? [] : [`--conf=${conf}`])];
-  const { ok, why } = attempt([...ceph, "auth", "get", "client.admin"], {
-    stdio: ["ignore", "ignore", "pipe"],
-  });
-  if (!ok)
-    throw unfit(
-      `the fence needs a Ceph key, and this host cannot create one (${why})`,
-      `install ceph-common here; if this host has no admin key, put the output of "ceph auth get-or-create client.${user} mon 'allow r' mds 'allow *'" into the bundle as ${FENCE_KEYRING}`,
-    );
-  const command = [...ceph, "auth", "get-or-create", `client.${user}`, "mon", "allow r", "mds", "allow *"];
-  return [
-    {
-      text: `get or create the Ceph key client.${user}, as ${keyring}`,
-      apply: () => put(keyring, run(command), 0o600, account),
-    },
-  ];
 }
 
 function checkHost(context: CliContext, { name, uid, gid }: Account): Change {
