@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore clean
+.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore clean
 
 .DEFAULT_GOAL := help
 
@@ -42,6 +42,9 @@ test: build ## run the fast tier: lint, in-process tests, one real failover; ONL
 
 test-slow: build ## run the slow tier: real processes, clients and storage, simulations; ONLY=area,...
 	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js slow
+
+test-soak: build ## run the soak tier, which CI does not: repetitions, long runs, new seeds; ONLY=area,...
+	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js soak
 
 unit: build ## run the in-process tests in one process, without lint
 	npx mocha

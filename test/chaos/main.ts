@@ -1,8 +1,8 @@
 /**
  * `make chaos`: three nodes on hosts of their own, clients that do real work, faults drawn by a seed, and then the
- * checks. Environment: SECONDS_MAX (default 180), SEED, JSON (file for the figures), FAULTS (names, comma-separated),
+ * checks. Environment: SECONDS_MAX (default 180; each kind of fault runs once even with 0), SEED, JSON (file for the figures), FAULTS (names, comma-separated),
  * FENCE (copies, command or none; default: one of the first two, drawn by the seed),
- * STORE (journal, rocksdb or mixed; default: mixed, with RocksDB on a node that the seed picks), KEEP=1 (leave files and logs for a look). Bounded: SECONDS_MAX, and at most six minutes for start, end and checks.
+ * STORE (journal, rocksdb or mixed; default: mixed, with RocksDB on a node that the seed picks), KEEP=1 (leave files and logs for a look). Bounded: SECONDS_MAX or one round of faults, and at most six minutes for start, end and checks.
  */
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
 import { createInterface } from "node:readline";
@@ -137,7 +137,7 @@ async function injectFaults(cluster: ChaosCluster, counts: Map<string, number>):
   const random = Prng.fromSeed(seed);
   const faults = FAULTS.filter((fault) => wanted.includes(fault.name) && isPossible(fault));
   const end = performance.now() + seconds * 1000;
-  for (let round = 0; performance.now() < end; round++) {
+  for (let round = 0; round < faults.length || performance.now() < end; round++) {
     // Every kind once, then by chance: a short run shall not leave a kind out by bad luck.
     const fault = faults[round < faults.length ? round : random.below(faults.length)] as Fault;
     const victim = await victimOf(fault, cluster, random);

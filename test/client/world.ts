@@ -3,9 +3,10 @@ import { nullLog } from "../../src/runtime/index.js";
 import { memoryMeter } from "../../src/testing/memory-runtime.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { Simulation } from "../../src/testing/sim/index.js";
+import { seedOr } from "../soak.js";
 
 /** The seed of this run: from the environment, or fresh. Printed when something fails. */
-export const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
+export const SEED = seedOr(1);
 
 /** Virtual time with promises: what a test of the client runs in. */
 export class World {

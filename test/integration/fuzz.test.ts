@@ -21,8 +21,9 @@ import { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { services } from "../../src/wire/services.js";
 import { TestCluster, until } from "./cluster.js";
+import { seedOr } from "../soak.js";
 
-const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
+const seed = seedOr(1);
 
 const RANDOM_PER_METHOD = 12;
 /** Of a call that may end by its deadline: a stream that is taken, and says nothing. */

@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { serviceDirectory, servicePath, serviceUser } from "../service-user.js";
 import { root } from "./job.js";
+import { timeLines } from "./times.js";
 
 /** Runs .ci/run with a `make` that does what is given for each tier. Not as root, so it installs nothing. */
 function ci(fast: string, slow: string): { status: number | null; lines: string[] } {
@@ -26,6 +27,22 @@ describe(".ci/run", function () {
   it("ends with the total of both tiers", () => {
     const { status, lines } = ci("echo 3 passed, 0 failed, 1 skipped", "echo 4 passed, 0 failed");
     assert.deepEqual([status, lines.at(-1)], [0, "7 passed, 0 failed, 1 skipped"]);
+  });
+
+  it("repeats the time of each stage, and the ten longest jobs of both tiers", () => {
+    const timed = (tier: string, seconds: number[]) => {
+      const jobs = seconds.map((each) => ({ name: `j${each}`, ms: each * 1000 }));
+      const lines = timeLines(tier, [{ name: "parallel", ms: 200_000 }], jobs);
+      return `printf '%s\\n' '${lines.join("' '")}' '1 passed, 0 failed'`;
+    };
+    const { lines } = ci(timed("fast", [1, 100]), timed("slow", [2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]));
+    assert.deepEqual(
+      lines.slice(-13, -1).map((line) => line.replace(/ +/g, " ")),
+      [
+        ...["STAGE 200 s fast: parallel", "STAGE 200 s slow: parallel", "JOB 100 s fast: j100"],
+        ...[12, 11, 10, 9, 8, 7, 6, 5, 4].map((each) => `JOB ${each} s slow: j${each}`),
+      ],
+    );
   });
 
   it("runs the slow tier when the fast one has failed, and repeats the failures", () => {

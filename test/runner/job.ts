@@ -34,7 +34,7 @@ interface Report {
 }
 
 /** Bounds against hangs, far above what any job or test needs. */
-const JOB_LIMIT_MS = 30 * 60_000;
+const limitMsOf = ({ tier }: Job) => (tier === "soak" ? 240 : 30) * 60_000;
 const TEST_LIMIT_MS = 120_000;
 
 /** Absolute names are for the runner's own tests. */
@@ -51,13 +51,14 @@ function environment(job: Job): NodeJS.ProcessEnv {
   // Every Node process parses these at its start, and only a job that may ask the registry needs them.
   const certificates = job.asCaller ? {} : { NODE_EXTRA_CA_CERTS: undefined };
   // ONLY is meant for the runner; some programs that tests start have a setting of that name.
-  return { ...process.env, ...certificates, ONLY: undefined, ...job.env };
+  const settings = { ONLY: undefined, HOLDFAST_TEST_SOAK: job.tier === "soak" ? "1" : undefined };
+  return { ...process.env, ...certificates, ...settings, ...job.env };
 }
 
 async function runCommand(job: Job, command: readonly string[], { idle }: Conditions): Promise<Result> {
   if (job.area === "chaos" && (!isRoot || spawnSync("ip", ["-V"]).status !== 0))
     return { passed: 0, failed: [], skipped: ["it needs root and iproute2"], output: "" };
-  const options = { cwd: root, env: environment(job), limitMs: JOB_LIMIT_MS, idle };
+  const options = { cwd: root, env: environment(job), limitMs: limitMsOf(job), idle };
   const { ok, how, output } = await runProcess(command, options);
   const skipped = [...output.matchAll(/SKIPPED: (.*)/g)].map(([, why = ""]) => why);
   return { passed: ok ? 1 : 0, failed: ok ? [] : [how], skipped, output };
@@ -81,7 +82,7 @@ async function runMocha(job: Job, { lane, idle }: Conditions): Promise<Result> {
     ...(isDropped ? { HOME: directory, PATH: `${dirname(node)}${delimiter}${process.env["PATH"]}` } : {}),
   };
   const user = isDropped ? { ...serviceUser, cwd: servicePath(root) } : { cwd: root };
-  const ending = await runProcess([node, ...paths], { ...user, env, limitMs: JOB_LIMIT_MS, idle });
+  const ending = await runProcess([node, ...paths], { ...user, env, limitMs: limitMsOf(job), idle });
   const result = count(
     ending,
     existsSync(report) ? (JSON.parse(readFileSync(report, "utf8")) as Report) : null,

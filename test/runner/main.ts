@@ -1,19 +1,34 @@
 /**
- * `make test` (argument "fast") and `make test-slow` ("slow"). ONLY selects areas. The last line is "N passed, N failed",
- * and the exit code says the same.
+ * `make test` (argument "fast"), `make test-slow` ("slow") and `make test-soak` ("soak"). ONLY selects areas. The last line
+ * is "N passed, N failed", and the exit code says the same.
  */
 import { type Result, root, runJob, tally } from "./job.js";
-import { areasOf, type Job, plan, problemsOf, select, type Stage, testFiles, UnknownArea } from "./plan.js";
+import {
+  areasOf,
+  type Job,
+  jobsOf,
+  plan,
+  problemsOf,
+  select,
+  soakingFiles,
+  type Stage,
+  testFiles,
+  UnknownArea,
+} from "./plan.js";
 import { stopAll } from "./process.js";
-import { mutantsOfToday } from "./quick-mutants.js";
+import { type Timed, timeLines } from "./times.js";
 
-const tier = process.argv[2] === "slow" ? "slow" : "fast";
+const TARGETS = { fast: "make test", slow: "make test-slow", soak: "make test-soak" } as const;
+
+const tier = process.argv[2] === "slow" || process.argv[2] === "soak" ? process.argv[2] : "fast";
 const strict = process.env["CI"] === "true";
 const files = testFiles(root);
-const all = plan(files, mutantsOfToday());
+const all = plan(files);
 const results: Result[] = [];
 /** Repeated at the end, which is what is kept of a long log. */
 const summary: string[] = [];
+const stageTimes: Timed[] = [];
+const jobTimes: Timed[] = [];
 let interrupted = false;
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
@@ -28,7 +43,7 @@ function chosenJobs(): Job[] {
   if (problems.length > 0) refuse(`${problems.join("\n")}\nNext: correct test/runner/plan.ts`);
   try {
     return select(
-      all.filter((job) => job.tier === tier),
+      jobsOf(tier, all, tier === "soak" ? soakingFiles(root, files) : []),
       process.env["ONLY"] ?? "",
     );
   } catch (error) {
@@ -44,6 +59,7 @@ async function work(queue: Job[], { lane = 0, idle = false } = {}): Promise<void
     const result = await runJob(job, { lane, idle, strict });
     const { name } = job;
     results.push(result);
+    jobTimes.push({ name: `${name} (${job.stage})`, ms: performance.now() - began });
     summary.push(...result.skipped.map((title) => `SKIPPED ${name}: ${title}`));
     summary.push(...result.failed.map((title) => `FAILED ${name}: ${title}`));
     console.log(`== ${name}: ${tally([result])} in ${secondsSince(began)}`);
@@ -51,20 +67,25 @@ async function work(queue: Job[], { lane = 0, idle = false } = {}): Promise<void
   }
 }
 
+const inTwoLanes = (queue: Job[]) => () => Promise.all([0, 1].map((lane) => work(queue, { lane })));
+
+async function stage(name: string, run: () => Promise<unknown>): Promise<void> {
+  const [began, jobsBefore] = [performance.now(), results.length];
+  await run();
+  if (results.length > jobsBefore) stageTimes.push({ name, ms: performance.now() - began });
+}
+
 function printLeftOut(chosen: readonly Job[]): void {
   const ran = new Set(chosen.flatMap((job) => job.files));
   const isLeftOut = (job: Job) =>
     job.command ? !chosen.includes(job) : job.files.some((file) => !ran.has(file));
-  for (const [each, target] of [
-    ["fast", "make test"],
-    ["slow", "make test-slow"],
-  ]) {
+  for (const [each, target] of Object.entries(TARGETS)) {
     const left = all.filter((job) => job.tier === each && isLeftOut(job));
     const count = left.flatMap((job) => job.files).filter((file) => !ran.has(file)).length;
-    if (left.length > 0)
-      console.log(
-        `Left out: ${count} ${each} test files. Run them: ${target} [ONLY=${areasOf(left).join(",")}]`,
-      );
+    if (left.length === 0) continue;
+    const what = each === "soak" ? "repetitions and long runs" : `${count} ${each} test files`;
+    const areas = each === "soak" ? "" : ` [ONLY=${areasOf(left).join(",")}]`;
+    console.log(`Left out: ${what}. Run them: ${target}${areas}`);
   }
 }
 
@@ -78,15 +99,16 @@ const jobs = chosenJobs();
 const queueOf = (stage: Stage) => jobs.filter((job) => job.stage === stage);
 const began = performance.now();
 console.log(`The ${tier} tier: ${jobs.length} ${jobs.length === 1 ? "job" : "jobs"}`);
-const parallel = queueOf("parallel");
-await Promise.all([work(parallel, { lane: 0 }), work(parallel, { lane: 1 })]);
+await stage("parallel", inTwoLanes(queueOf("parallel")));
 const virtual = queueOf("virtual");
-await Promise.all([work(queueOf("serial")).then(() => work(virtual)), work(virtual, { idle: true })]);
-await work(queueOf("alone"));
-const paired = queueOf("paired");
-await Promise.all([work(paired, { lane: 0 }), work(paired, { lane: 1 })]);
+await stage("serial and virtual", () =>
+  Promise.all([work(queueOf("serial")).then(() => work(virtual)), work(virtual, { idle: true })]),
+);
+await stage("alone", () => work(queueOf("alone")));
+await stage("paired", inTwoLanes(queueOf("paired")));
 
 console.log(`\nThe ${tier} tier took ${secondsSince(began)}${interrupted ? ", and was interrupted" : ""}.`);
+for (const line of timeLines(tier, stageTimes, jobTimes)) console.log(line);
 printLeftOut(jobs);
 for (const line of summary) console.log(line);
 console.log(`\n${tally(results)}`);

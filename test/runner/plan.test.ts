@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { root } from "./job.js";
-import { type Job, plan, problemsOf, select, testFiles } from "./plan.js";
+import { type Job, jobsOf, plan, problemsOf, select, soakingFiles, testFiles } from "./plan.js";
 
 const FILES = [
   ...["raft/log", "raft/quorum", "raft/long.slow", "integration/cli", "integration/client"],
@@ -59,6 +59,35 @@ describe("the plan of the tests", () => {
     assert.deepEqual(
       timed.map(({ stage }) => stage),
       ["alone", "alone"],
+    );
+  });
+
+  it("runs soak files only in the soak tier, and those with hosts as root and alone", () => {
+    const all = plan(["lab/long.soak", "raft/long.soak", "simulation/long.soak", "raft/log"]);
+    const filesOf = (tier: Job["tier"]) => jobsOf(tier, all, []).flatMap((job) => job.files);
+    assert.deepEqual([filesOf("fast"), filesOf("slow")], [["raft/log"], []]);
+    assert.deepEqual(
+      select(jobsOf("soak", all, []), "lab,test/raft/long.soak.test.ts").map(({ name, stage, asCaller }) => [
+        name,
+        stage,
+        asCaller,
+      ]),
+      [
+        ["lab/long", "alone", true],
+        ["raft/long", "parallel", false],
+      ],
+    );
+  });
+
+  it("repeats in the soak tier the files that import test/soak.ts", () => {
+    const files = ["raft/quorum", "runner/ci", "simulation/core"];
+    const soaking = soakingFiles(root, files);
+    assert.deepEqual(soaking, ["raft/quorum", "simulation/core"]);
+    assert.deepEqual(
+      jobsOf("soak", plan(files), soaking)
+        .map(({ name, tier }) => `${tier} ${name}`)
+        .sort(),
+      ["soak chaos/faults", "soak mutants/planted", "soak raft", "soak simulation/core"],
     );
   });
 

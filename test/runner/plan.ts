@@ -1,8 +1,10 @@
 /** Which test runs in which tier, in which process, and beside what. Files are named as below test/, without ".test.ts". */
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { MUTANTS_IN_CI } from "./quick-mutants.js";
 
-export type Tier = "fast" | "slow";
+/** CI runs the first two. */
+export type Tier = "fast" | "slow" | "soak";
 
 /**
  * - `parallel`: two at a time, which fills two cores.
@@ -32,7 +34,7 @@ export interface Job {
 const SLOW = /\.slow$|^(integration|package|simulation|explore|filenode\/crash|protocols\/moving-address)\//;
 /** These start hosts in network namespaces, storage servers or guests. */
 const HOSTS = /^(shared-storage|kernel|lab)\//;
-const NEEDS_ROOT = /\.root\.slow$|^(shared-storage|kernel|lab|chaos|protocols\/moving-address)\//;
+const NEEDS_ROOT = /\.root\.(slow|soak)$|^(shared-storage|kernel|lab|chaos|protocols\/moving-address)\//;
 
 /** These compare with files outside the checkout, or with its git history, and may skip where there are none. */
 const REFERENCES = ["oracle/oracle", "mutants/lessons-table", "torture/source-cases"];
@@ -87,8 +89,27 @@ export function testFiles(root: string): string[] {
     .sort();
 }
 
+/** The files that import test/soak.ts, directly or through other modules of the tests. */
+export function soakingFiles(root: string, files: readonly string[]): string[] {
+  const sources = join(root, "test");
+  const imports = new Map<string, string[]>();
+  const importsOf = (path: string) => {
+    const text = () => (path.startsWith(sources) && existsSync(path) ? readFileSync(path, "utf8") : "");
+    const found =
+      imports.get(path) ??
+      [...text().matchAll(/from "(\.[^"]*)\.js"/g)].map(([, name]) => join(dirname(path), `${name}.ts`));
+    imports.set(path, found);
+    return found;
+  };
+  return files.filter((file) => {
+    const reached = new Set([join(sources, `${file}.test.ts`)]);
+    for (const path of reached) for (const next of importsOf(path)) reached.add(next);
+    return reached.has(join(sources, "soak.ts"));
+  });
+}
+
 const directoryOf = (file: string) => file.split("/")[0] ?? file;
-const tierOf = (file: string): Tier => (SLOW.test(file) ? "slow" : "fast");
+const tierOf = (file: string): Tier => (file.endsWith(".soak") ? "soak" : SLOW.test(file) ? "slow" : "fast");
 
 /** The job that a file belongs to. Files with the same job name share a process. */
 function placeOf(file: string): Omit<Job, "files"> {
@@ -100,14 +121,14 @@ function placeOf(file: string): Omit<Job, "files"> {
     return { ...fast, name: area, asCaller: false };
   }
   const slow = {
-    name: file.replace(/(\.root)?\.slow$/, ""),
+    name: file.replace(/(\.root)?\.(slow|soak)$/, ""),
     area: area === "protocols" ? directoryOf(file.slice("protocols/".length)) : area,
-    tier: "slow",
+    tier: tierOf(file),
     stage: "parallel",
     asCaller: NEEDS_ROOT.test(file) || AS_CALLER.includes(file),
   } as const;
   if (PAIRED.includes(file)) return { ...slow, stage: "paired" };
-  if (ALONE.includes(file)) return { ...slow, stage: "alone" };
+  if (ALONE.includes(file) || (slow.tier === "soak" && HOSTS.test(file))) return { ...slow, stage: "alone" };
   if (HOSTS.test(file) || ["chaos", "moving-address"].includes(slow.area))
     return { ...slow, stage: "serial" };
   if (["simulation", "explore"].includes(area)) return { ...slow, stage: "virtual" };
@@ -118,32 +139,34 @@ function placeOf(file: string): Omit<Job, "files"> {
   return slow;
 }
 
-/** The jobs that are no test files. `mutants`: the planted bugs to look for. */
-function programs(mutants: readonly string[]): Job[] {
+/** The jobs that are no test files. */
+function programs(): Job[] {
   const program = { tier: "slow", asCaller: true, files: [] } as const;
+  const chaos = {
+    ...program,
+    ...({ name: "chaos/faults", area: "chaos", stage: "serial" } as const),
+    command: [process.execPath, "dist/test/chaos/main.js"],
+  };
+  const mutants = {
+    ...program,
+    ...({ name: "mutants/planted", area: "mutants", stage: "virtual" } as const),
+    command: [process.execPath, "dist/test/simulation/mutants-main.js"],
+  };
   return [
     {
       ...program,
       ...{ name: "lint", area: "lint", tier: "fast", stage: "parallel" },
       command: ["npm", "run", "--silent", "lint"],
     },
-    {
-      ...program,
-      ...{ name: "chaos/faults", area: "chaos", stage: "serial" },
-      command: [process.execPath, "dist/test/chaos/main.js"],
-      env: { SECONDS_MAX: "180" },
-    },
-    {
-      ...program,
-      ...{ name: "mutants/planted", area: "mutants", stage: "virtual" },
-      command: [process.execPath, "dist/test/simulation/mutants-main.js"],
-      env: { MUTANT: mutants.join(",") },
-    },
+    { ...chaos, env: { SECONDS_MAX: "0", SEED: process.env["SEED"] || "1" } },
+    { ...chaos, tier: "soak", env: { SECONDS_MAX: "600" } },
+    { ...mutants, env: { MUTANT: MUTANTS_IN_CI.join(",") } },
+    { ...mutants, tier: "soak", env: { MUTANT: "" } },
   ];
 }
 
-/** The jobs of both tiers, in the order in which they start. */
-export function plan(files: readonly string[], mutants: readonly string[] = []): Job[] {
+/** The jobs of all tiers, in the order in which they start. */
+export function plan(files: readonly string[]): Job[] {
   const jobs = new Map<string, Job>();
   for (const file of files) {
     const place = placeOf(file);
@@ -152,7 +175,16 @@ export function plan(files: readonly string[], mutants: readonly string[] = []):
   }
   const rank = ({ name }: Job) =>
     FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length + Number(name === LAST);
-  return [...programs(mutants), ...jobs.values()].sort((a, b) => rank(a) - rank(b));
+  return [...programs(), ...jobs.values()].sort((a, b) => rank(a) - rank(b));
+}
+
+/** The jobs of a tier. The soak tier also repeats the `soaking` files of the others, each in its usual stage. */
+export function jobsOf(tier: Tier, jobs: readonly Job[], soaking: readonly string[]): Job[] {
+  return jobs.flatMap((job) => {
+    if (job.tier === tier) return [job];
+    const files = job.files.filter((file) => soaking.includes(file));
+    return tier === "soak" && files.length > 0 ? [{ ...job, tier, files }] : [];
+  });
 }
 
 /** What is wrong with a plan: each file has to run exactly once, in the tier that its name says. */
@@ -180,7 +212,9 @@ export class UnknownArea extends Error {}
 export function select(jobs: readonly Job[], only: string): Job[] {
   const words = only
     .split(",")
-    .map((word) => word.trim().replace(/^(\.\/)?(dist\/)?test\/|(\.root)?(\.slow)?\.test\.[jt]s$|\/$/g, ""))
+    .map((word) =>
+      word.trim().replace(/^(\.\/)?(dist\/)?test\/|(\.root)?(\.slow|\.soak)?\.test\.[jt]s$|\/$/g, ""),
+    )
     .filter((word) => word !== "");
   if (words.length === 0) return [...jobs];
   const isWhole = (job: Job, word: string) => job.area === word || job.name === word;

@@ -1,6 +1,3 @@
-const DAYS_FOR_ALL = 4;
-const DAY_MS = 86_400_000;
-
 /** Planted bugs that the simulator finds within seconds on a quiet machine. `make mutants` looks for all. */
 const QUICK = [
   ...[
@@ -28,8 +25,5 @@ const QUICK = [
   ],
 ];
 
-/** A few of them, others each day. Neighbours cost alike, so they go to different days. */
-export function mutantsOfToday(): string[] {
-  const today = Math.floor(Date.now() / DAY_MS) % DAYS_FOR_ALL;
-  return QUICK.filter((_, i) => i % DAYS_FOR_ALL === today);
-}
+/** Every fourth, since neighbours cost alike. The soak tier looks for all planted bugs. */
+export const MUTANTS_IN_CI = QUICK.filter((_, i) => i % 4 === 0);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { runCore } from "../../src/testing/core-world/index.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { coreWorld } from "./worlds.js";
+import { repeats, seedOr } from "../soak.js";
 
 /** Seeds that once failed, and what they found: each stays here for good. */
 const REGRESSIONS: readonly (readonly [seed: number, found: string])[] = [
@@ -27,7 +28,7 @@ const REGRESSIONS_WITH_EXTRA_FAULTS: readonly (readonly [seed: number, found: st
   ],
 ];
 
-const RANDOM_SEEDS = 20;
+const FURTHER_SEEDS = repeats(1, 200);
 
 describe("simulation of the consensus core", function () {
   // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
@@ -54,9 +55,9 @@ describe("simulation of the consensus core", function () {
     assert.ok(campaign.repeated >= 10);
   });
 
-  const first = process.env.SEED ? Number(process.env.SEED) : 1_000_000 + Math.floor(Math.random() * 1e9);
-  const last = first + (process.env.SEED ? 0 : RANDOM_SEEDS - 1);
-  it(`random seeds ${first} to ${last}`, async () => {
+  const first = seedOr(1_000_000);
+  const last = first + (process.env.SEED ? 0 : FURTHER_SEEDS - 1);
+  it(`further seeds ${first} to ${last}`, async () => {
     const campaign = new Campaign(coreWorld);
     for (let seed = first; seed <= last; seed++) await campaign.run(seed, false);
     for (const report of campaign.failures) printFailure(report);

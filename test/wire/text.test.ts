@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { shorten, utf8Bytes } from "../../src/wire/text.js";
+import { seedOr } from "../soak.js";
 
-const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
+const SEED = seedOr(1);
 
 describe("a text that is made short", () => {
   it("stays as it is where it fits, and loses its middle where it does not", () => {

@@ -1,0 +1,11 @@
+/** CI runs each kind of failure once. `make test-soak` runs every test that imports this file again, with its full counts. */
+import { randomInt } from "node:crypto";
+
+export const SOAK: boolean = process.env["HOLDFAST_TEST_SOAK"] === "1";
+
+/** A count or a duration. */
+export const repeats = (inCi: number, inSoak: number): number => (SOAK ? inSoak : inCi);
+
+/** SEED replays a run. Only a soak draws a new seed, so that a commit that has passed CI passes again. Print it on failure. */
+export const seedOr = (inCi: number): number =>
+  Number(process.env["SEED"] || (SOAK ? randomInt(1_000_000, 2 ** 31) : inCi));
