@@ -1,7 +1,8 @@
-import { accessSync, constants, readFileSync, realpathSync } from "node:fs";
-import { createRequire } from "node:module";
+import { accessSync, constants, realpathSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { readYamlFile } from "../node/yaml-file.js";
+import { HoldfastError } from "../wire/errors.js";
 import type { TlsFlags } from "./tls.js";
 import { usageError } from "./usage-error.js";
 
@@ -42,25 +43,26 @@ function isReadable(file: string): boolean {
 
 /** Paths in the file are relative to it, also when it is reached through a symbolic link. */
 export function readContextFile(file: string): SavedContext {
+  const next = "correct it, or set HOLDFAST_CONTEXT to another file";
+  const wrong = (why: string) => usageError(`context file ${file}: ${why}`, next);
+  const { endpoints, tls } = readFields(file, next);
+  if (!Array.isArray(endpoints)) throw wrong("endpoints must be a list of host:port");
+  const path = (field: string) => {
+    const value = (tls as Record<string, unknown>)[field];
+    if (typeof value !== "string") throw wrong(`tls.${field} must name a file`);
+    return resolve(dirname(realpathSync(file)), value);
+  };
+  return {
+    endpoints: endpoints.map(String),
+    tls: tls ? { tlsCa: path("ca"), tlsCert: path("cert"), tlsKey: path("key") } : undefined,
+  };
+}
+
+function readFields(file: string, next: string): Record<string, unknown> {
   try {
-    // Loaded here: most commands run without a context file, and the parser is large.
-    const { parse } = createRequire(import.meta.url)("yaml") as typeof import("yaml");
-    const { endpoints, tls } = (parse(readFileSync(file, "utf8")) ?? {}) as {
-      endpoints?: unknown;
-      tls?: Record<string, unknown> | null;
-    };
-    if (!Array.isArray(endpoints)) throw new Error("endpoints must be a list of host:port");
-    const path = (field: string) => {
-      const value = tls?.[field];
-      if (typeof value !== "string") throw new Error(`tls.${field} must name a file`);
-      return resolve(dirname(realpathSync(file)), value);
-    };
-    return {
-      endpoints: endpoints.map(String),
-      tls: tls ? { tlsCa: path("ca"), tlsCert: path("cert"), tlsKey: path("key") } : undefined,
-    };
-  } catch (error) {
-    const [why] = (error as Error).message.split("\n");
-    throw usageError(`context file ${file}: ${why}`, "correct it, or set HOLDFAST_CONTEXT to another file");
+    return readYamlFile(file, next);
+  } catch (thrown) {
+    const { message, extras } = HoldfastError.from(thrown);
+    throw usageError(`context file ${message}`, extras.next ?? next);
   }
 }

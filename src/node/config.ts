@@ -1,14 +1,14 @@
-import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { parseDocument } from "yaml";
 import type { z } from "zod";
 import { plainPrincipal } from "../auth/users/users-file.js";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
+import { HoldfastError } from "../wire/errors.js";
 import { shareKey } from "../wire/share-key.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
 import { findPath } from "./paths.js";
+import { readYamlFile } from "./yaml-file.js";
 
 type ParsedConfig = z.infer<typeof configSchema>;
 
@@ -48,32 +48,12 @@ export function loadConfig(sources: ConfigSources): NodeConfig {
 }
 
 function readYaml(file: string): Record<string, unknown> {
-  let text: string;
   try {
-    text = readFileSync(file, "utf8");
+    return readYamlFile(file, "give its path with --config; deploy/n1.yaml is an example");
   } catch (error) {
-    return refuse(
-      `configuration file ${file} cannot be read: ${(error as Error).message}`,
-      "give its path with --config",
-    );
+    if (!(error instanceof HoldfastError)) throw error;
+    return refuse(`configuration file ${error.message}`, error.extras.next);
   }
-  const document = parseDocument(text, { prettyErrors: true });
-  const [problem] = document.errors;
-  if (problem !== undefined) {
-    const line = problem.linePos?.[0].line;
-    refuse(
-      `configuration file ${file}${line === undefined ? "" : `, line ${line}`}: ${firstLine(problem.message)}`,
-    );
-  }
-  const value: unknown = document.toJS();
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    refuse(`configuration file ${file} holds no fields`);
-  }
-  return value as Record<string, unknown>;
-}
-
-function firstLine(text: string): string {
-  return (text.split("\n")[0] ?? "").replace(/:$/, "");
 }
 
 /** HOLDFAST_NODE_DATA=/x sets `data`, HOLDFAST_NODE_OPTIONS_LEASEMS sets `options.leaseMs`: any leaf of the schema. */

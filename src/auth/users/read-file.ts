@@ -51,8 +51,8 @@ export function readUsersFileSync(file: string): ReadUsers {
 
 /** The text of a users file. Each line has its own encoding: some may come from an older system, others from the command. */
 export function usersText(bytes: Buffer): string {
-  const lines = bytes.toString("latin1").split("\n");
-  return lines.map((line) => utf8OrLatin1(Buffer.from(line, "latin1"))).join("\n");
+  const lines = bytes.toString("latin1").split(/(?<=[\r\n])/);
+  return lines.map((line) => utf8OrLatin1(Buffer.from(line, "latin1"))).join("");
 }
 
 function unreadable(file: string, thrown: unknown): never {

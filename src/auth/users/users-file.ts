@@ -56,6 +56,7 @@ type Detail =
   | { readonly kind: "sid"; readonly name: string; readonly sid: string }
   | { readonly kind: "group"; readonly name: string; readonly group: Group };
 
+const LINE_END = /\r\n?|\n/;
 const NAME_LENGTH_MAX = 64;
 const LABEL = /^[\w.-]{1,32}$/;
 const TOKEN = /^\$token\$([\w.-]{1,32})\$([0-9a-f]{64})$/;
@@ -130,7 +131,7 @@ export function checkLabel(label: string): void {
 export function parseUsers(text: string): Map<string, User> {
   const users = new Map<string, User>();
   const details: { readonly line: Detail; readonly at: number }[] = [];
-  text.split("\n").forEach((raw, i) => {
+  text.split(LINE_END).forEach((raw, i) => {
     const line = parseLine(raw, i + 1);
     if (line === null) return;
     if (line.kind !== "account") return void details.push({ line, at: i + 1 });
@@ -214,7 +215,8 @@ export function withoutUser(text: string, name: string): string {
 function edited(text: string, name: string, change: (line?: Line) => string | null): string {
   const key = plainName(name);
   let found = false;
-  const lines = text === "" ? [] : text.replace(/\n$/, "").split("\n");
+  const lines = text.split(LINE_END);
+  if (lines.at(-1) === "") lines.pop();
   const result = lines.flatMap((raw, i) => {
     const line = parseLine(raw, i + 1);
     if (line === null || plainName(nameOf(line)) !== key) return [raw];

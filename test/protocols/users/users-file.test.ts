@@ -101,3 +101,13 @@ describe("the users file", () => {
     }
   });
 });
+
+describe("the line ends of a users file", () => {
+  for (const end of ["\r", "\r\n"])
+    it(`may be ${JSON.stringify(end)}, also after a first line of comment`, () => {
+      const text = ["# Our users", "anna:*:*", "ben:*:*", ""].join(end);
+      assert.deepEqual([...parseUsers(text).keys()], ["anna", "ben"]);
+      assert.equal(withoutUser(text, "anna"), "# Our users\nben:*:*\n");
+      assert.throws(() => parseUsers(`${text}carl${end}`), /line 4: /);
+    });
+});
