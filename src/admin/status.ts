@@ -66,6 +66,9 @@ function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
     })),
     smbAddress: state.smbAddress ?? "",
     webdavUrl: state.webdavUrl ?? "",
+    /** Null if the node knows of none. */
+    virtualIp: state.virtualIp || null,
+    holdsVirtualIp: state.holdsVirtualIp === true,
     /** Null unless failovers are paused. */
     pause: pauseOf(state),
     /** Why the node could not be asked; null when it answered. */

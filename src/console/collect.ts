@@ -6,6 +6,7 @@ import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../admin/status.js";
+import { virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
 import { awaited, moveView } from "./moves.js";
@@ -81,6 +82,7 @@ export class Collector {
         silence: answers[0]?.error ?? "",
       }),
       nodes,
+      virtualIp: virtualIpOf(rows),
       shares: shareViews(rows),
       waits,
       moves,
@@ -161,6 +163,7 @@ function nodeView(row: StatusRow, { nodes = [], extras = [] }: v1.IListNodesRepl
     name: row.node,
     state: !up ? "down" : record?.cordoned || record?.draining ? "drained" : "up",
     leads: row.role === "leader",
+    holdsVirtualIp: row.holdsVirtualIp,
     sessions: up ? num(owned?.sessions) : null,
     files: up ? num(owned?.handles) : null,
     syncMs: row.fsyncP99Ms,

@@ -7,6 +7,8 @@ export interface Picture {
   readonly headline: string;
   readonly lead: string;
   readonly nodes: readonly NodeView[];
+  /** Null if the cluster has none. `warning`: no host holds it, or several do. */
+  readonly virtualIp: { readonly address: string; readonly warning: string | null } | null;
   readonly shares: readonly ShareView[];
   readonly waits: readonly WaitView[];
   readonly moves: readonly MoveView[];
@@ -21,6 +23,7 @@ export interface NodeView {
   readonly name: string;
   readonly state: "up" | "drained" | "down";
   readonly leads: boolean;
+  readonly holdsVirtualIp: boolean;
   /** Null for a node that does not respond. */
   readonly sessions: number | null;
   readonly files: number | null;

@@ -121,6 +121,10 @@ export const configSchema = z.strictObject({
     .describe("Lets the users of an Active Directory domain in. See [domain.md](domain.md)."),
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
+  virtualIp: z
+    .ipv4("an IPv4 address, without a prefix length")
+    .optional()
+    .describe("The virtual IP that keepalived moves. The node only reports whether its host holds it."),
   console: consoleSchema
     .optional()
     .describe("Serves the web console, as `holdfast console` does on an operator's own computer."),

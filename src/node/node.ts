@@ -19,6 +19,7 @@ import { startHttpServer, type HttpServer } from "./http-server.js";
 import { LoopDelay } from "./loop-delay.js";
 import { memberName } from "../admin-server/members.js";
 import { type NodeView, nodeState, otherProblems } from "./node-state.js";
+import { virtualIpState } from "./virtual-ip.js";
 import { openNodeStorage } from "./open-storage.js";
 import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
@@ -245,7 +246,7 @@ async function assemble(
     leaders,
     transfers: roles.transfers,
     timeoutMs: config.options.proposalTimeoutMs,
-    nodeState: () => nodeState(view),
+    nodeState: () => ({ ...nodeState(view), ...virtualIpState(config.virtualIp) }),
     storage,
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),

@@ -12,6 +12,7 @@ const up = (name: string, more: Partial<NodeView> = {}): NodeView => ({
   name,
   state: "up",
   leads: name === "n1",
+  holdsVirtualIp: false,
   sessions: 2,
   files: 600,
   syncMs: 1,

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { findContextFile } from "../../src/cli/context-file.js";
 import { makeContext } from "../../src/cli/context.js";
 import { init, type InitOptions } from "../../src/cli/deploy/init.js";
+import { completeKeepalived } from "../../src/cli/deploy/keepalived.js";
 import { ownShares } from "../../src/cli/deploy/own-shares.js";
 import { loadConfig } from "../../src/node/config.js";
 
@@ -86,6 +87,44 @@ describe("holdfast init", () => {
       [true, "0.0.0.0:445", undefined, ca],
     );
     assert.notEqual(read("n1", "tls", "node.crt"), certificate);
+  });
+
+  it("writes unicast VRRP with a settable id, over the interface of the host's own address", async () => {
+    await run({ vrrpId: 77, vip: "198.51.100.10" });
+    const conf = read("n2", "keepalived.conf");
+    assert.match(
+      conf,
+      /router_id 77\n\tunicast_src_ip 192.0.2.2\n\tunicast_peer {\s+192.0.2.1\s+192.0.2.3\s+}/,
+    );
+    assert.equal(configOf("n2").virtualIp, "198.51.100.10");
+    assert.match(
+      completeKeepalived(conf, (address) => ({
+        name: address === "192.0.2.2" ? "back" : "front",
+        prefix: 25,
+      })),
+      /^\$ADDRESS=198.51.100.10\/25\n\$INTERFACE=front$[^]*^\tinterface back$/m,
+    );
+    await run({ dir: at("cluster", "six"), host: ["n1=2001:db8::1", "n2=2001:db8::2"] });
+    assert.doesNotMatch(read("six", "n1", "keepalived.conf"), /unicast_/);
+  });
+
+  it("keeps multicast and the id of a plan without vrrp, and says how to change them safely", async () => {
+    await run();
+    const plan = read("cluster.yaml").replace(/^vrrp:\n( .*\n)+/m, "");
+    const refresh = async (more: string) => {
+      writeFileSync(at("cluster", "cluster.yaml"), plan + more);
+      said = "";
+      await init(context, { ...defaults(), refresh: true });
+      return said.match(/\S+(?= systemctl stop keepalived)/g);
+    };
+    await refresh("");
+    assert.equal(await refresh(""), null);
+    assert.match(said, /VRRP stays on multicast/);
+    assert.match(read("n1", "keepalived.conf"), /router_id 10\n\tversion/);
+    const others = ["root@192.0.2.2", "root@192.0.2.3"];
+    assert.deepEqual(await refresh("vrrp: { unicast: true }\n"), others);
+    assert.equal(await refresh("vrrp: { id: 10 }\n"), null);
+    assert.deepEqual(await refresh("vrrp: { id: 11 }\n"), others);
   });
 
   it("rejects bad input before it writes anything", async () => {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { virtualIpOf } from "../../src/admin/virtual-ip.js";
 import { degraded } from "../../src/cli/commands/status.js";
 
 describe("the verdict of status", () => {
@@ -14,5 +15,24 @@ describe("the verdict of status", () => {
       degraded([row("", "unreachable")]) ?? "",
       /10\.0\.0\.9:7401 is unreachable.*holdfast members/,
     );
+  });
+});
+
+describe("the virtual IP in status", () => {
+  const ROWS = {
+    holds: { virtualIp: "192.0.2.10", holdsVirtualIp: true, error: null },
+    waits: { virtualIp: "192.0.2.10", holdsVirtualIp: false, error: null },
+    older: { virtualIp: null, holdsVirtualIp: false, error: null },
+    down: { virtualIp: null, holdsVirtualIp: false, error: "no response" },
+  };
+  const of = (...kinds: (keyof typeof ROWS)[]) =>
+    virtualIpOf(kinds.map((kind, i) => ({ node: `n${i + 1}`, ...ROWS[kind] })));
+
+  it("is a warning with no holder or several, unless a node that cannot tell may be the one", () => {
+    assert.deepEqual(of("down", "holds", "waits"), { address: "192.0.2.10", holders: ["n2"], warning: null });
+    assert.match(of("holds", "older", "holds")?.warning ?? "", /several hosts \(n1, n3\)/);
+    assert.match(of("waits", "waits", "down")?.warning ?? "", /no node that responds holds/);
+    assert.equal(of("waits", "waits", "older")?.warning, null);
+    assert.equal(of("older", "down"), null);
   });
 });

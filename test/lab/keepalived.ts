@@ -1,23 +1,33 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { PORTS, VIRTUAL_IP } from "./addresses.js";
+import { bundleFiles } from "../../src/cli/deploy/bundle.js";
+import { completeKeepalived, KEEPALIVED_CONF } from "../../src/cli/deploy/keepalived.js";
+import { checkPlan, STANDARD_PORTS } from "../../src/cli/deploy/plan.js";
+import { ADDRESSES, NODE_NAMES, VIRTUAL_IP } from "./addresses.js";
 import type { Host } from "./host.js";
-import { CHECKOUT } from "./network.js";
 
-/** Starts keepalived with deploy/keepalived.conf, in which only the four lines meant for that are set. */
+/** What `holdfast init --vip` plans for the lab's hosts. Storage and settings do not reach keepalived. */
+const PLAN = checkPlan(
+  {
+    name: "lab",
+    hosts: NODE_NAMES.map((name, i) => ({ name, address: ADDRESSES[name], raftId: i + 1 })),
+    lastRaftId: NODE_NAMES.length,
+    virtualIp: VIRTUAL_IP,
+    vrrp: {},
+    ports: STANDARD_PORTS,
+    storage: "other",
+    mount: "/srv/holdfast",
+    uid: 0,
+    settings: {},
+  },
+  "correct the lab's plan",
+);
+
+/** Starts keepalived with the file of the host's bundle, completed as `holdfast install` does. */
 export function startKeepalived(host: Host, dataDirectory: string): void {
-  const settings = {
-    HEALTH: `${host.address}:${PORTS.http}`,
-    DATA: dataDirectory,
-    ADDRESS: `${VIRTUAL_IP}/24`,
-    INTERFACE: "eth0",
-  };
-  let text = readFileSync(join(CHECKOUT, "deploy", "keepalived.conf"), "utf8");
-  for (const [name, value] of Object.entries(settings)) {
-    const line = new RegExp(`^\\$${name}=.*$`, "m");
-    if (!line.test(text)) throw new Error(`deploy/keepalived.conf has no line for ${name}`);
-    text = text.replace(line, () => `$${name}=${value}`);
-  }
+  const planned = PLAN.hosts.find(({ address }) => address === host.address);
+  const conf = planned && bundleFiles(PLAN, planned, dataDirectory).get(KEEPALIVED_CONF);
+  if (conf === undefined) throw new Error(`${host.name} has no bundle`);
+  const text = completeKeepalived(conf, () => ({ name: "eth0", prefix: 24 }));
   const file = "/run/keepalived.conf";
   writeFileSync(host.path(file), text, { mode: 0o644 });
   rmSync(host.logFile("keepalived"), { force: true });

@@ -15,7 +15,7 @@ start() {
   local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all
   if [ "$unit" != keepalived ]; then
     [ "$(setting AmbientCapabilities)" = CAP_NET_BIND_SERVICE ] && capabilities+=,+net_bind_service
-    command="setpriv --reuid=$(setting User) --regid=$(setting Group) --clear-groups --no-new-privs"
+    command="setpriv --reuid=$(setting User) --regid=$(setting Group) --init-groups --no-new-privs"
     command+=" --inh-caps=$capabilities --ambient-caps=$capabilities --bounding-set=$capabilities $(setting ExecStart)"
   fi
   cd /
@@ -31,6 +31,7 @@ for word; do
     is-active) is_active ;;
     is-failed) [ -e "$state/$unit.pid" ] && ! is_active ;;
     start) is_active || start ;;
+    reload) is_active && kill -HUP "$(<"$state/$unit.pid")" ;;
     stop) stop ;;
     restart) stop && start ;;
     *) echo "no verb $verb" >&2 && false ;;

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
+import type { VirtualIp } from "../../src/admin/virtual-ip.js";
 import { connect } from "../../src/client/index.js";
 import { VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
+import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { SERVICE_ID, uidsOf } from "../service-user.js";
@@ -11,7 +13,7 @@ import { until } from "../until.js";
 
 describe("the lab", function () {
   this.timeout(2 * WITHIN_MS);
-  const lab = useLab({ storage: "local", virtualIp: true });
+  const lab = useLab({ storage: "local", virtualIp: true, config: () => ({ virtualIp: VIRTUAL_IP }) });
   const isReachable = (http: string) =>
     fetch(`http://${http}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
       () => true,
@@ -68,6 +70,36 @@ describe("the lab", function () {
         (await client.must(["ip", "neighbor", "show", ...entry])).includes(owner.host.mac),
       );
     }
+  });
+
+  it("keeps one holder of the virtual IP without multicast, and status warns when VRRP is blocked", async () => {
+    const { nodes } = lab();
+    const nft = (input: string) =>
+      Promise.all(nodes.map(({ host }) => host.must(["nft", "-f", "-"], { input })));
+    const status = async () => {
+      const { stdout } = await lab().cli("status", "-o", "json");
+      return (JSON.parse(stdout) as { virtualIp: VirtualIp }).virtualIp;
+    };
+    await nft(`add table ip wall
+      add chain ip wall input { type filter hook input priority 0; }
+      add rule ip wall input ip daddr 224.0.0.0/4 drop
+      add rule ip wall input ip protocol 112 counter\n`);
+    const owner = await until("an owner", WITHIN_MS, () => lab().virtualIpOwner());
+    const { host } = nodes.find((node) => node !== owner) as LabNode;
+    await until("ten advertisements arrive", WITHIN_MS, async () =>
+      /packets \d\d/.test(await host.must(["nft", "list", "table", "ip", "wall"])),
+    );
+    await until("status names the one holder", WITHIN_MS, async () => {
+      const { holders, warning } = await status();
+      return warning === null && holders.join() === (await lab().virtualIpOwner())?.name;
+    });
+    await nft("add rule ip wall input ip protocol 112 drop\n");
+    await until("status names three", WITHIN_MS, async () => (await status()).holders.length === 3);
+    const { code, stdout, stderr } = await lab().cli("status");
+    assert.deepEqual([code, stdout.split(` ${VIRTUAL_IP}`).length - 1], [3, 3], stdout);
+    assert.match(stderr, /warning: the virtual IP \S+ is on several hosts \(n1, n2, n3\)/);
+    await nft("delete table ip wall\n");
+    await lab().untilReady();
   });
 
   it("reboots a host with new processes and a new mount", async () => {

@@ -4,6 +4,7 @@ import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration, localTime, size } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../../admin/status.js";
+import { virtualIpOf } from "../../admin/virtual-ip.js";
 
 const COLUMNS: readonly Column<StatusRow>[] = [
   { title: "NODE", show: (row) => row.node },
@@ -33,6 +34,11 @@ const COLUMNS: readonly Column<StatusRow>[] = [
     show: (row) => [row.error, ...row.errors].filter((each) => each !== null).join("; "),
   },
 ];
+
+const VIRTUAL_IP: Column<StatusRow> = {
+  title: "VIRTUAL IP",
+  show: (row) => (row.holdsVirtualIp ? row.virtualIp : "-"),
+};
 
 function daysLeft(days: number | null): string {
   return days === null ? "-" : `${Math.floor(days)} d`;
@@ -68,11 +74,12 @@ export async function status(context: CliContext): Promise<number> {
   markStrangers(rows);
   const differing = usersDiffer(rows);
   const level = Math.max(...rows.map((row) => row.clusterLevel ?? 0)) || null;
+  const virtualIp = virtualIpOf(rows);
   printListing(context, {
     kind: "Status",
-    columns: COLUMNS,
+    columns: virtualIp === null ? COLUMNS : [...COLUMNS.slice(0, -1), VIRTUAL_IP, ...COLUMNS.slice(-1)],
     rows,
-    extra: { cluster: rows.find((row) => row.clusterId !== "")?.clusterId ?? null, quorum, level },
+    extra: { cluster: rows.find((row) => row.clusterId !== "")?.clusterId ?? null, quorum, level, virtualIp },
   });
   const pause = rows.find((row) => row.pause !== null)?.pause ?? null;
   if (pause !== null)
@@ -84,6 +91,7 @@ export async function status(context: CliContext): Promise<number> {
   if (differing !== null) context.say(differing);
   const open = openToAnybody(rows);
   if (open !== null) context.say(open);
+  if (virtualIp?.warning) context.say(`warning: ${virtualIp.warning}`);
   if (nowhere.length > 0)
     context.say(
       `no response from ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
@@ -101,7 +109,7 @@ export async function status(context: CliContext): Promise<number> {
     return EXIT.unavailable;
   }
   const verdict = degraded(rows);
-  if (verdict === null) return EXIT.ok;
+  if (verdict === null) return virtualIp?.warning ? EXIT.degraded : EXIT.ok;
   context.say(verdict);
   return EXIT.degraded;
 }

@@ -10,6 +10,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { installCommands } from "./init.js";
+import { isUnicast } from "./keepalived.js";
 import { checkPlan, endpoint, hostOf } from "./plan.js";
 import { unfit } from "./this-host.js";
 
@@ -81,11 +82,21 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
     });
   directory.save(plan);
   directory.writeBundle(plan, host);
+  const peers = isUnicast(plan)
+    ? plan.hosts.slice(0, -1).filter((each) => directory.writePeers(plan, each))
+    : [];
   if (plan.hosts.length === 2)
     given.say("warning: with two hosts, the failure of either stops the cluster. Add a third");
   given.out(
     [
-      `${old ? `${old.name} is removed, and ` : ""}${host.name} is a member without a vote. Copy its bundle to the host, and install it:`,
+      `${old ? `${old.name} is removed, and ` : ""}${host.name} is a member without a vote.`,
+      ...(peers.length === 0
+        ? []
+        : [
+            `First give the other hosts their new VRRP peer, or ${host.name} takes the virtual IP too. This restarts no node:`,
+            ...peers.flatMap((each) => installCommands(directory, each, true)),
+          ]),
+      `Copy the bundle of ${host.name} to its host, and install it:`,
       ...installCommands(directory, host),
     ].join("\n"),
   );

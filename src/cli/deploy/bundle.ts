@@ -1,7 +1,7 @@
-import { readFileSync } from "node:fs";
 import { stringify } from "yaml";
-import { packagePath } from "../../runtime/package-path.js";
+import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
 import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+import { template, unitWord, withLine } from "./template.js";
 
 /** Where `install` puts things. The templates in deploy/ say the same. */
 export const ETC = "/etc/holdfast";
@@ -14,9 +14,10 @@ export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const
 /** A host's configuration, not yet checked. */
 export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<string, unknown> {
   const { ports } = plan;
+  const virtualIp = virtualAddress(plan);
   const own = (port: number) => endpoint(host.address, port);
   // The virtual IP comes and goes, so only the wildcard address covers it.
-  const forClients = (port: number) => (plan.virtualIp === undefined ? own(port) : `0.0.0.0:${port}`);
+  const forClients = (port: number) => (virtualIp === undefined ? own(port) : `0.0.0.0:${port}`);
   const members = plan.hosts.map(({ name, raftId, address }) => ({
     name,
     raftId,
@@ -30,7 +31,13 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
     dav: { listen: forClients(ports.dav), certificate: TLS.cert, key: TLS.key },
     console: { listen: own(ports.console), operators: [ADMIN] },
   };
-  const config: Record<string, unknown> = { name: host.name, data, shareRoots: [plan.mount], ...sections };
+  const config: Record<string, unknown> = {
+    name: host.name,
+    data,
+    shareRoots: [plan.mount],
+    ...(virtualIp && { virtualIp }),
+    ...sections,
+  };
   for (const [key, value] of Object.entries(plan.settings))
     if (value === null) delete config[key];
     else config[key] = key in sections && typeof value === "object" ? { ...sections[key], ...value } : value;
@@ -49,29 +56,5 @@ export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<str
     [UNITS[0], withLine(template(UNITS[0]), "ReadWritePaths=", unitWord(mount))],
     [UNITS[1], template(UNITS[1])],
   ]);
-  if (virtualIp === undefined) return files;
-  // Two clusters in one network need different router ids.
-  const routerId = Number(virtualAddress(plan)?.split(".").at(-1)) || 255;
-  let keepalived = withLine(template("keepalived.conf"), "$HEALTH=", endpoint(host.address, plan.ports.http));
-  keepalived = withLine(keepalived, "$ADDRESS=", virtualIp);
-  return files.set("keepalived.conf", withLine(keepalived, "\tvirtual_router_id ", String(routerId)));
-}
-
-/** A file of deploy/, without its opening instructions for a manual installation. */
-function template(name: string): string {
-  const text = readFileSync(packagePath(`deploy/${name}`), "utf8");
-  return text.replace(/^(#.*\n)*/, "# Written by holdfast init.\n");
-}
-
-/** Replaces what follows `start` in each line that begins with it. */
-export function withLine(text: string, start: string, value: string): string {
-  return text
-    .split("\n")
-    .map((line) => (line.startsWith(start) ? start + value : line))
-    .join("\n");
-}
-
-/** A path as one word of a systemd setting. */
-export function unitWord(path: string): string {
-  return /^[\w@+:,./-]+$/.test(path) ? path : JSON.stringify(path).replaceAll("%", "%%");
+  return virtualIp === undefined ? files : files.set(KEEPALIVED_CONF, keepalivedConf(plan, host, data));
 }

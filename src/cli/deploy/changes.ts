@@ -102,9 +102,9 @@ export const systemctl = (...words: string[]): Change => ({
 export const isActive = (unit: string): boolean => attempt(["systemctl", "is-active", "--quiet", unit]).ok;
 
 /** Leaves a unit enabled and running. `isStale`: its files change. */
-export function service(unit: string, isStale: boolean): Change[] {
+export function service(unit: string, isStale: boolean, verb = "restart"): Change[] {
   return [
     ...(attempt(["systemctl", "is-enabled", "--quiet", unit]).ok ? [] : [systemctl("enable", unit)]),
-    ...(!isActive(unit) ? [systemctl("start", unit)] : isStale ? [systemctl("restart", unit)] : []),
+    ...(!isActive(unit) ? [systemctl("start", unit)] : isStale ? [systemctl(verb, unit)] : []),
   ];
 }

@@ -1,4 +1,12 @@
-import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join, resolve } from "node:path";
 import { stringify } from "yaml";
 import { useTls } from "../../admin/endpoint.js";
@@ -7,6 +15,7 @@ import { Authority } from "../certs/authority.js";
 import { type CliContext, makeContext, usageError } from "../context.js";
 import { inOurWords } from "../node-config.js";
 import { bundleFiles, configOf, TLS } from "./bundle.js";
+import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
 import {
   ADMIN,
   checkPlan,
@@ -79,9 +88,27 @@ export class ClusterDirectory {
   writeBundle(plan: Plan, host: PlannedHost, data?: string): void {
     const bundle = this.bundleOf(host);
     mkdirSync(join(bundle, "tls"), { recursive: true, mode: 0o700 });
-    rmSync(join(bundle, "keepalived.conf"), { force: true });
+    rmSync(join(bundle, KEEPALIVED_CONF), { force: true });
     for (const [name, text] of bundleFiles(plan, host, data)) writeFileSync(join(bundle, name), text);
     this.certify(plan, host);
+  }
+
+  /** Gives a host's bundle the plan's VRRP peers and nothing else, so that installing it restarts no node. False: it has no such file. */
+  writePeers(plan: Plan, host: PlannedHost): boolean {
+    const file = join(this.bundleOf(host), KEEPALIVED_CONF);
+    const text = bundleFiles(plan, host).get(KEEPALIVED_CONF);
+    if (text === undefined || !existsSync(file)) return false;
+    writeFileSync(file, text);
+    return true;
+  }
+
+  /** True if hosts with the present bundles and hosts with the plan's would each take the virtual IP. */
+  changesVrrp(plan: Plan): boolean {
+    return plan.hosts.some((host) => {
+      const file = join(this.bundleOf(host), KEEPALIVED_CONF);
+      const text = bundleFiles(plan, host).get(KEEPALIVED_CONF);
+      return text !== undefined && existsSync(file) && !hearEachOther(readFileSync(file, "utf8"), text);
+    });
   }
 
   certify(plan: Plan, host: PlannedHost): void {

@@ -9,6 +9,7 @@ import type { LocalShare } from "../local-cluster.js";
 import { shown } from "../local-folder.js";
 import { ETC, FENCE_KEYRING } from "./bundle.js";
 import { ClusterDirectory } from "./cluster-directory.js";
+import { defaultVrrpId } from "./keepalived.js";
 import { mountCommands, quoted } from "./mount-commands.js";
 import { checkShares } from "./own-shares.js";
 import {
@@ -31,6 +32,7 @@ export interface InitOptions {
   readonly storage?: string;
   readonly mount: string;
   readonly vip?: string;
+  readonly vrrpId?: number;
   readonly uid: number;
   readonly glusterVolume?: string;
   readonly fenceCommand?: string;
@@ -42,7 +44,10 @@ const HELP = "holdfast init --help";
 /** `holdfast init`: writes a cluster directory. Contacts no host. */
 export async function init(context: CliContext, options: InitOptions): Promise<number> {
   const directory = new ClusterDirectory(options.dir);
-  if (options.refresh && (options.host ?? options.share ?? options.storage ?? options.vip) !== undefined)
+  if (
+    options.refresh &&
+    (options.host ?? options.share ?? options.storage ?? options.vip ?? options.vrrpId) !== undefined
+  )
     throw usageError(
       "--refresh takes the cluster from its directory",
       `make the change in ${directory.planFile}`,
@@ -65,6 +70,7 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
       "name the storage's mount point with --mount",
     );
   if (!options.refresh) directory.create("--dir");
+  const changesVrrp = plan.hosts.length > 1 && directory.changesVrrp(plan);
   directory.save(plan);
   for (const host of plan.hosts) directory.writeBundle(plan, host);
 
@@ -73,6 +79,10 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
     context.say(
       "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/fencing.md",
+    );
+  if (plan.virtualIp !== undefined && plan.vrrp === undefined)
+    context.say(
+      'note: VRRP stays on multicast, which many networks drop. For unicast, add "vrrp: { unicast: true }" to cluster.yaml and refresh again',
     );
   const address = virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
   const reach = {
@@ -84,6 +94,12 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
   context.out(
     [
       `Wrote ${shown(directory.path)}. Keep it: it holds the key of the CA.`,
+      ...(changesVrrp
+        ? [
+            "Hosts with the old and the new VRRP settings would each take the virtual IP. So first leave it to one:",
+            ...plan.hosts.slice(1).map((host) => `  ssh root@${host.address} systemctl stop keepalived`),
+          ]
+        : []),
       options.refresh
         ? "Install each bundle again, one host at a time:"
         : "Copy each bundle to its host, and install it:",
@@ -123,6 +139,9 @@ async function planOf(options: InitOptions): Promise<Plan> {
   const fence = fenceOf(options);
   const { name, storage, uid, vip: virtualIp } = options;
   const settings = { shares, ...(fence && { fence }) };
+  if (virtualIp === undefined && options.vrrpId !== undefined)
+    throw usageError("--vrrp-id needs a virtual IP", "add --vip");
+  const vrrp = { id: options.vrrpId ?? defaultVrrpId({ virtualIp }), unicast: true };
   return checkPlan(
     {
       name,
@@ -131,7 +150,7 @@ async function planOf(options: InitOptions): Promise<Plan> {
       storage,
       mount,
       uid,
-      virtualIp,
+      ...(virtualIp !== undefined && { virtualIp, vrrp }),
       ports: STANDARD_PORTS,
       settings,
     },

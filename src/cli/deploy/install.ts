@@ -11,7 +11,7 @@ import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, TLS, UNITS, unitWord, withLine } from "./bundle.js";
+import { ETC, FENCE_KEYRING, TLS, UNITS } from "./bundle.js";
 import {
   type Account,
   type Change,
@@ -25,7 +25,9 @@ import {
 import { connectWith } from "./cluster-directory.js";
 import { fenceSetup } from "./fence-setup.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
-import { checked, readYaml, type Site, siteSchema, virtualAddress } from "./plan.js";
+import { completeKeepalived, KEEPALIVED_CONF } from "./keepalived.js";
+import { checked, readYaml, type Site, siteSchema } from "./plan.js";
+import { unitWord, withLine } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 
 /** Options of `holdfast install`. */
@@ -85,7 +87,8 @@ export async function install(context: CliContext, path: string, options: Instal
     ...service(NODE_UNIT, isStale),
     ...(isRunning && !isStale ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
-    ...(site.virtualIp === undefined ? [] : service("keepalived.service", writes(KEEPALIVED))),
+    // A restart would move the virtual IP.
+    ...(site.virtualIp === undefined ? [] : service("keepalived.service", writes(KEEPALIVED), "reload")),
   ];
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
@@ -133,11 +136,8 @@ function filesOf(bundle: Bundle, account: Account): Change[] {
     ...file(HOST_CONTEXT, stringify({ endpoints, tls: TLS }), 0o600),
     ...UNITS.flatMap((unit) => file(unitFile(unit), unitFor(bundle.read(unit), account), 0o644)),
   ];
-  const address = virtualAddress(site);
-  const link = address === undefined ? undefined : interfaceFor(address, true);
-  if (link === undefined) return changes;
-  let text = withLine(bundle.read("keepalived.conf"), "$INTERFACE=", link.name);
-  if (address === site.virtualIp) text = withLine(text, "$ADDRESS=", `${address}/${link.prefix}`);
+  if (site.virtualIp === undefined) return changes;
+  const text = completeKeepalived(bundle.read(KEEPALIVED_CONF), interfaceFor);
   return [...changes, ...file(KEEPALIVED, text, 0o644)];
 }
 

@@ -10,6 +10,7 @@ import { usageError } from "../usage-error.js";
 export const ADMIN = "admin";
 export const STANDARD_PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 443, console: 7801 } as const;
 
+const VRRP_IDS = "a number from 1 to 255";
 const port = z.number().int().min(1).max(65_535);
 const isAddress = (text: string) => isIP(text) !== 0 && !text.includes("%") && !isUnspecified(text);
 
@@ -36,6 +37,13 @@ export const siteSchema = z.strictObject({
 const planSchema = siteSchema.extend({
   name: z.string(),
   hosts: z.array(hostSchema).min(1),
+  /** Without it, hosts use multicast and the default id: those that run must not be cut off by a refresh. */
+  vrrp: z
+    .strictObject({
+      id: z.int(VRRP_IDS).min(1, VRRP_IDS).max(255, VRRP_IDS).optional(),
+      unicast: z.boolean().default(true),
+    })
+    .optional(),
   /** A Raft id is never used twice, so this outlives its host. */
   lastRaftId: z.number().int(),
   ports: z.strictObject({ grpc: port, http: port, smb: port, dav: port, console: port }),
@@ -86,7 +94,8 @@ export function hostOf(word: string, raftId: number): PlannedHost {
   return { name: hostName, address, raftId };
 }
 
-export const virtualAddress = ({ virtualIp }: Site): string | undefined => virtualIp?.split("/")[0];
+export const virtualAddress = ({ virtualIp }: Pick<Site, "virtualIp">): string | undefined =>
+  virtualIp?.split("/")[0];
 
 export const endpoint = (address: string, number: number): string =>
   `${isIPv6(address) ? `[${address}]` : address}:${number}`;

@@ -48,7 +48,8 @@ export function interfaceFor(address: string, onLink = false): { name: string; p
     const list = new BlockList();
     if (onLink) list.addSubnet(own.address, prefix, familyOf(own.address));
     else list.addAddress(own.address, familyOf(own.address));
-    if (list.check(address, familyOf(address))) return { name: own.name, prefix };
+    // An address with a label is listed as eth0:1.
+    if (list.check(address, familyOf(address))) return { name: own.name.replace(/:.*/, ""), prefix };
   }
   return undefined;
 }

@@ -51,6 +51,7 @@ export function addDeploy(program: Command): void {
       collect,
     )
     .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived")
+    .option("--vrrp-id <id>", "VRRP router id, 1 to 255 (default: the last byte of the virtual IP)")
     .option("--name <name>", "name of the cluster", "holdfast")
     .option("--uid <uid>", "uid of the service user, which owns new files", "10077")
     .option("--gluster-volume <name>", "the volume, for the fence of --storage gluster")
@@ -58,13 +59,16 @@ export function addDeploy(program: Command): void {
     .option("--dir <directory>", "where to write", "holdfast-cluster")
     .option("--refresh", "write the bundles again from cluster.yaml, with renewed certificates")
     .action(
-      action<[Omit<InitOptions, "uid"> & { uid: string }]>(async (context, flags) => {
-        requireNodeParts();
-        return (await import("../deploy/init.js")).init(context, {
-          ...flags,
-          uid: count(flags.uid, "--uid", 10_077),
-        });
-      }),
+      action<[Omit<InitOptions, "uid" | "vrrpId"> & { uid: string; vrrpId?: string }]>(
+        async (context, { vrrpId, ...flags }) => {
+          requireNodeParts();
+          return (await import("../deploy/init.js")).init(context, {
+            ...flags,
+            ...(vrrpId !== undefined && { vrrpId: count(vrrpId, "--vrrp-id", 74) }),
+            uid: count(flags.uid, "--uid", 10_077),
+          });
+        },
+      ),
     );
   addCommand(program, "install <bundle>", {
     group: "Maintain",

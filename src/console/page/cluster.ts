@@ -7,6 +7,8 @@ import { clock, howLong, pause, visible } from "./words.js";
 export function clusterPage(): { readonly root: HTMLElement; show(picture: Picture): void } {
   const headline = el("h1", {}, "Connecting");
   const lead = el("p", { class: "lead" });
+  const warning = el("span");
+  const warned = el("p", { hidden: true }, el("span", { class: "tag first warn" }, "warning"), " ", warning);
   const nodes = el("tbody");
   const waits = el("div", { class: "card" });
   const waiting = el("section", { hidden: true }, el("h2", {}, "Blocked clients"), waits);
@@ -21,7 +23,7 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
   const root = el(
     "div",
     {},
-    el("div", { "aria-live": "polite" }, headline, lead),
+    el("div", { "aria-live": "polite" }, headline, lead, warned),
     el("h2", {}, "Nodes"),
     table(["Node", "Sessions", "Open files", "fsync p99", "Lag", "Uptime", ""], 3, nodes),
     waiting,
@@ -33,6 +35,9 @@ export function clusterPage(): { readonly root: HTMLElement; show(picture: Pictu
       const { quorum, forbidden } = picture;
       if (headline.textContent !== picture.headline) headline.textContent = picture.headline;
       if (lead.textContent !== picture.lead) lead.textContent = picture.lead;
+      const text = visible(picture.virtualIp?.warning ?? "");
+      warned.hidden = text === "";
+      if (warning.textContent !== text) warning.textContent = text;
       keep(
         nodes,
         picture.nodes.map(steady),
@@ -81,6 +86,7 @@ function nodeRow(node: NodeView, quorum: boolean, forbidden: string): Element {
         { class: "whole" },
         el("b", {}, node.name),
         node.leads && el("span", { class: "tag good" }, "leader"),
+        node.holdsVirtualIp && el("span", { class: "tag" }, "virtual IP"),
         node.state === "down" && el("span", { class: "tag bad" }, "down"),
         node.state === "drained" && el("span", { class: "tag" }, "drained"),
       ),

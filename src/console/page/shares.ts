@@ -7,7 +7,7 @@ const TAGS: Readonly<Record<string, string>> = { healthy: "good", degraded: "war
 
 /** Each share: the health of its storage on every host, and how clients mount it. */
 export function sharesPage(): { readonly root: HTMLElement; show(picture: Picture): void } {
-  const server = el("input", { id: "server", type: "text", placeholder: "Virtual IP or DNS name" });
+  const server = el("input", { id: "server", type: "text" });
   const list = el("div");
   const note = el("p", { class: "lead" });
   const root = el(
@@ -18,12 +18,15 @@ export function sharesPage(): { readonly root: HTMLElement; show(picture: Pictur
     list,
   );
   let shares: readonly ShareView[] = [];
+  let virtualIp = "";
   const draw = () => {
-    const host = server.value.trim();
+    const host = server.value.trim() || virtualIp;
     note.textContent =
       shares.length === 0
         ? "No node reports a share."
-        : "Enter the cluster's virtual IP or DNS name as the server: a client that mounts one node's address cannot reconnect while that node is down.";
+        : virtualIp !== ""
+          ? "Clients mount the virtual IP, or a DNS name for it."
+          : "Enter the cluster's virtual IP or DNS name as the server: a client that mounts one node's address cannot reconnect while that node is down.";
     keep(
       list,
       shares,
@@ -37,6 +40,8 @@ export function sharesPage(): { readonly root: HTMLElement; show(picture: Pictur
     root,
     show(picture) {
       shares = picture.shares;
+      virtualIp = picture.virtualIp?.address ?? "";
+      server.placeholder = virtualIp || "Virtual IP or DNS name";
       draw();
     },
   };
