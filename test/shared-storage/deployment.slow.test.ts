@@ -169,6 +169,7 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await must(n1, "echo '# mine' >>n1/node.yaml");
     assert.match(await must(n1, "holdfast install n1"), /^n1 .*nothing to change\n$/);
     assert.equal(await must(n1, FINGERPRINT), before);
+    await must(n1, "sed -i '$d' /etc/holdfast/node.yaml");
   });
 
   it("step 5: a kernel's mount keeps its open file through the death of the host with the virtual IP", async () => {
@@ -195,7 +196,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     hosts.push(n4);
     await must(n4, `ceph fs authorize ${CEPH_FS} client.n4 / rw -o /etc/ceph/ceph.client.n4.keyring`);
     await prepare(n4);
-    await must(operator, commandsOf("Adding or replacing").replace("--replace n3", `--replace ${dead.name}`));
+    const replacing = commandsOf("Adding or replacing")
+      .replace("--replace n3", `--replace ${dead.name}`)
+      .replace("1 2 4", hosts.map(({ name }) => name.slice(1)).join(" "));
+    assert.doesNotMatch(await must(operator, replacing), /systemctl restart/);
     await healthy();
     const voters = (await items<{ node: string; role: string }>("status")).filter(
       ({ role }) => role !== "learner",
