@@ -50,10 +50,18 @@ export interface Established {
   /** What the client calls its computer, where the mechanism carries that. */
   readonly workstation?: string;
   /** The message integrity code that each side computes over SPNEGO's list of mechanisms. */
-  readonly mic?: (data: Buffer, sender: "client" | "server") => Buffer;
+  readonly mic?: Mic;
 }
 
-/** Why a client was not authenticated. The message is for the log: the client learns only the kind. */
+/** Each is called at most once. Both reject as `step` does. */
+export interface Mic {
+  /** The server's code. */
+  sign(data: Buffer): Promise<Buffer>;
+  /** Whether `code` is the client's. */
+  verify(data: Buffer, code: Buffer): Promise<boolean>;
+}
+
+/** Why a client was not authenticated. The message is for the log: the client learns only the kind and the token. */
 export class AuthenticationError extends Error {
   constructor(
     /** `unavailable`: the domain could not be asked. */
@@ -61,6 +69,8 @@ export class AuthenticationError extends Error {
     message: string,
     /** As the client sent it; empty if it is not known. */
     readonly user = "",
+    /** Tells the client why; may be empty. With it the client can correct its ticket, and send the next token of the exchange. */
+    readonly token: Buffer = NO_BYTES,
   ) {
     super(message);
   }

@@ -170,8 +170,12 @@ class NtlmContext implements SecurityContext {
         throw new AuthenticationError("rejected", "anonymous or NTLMv1: a user name and NTLMv2 are required");
       return { ...(await this.verify(response)), verified: response };
     });
-    const mic: Established["mic"] = (data, sender) =>
+    const code = (data: Buffer, sender: "client" | "server") =>
       firstSignature(sessionKey, data, sender, verified.exchangesKey);
+    const mic: Established["mic"] = {
+      sign: async (data) => code(data, "server"),
+      verify: async (data, given) => code(data, "client").equals(given),
+    };
     return { login, token: NO_BYTES, sessionKey, workstation: verified.workstation, mic };
   }
 

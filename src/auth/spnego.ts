@@ -52,10 +52,18 @@ type ClientToken =
     }
   | { readonly kind: "response"; readonly mechToken: Buffer | null; readonly mechListMic: Buffer | null };
 
+interface Chosen {
+  readonly oid: string;
+  readonly context: SecurityContext;
+}
+
 class Negotiation implements SecurityContext {
-  private chosen: { readonly oid: string; readonly context: SecurityContext } | null = null;
+  private chosen: Chosen | null = null;
   private mechTypes: Buffer | null = null;
   private requiresMic = false;
+  /** The mechanism is done and the server has sent its mechListMIC. The client's is still to come. */
+  private unconfirmed: Established | null = null;
+  private wasRejected = false;
 
   constructor(
     private readonly mechanisms: readonly Mechanism[],
@@ -68,31 +76,36 @@ class Negotiation implements SecurityContext {
     const token = readToken(bytes);
     if (token === null)
       throw new AuthenticationError("malformed", "the security token is neither SPNEGO nor NTLM");
-    if (token.kind === "bare") return this.choose(token.oid).context.step(bytes);
-    if (token.kind === "response") {
-      const { oid, context } = this.chosen ?? this.choose(NTLM_OID);
-      if (token.mechToken === null) return continued(NegState.REQUEST_MIC, oid, NO_BYTES);
-      const mechListMic = token.mechListMic && Buffer.from(token.mechListMic);
-      return this.wrap(await context.step(token.mechToken), oid, mechListMic, false);
+    if (token.kind === "bare") {
+      return this.choose(token.oid).context.step(bytes).catch(withoutToken);
     }
-    // NTLM is the only fallback, since it alone has a MIC by which a downgrade shows.
+    if (token.kind === "response") {
+      const mechListMic = token.mechListMic && Buffer.from(token.mechListMic);
+      if (this.unconfirmed !== null) return this.confirm(this.unconfirmed, mechListMic);
+      // HTTP keeps no exchange, so a corrected ticket comes as its first token.
+      const chosen = this.chosen ?? this.choose(oidOf(token.mechToken));
+      if (token.mechToken === null) return continued(NegState.REQUEST_MIC, chosen.oid, NO_BYTES);
+      return this.forward(chosen, token.mechToken, mechListMic, false);
+    }
+    // A client that puts NTLM before Kerberos has no ticket, so the search ends there.
     const [preferred = ""] = token.oids;
-    const isPreferred = this.mechanismOf(preferred) !== undefined;
-    const { oid, context } = this.choose(
-      isPreferred || !token.oids.includes(NTLM_OID) ? preferred : NTLM_OID,
+    const chosen = this.choose(
+      token.oids.find((oid) => oid === NTLM_OID || this.mechanismOf(oid)) ?? preferred,
     );
+    const isPreferred = chosen.oid === preferred;
+    this.unconfirmed = null;
     this.mechTypes = Buffer.from(token.mechTypes);
     this.requiresMic = !isPreferred && this.mechanisms.length > 1;
-    if (!isPreferred) return continued(NegState.REQUEST_MIC, oid, NO_BYTES);
-    if (token.mechToken === null) return continued(NegState.ACCEPT_INCOMPLETE, oid, NO_BYTES);
-    return this.wrap(await context.step(token.mechToken), oid, null, true);
+    if (!isPreferred) return continued(NegState.REQUEST_MIC, chosen.oid, NO_BYTES);
+    if (token.mechToken === null) return continued(NegState.ACCEPT_INCOMPLETE, chosen.oid, NO_BYTES);
+    return this.forward(chosen, token.mechToken, null, true);
   }
 
   private mechanismOf(oid: string): Mechanism | undefined {
     return this.mechanisms.find(({ oids }) => oids.includes(oid));
   }
 
-  private choose(oid: string): NonNullable<Negotiation["chosen"]> {
+  private choose(oid: string): Chosen {
     if (this.chosen?.oid === oid) return this.chosen;
     const mechanism = this.mechanismOf(oid);
     if (mechanism !== undefined) return (this.chosen = { oid, context: mechanism.begin(this.address) });
@@ -104,26 +117,63 @@ class Negotiation implements SecurityContext {
     );
   }
 
-  private wrap(
-    step: Continued | Established,
-    oid: string,
+  /** Gives a token to the mechanism, and wraps its response. */
+  private async forward(
+    { oid, context }: Chosen,
+    mechToken: Buffer,
     clientMic: Buffer | null,
     isFirst: boolean,
-  ): Continued | Established {
+  ): Promise<Continued | Established> {
+    const step = await context.step(mechToken).catch((error: unknown) => this.reject(error, oid));
     if (step.login === null) return continued(NegState.ACCEPT_INCOMPLETE, oid, step.token);
     const { mechTypes } = this;
-    const malformed = (how: string) =>
-      new AuthenticationError("malformed", `the SPNEGO mechListMIC is ${how}`, step.login.name);
-    let serverMic: Buffer = NO_BYTES;
-    if (clientMic !== null && mechTypes !== null && step.mic !== undefined) {
-      if (!step.mic(mechTypes, "client").equals(clientMic)) throw malformed("wrong");
-      serverMic = step.mic(mechTypes, "server");
-    } else if (this.requiresMic) throw malformed("missing");
-    return {
-      ...step,
-      token: negTokenResp(NegState.ACCEPT_COMPLETED, isFirst ? oid : null, step.token, serverMic),
-    };
+    const response = (state: number, mic: Buffer) =>
+      negTokenResp(state, isFirst ? oid : null, step.token, mic);
+    if (mechTypes === null || (!this.requiresMic && (clientMic === null || step.mic === undefined)))
+      return { ...step, token: response(NegState.ACCEPT_COMPLETED, NO_BYTES) };
+    const serverMic = (await step.mic?.sign(mechTypes)) ?? NO_BYTES;
+    // With mutual authentication the client can sign only when it has the server's last token (RFC 4178 5).
+    if (clientMic === null && step.token.length > 0) {
+      this.unconfirmed = step;
+      return { login: null, token: response(NegState.ACCEPT_INCOMPLETE, serverMic) };
+    }
+    await this.verifyMic(step, clientMic);
+    return { ...step, token: response(NegState.ACCEPT_COMPLETED, serverMic) };
   }
+
+  private async confirm(step: Established, clientMic: Buffer | null): Promise<Established> {
+    await this.verifyMic(step, clientMic);
+    return { ...step, token: negTokenResp(NegState.ACCEPT_COMPLETED, null, NO_BYTES, NO_BYTES) };
+  }
+
+  private async verifyMic({ mic, login }: Established, clientMic: Buffer | null): Promise<void> {
+    if (clientMic !== null && (await mic?.verify(this.mechTypes ?? NO_BYTES, clientMic))) return;
+    const how = clientMic === null ? "missing" : "wrong";
+    throw new AuthenticationError("malformed", `the SPNEGO mechListMIC is ${how}`, login.name);
+  }
+
+  /** A client gets one error token, and so one more try: Windows corrects its clock or fetches a new ticket (MS-KILE 3.4.5). */
+  private reject(error: unknown, oid: string): never {
+    if (!(error instanceof AuthenticationError) || error.token.length === 0) throw error;
+    const token = this.wasRejected ? NO_BYTES : continued(NegState.ACCEPT_INCOMPLETE, oid, error.token).token;
+    this.wasRejected = true;
+    // Samba's client expects the mechListMIC in an exchange of more than one round.
+    this.requiresMic = true;
+    throw new AuthenticationError(error.kind, error.message, error.user, token);
+  }
+}
+
+/** Without SPNEGO a client cannot try again. */
+function withoutToken(error: unknown): never {
+  throw error instanceof AuthenticationError
+    ? new AuthenticationError(error.kind, error.message, error.user)
+    : error;
+}
+
+/** The mechanism that a token names; NTLM if it names none. */
+function oidOf(mechToken: Buffer | null): string {
+  const token = mechToken && readToken(mechToken);
+  return token?.kind === "bare" ? token.oid : NTLM_OID;
 }
 
 /** The response names the mechanism by the OID that the client used: Windows has its own for Kerberos. */

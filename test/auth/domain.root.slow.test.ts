@@ -3,7 +3,11 @@ import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { SMB2_LOCK, SMB2_WRITE } from "../../src/protocols/smb/wire/header.js";
-import { STATUS_ACCESS_DENIED, STATUS_FILE_LOCK_CONFLICT } from "../../src/protocols/smb/wire/status.js";
+import {
+  STATUS_ACCESS_DENIED,
+  STATUS_FILE_LOCK_CONFLICT,
+  STATUS_INVALID_PARAMETER,
+} from "../../src/protocols/smb/wire/status.js";
 import { context, fixed } from "../../src/testing/smb/talker.js";
 import { DOMAIN_PASSWORD, DOMAIN_PROGRAMS, LabDomain, REALM, SERVER_NAME } from "../lab/domain.js";
 import type { Host } from "../lab/host.js";
@@ -14,6 +18,7 @@ import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
 import { until } from "../until.js";
+import { logInWithKerberosSecond } from "./spnego-client.js";
 
 const MANUAL = readFileSync(join(CHECKOUT, "docs", "domain.md"), "utf8");
 const KEYTAB = "/etc/holdfast/files.keytab";
@@ -232,6 +237,17 @@ describe("a cluster in an Active Directory domain", function () {
       );
   });
 
+  it("chooses Kerberos when the client lists it second, and verifies the mechListMIC", async () => {
+    const statuses = [];
+    for (const alter of [undefined, (mic: Buffer) => mic.fill(0, mic.length - 8)]) {
+      const client = await TcpSmbClient.connect(lab().nodes[0].address, undefined, WITHIN_MS);
+      await client.negotiate();
+      statuses.push(await logInWithKerberosSecond(client, await domain.initiate(anna, "gssapi_krb5"), alter));
+      client.socket.destroy();
+    }
+    assert.deepEqual(statuses, [0, STATUS_INVALID_PARAMETER]);
+  });
+
   it("admits by a nested group, and keeps the local anna apart from the domain's", async () => {
     const [n1] = lab().nodes;
     assert.equal(await smbclient(n1, "plans", ticket(ben)), "ACCESS_DENIED");
@@ -363,10 +379,31 @@ describe("a cluster in an Active Directory domain", function () {
     client.socket.destroy();
   });
 
+  it("lets an SMB client correct its clock by the KRB-ERROR", async () => {
+    const [n1] = lab().nodes;
+    // The client notes the offset in its credential cache, so it gets one of its own.
+    const user = ticket(await domain.kinit("ben"));
+    assert.equal(await smbclient(n1, "open", user), "ok");
+    const command = [
+      "faketime",
+      "-f",
+      "+20m",
+      "smbclient",
+      `//${SERVER_NAME}/open`,
+      ...user.options,
+      "-c",
+      "ls",
+    ];
+    assert.match(await lab().client.must(command, { env: { KRB5CCNAME: user.cache } }), /blocks available/);
+    await logged(n1, /Clock skew too great/);
+  });
+
   it("names a skewed clock", async () => {
     const [, n2] = lab().nodes;
     const late = ["faketime", "-f", "+20m"];
-    assert.equal((await curl(n2, anna, "/plans/dav", [], late)).status, 401);
+    const { status, text } = await curl(n2, anna, "/plans/dav", [], late);
+    assert.equal(status, 401);
+    assert.match(text, /^www-authenticate: Negotiate \S+/im);
     await logged(n2, /Clock skew too great: synchronize the clocks/);
     assert.match(
       await checkHost(n2, ...late),

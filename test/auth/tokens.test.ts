@@ -12,6 +12,7 @@ import { ntHash } from "../../src/auth/users/passwords.js";
 import { answerChallenge, firstMessage } from "../../src/testing/smb/ntlm-client.js";
 import { encodeSid } from "../../src/wire/sid.js";
 import { TestTime } from "../filenode/world.js";
+import { fieldsOf, init, KRB5, mechTypes, MS_KRB5, NEGOEX, next, oid } from "./spnego-client.js";
 
 /** Seeded variants of an input: truncated, or with a few bytes replaced, often by extreme values. */
 function* mutations(input: Buffer, count = 2_000): Generator<Buffer> {
@@ -100,7 +101,6 @@ describe("the logon information of a PAC", () => {
 });
 
 describe("SPNEGO", () => {
-  const [MS_KRB5, KRB5, NEGOEX] = ["2a864882f712010202", "2a864886f712010202", "2b06010401823702021e"];
   const anna = { name: "anna", principal: "user:anna", ntHash: ntHash("right"), password: null, tokens: [] };
   const runtime = new TestTime().runtime(1);
   const passwords = ntlm({
@@ -109,25 +109,25 @@ describe("SPNEGO", () => {
     users: { find: () => anna },
     guard: new GuessGuard(runtime),
   });
+  const micOf = (sender: string, data: Buffer) => Buffer.concat([Buffer.from(sender), data]);
   const tickets: Mechanism = {
     oids: [MS_KRB5, KRB5],
     begin: () => ({
-      step: async () => ({
-        login: byNtlm(anna, anna.ntHash),
-        token: Buffer.from("AP-REP"),
-        sessionKey: Buffer.alloc(32),
-      }),
+      async step(token) {
+        if (token.includes("skewed"))
+          throw new AuthenticationError("rejected", "skew", "", Buffer.from("KRB-ERROR"));
+        return {
+          login: byNtlm(anna, anna.ntHash),
+          token: Buffer.from("AP-REP"),
+          sessionKey: Buffer.alloc(32),
+          mic: {
+            sign: async (data) => micOf("server", data),
+            verify: async (data, code) => code.equals(micOf("client", data)),
+          },
+        };
+      },
     }),
   };
-  const oid = (hex: string) => der(6, Buffer.from(hex, "hex"));
-  const init = (oids: string[], token: Buffer) =>
-    der(
-      0x60,
-      oid("2b0601050502"),
-      der(0xa0, der(0x30, der(0xa0, der(0x30, ...oids.map(oid))), der(0xa2, der(4, token)))),
-    );
-  const next = (token: Buffer, ...mic: Buffer[]) =>
-    der(0xa1, der(0x30, der(0xa2, der(4, token)), ...mic.map((each) => der(0xa3, der(4, each)))));
   const begin = (address = "10.0.0.1") => spnego([tickets, passwords]).begin(address);
   const authenticate = ({ token }: { token: Buffer }) =>
     answerChallenge(token.subarray(token.indexOf("NTLMSSP")), "anna", "right").message;
@@ -158,6 +158,57 @@ describe("SPNEGO", () => {
         message,
       );
     }
+  });
+
+  it("chooses Kerberos in second place, and logs in only after the exchange of mechListMICs", async () => {
+    const oids = [NEGOEX, MS_KRB5, KRB5, NTLM_OID];
+    const upToTheLast = async () => {
+      const context = begin();
+      const choice = fieldsOf((await context.step(init(oids, Buffer.of(1)))).token);
+      assert.deepEqual([choice.state, choice.oid], [3, MS_KRB5]);
+      const { login, token } = await context.step(next(Buffer.from("AP-REQ")));
+      const { state, token: reply, mic } = fieldsOf(token);
+      assert.deepEqual(
+        [login, state, String(reply), mic],
+        [null, 1, "AP-REP", micOf("server", mechTypes(oids))],
+      );
+      return context;
+    };
+    const last = await (await upToTheLast()).step(next(null, micOf("client", mechTypes(oids))));
+    assert.deepEqual([last.login?.name, fieldsOf(last.token).state], ["anna", 0]);
+    await assert.rejects((await upToTheLast()).step(next(null)), /is missing/);
+    await assert.rejects(
+      (await upToTheLast()).step(next(null, micOf("client", mechTypes([KRB5])))),
+      /is wrong/,
+    );
+  });
+
+  it("stays with NTLM if the client lists it before Kerberos", async () => {
+    assert.equal(
+      fieldsOf((await begin().step(init([NEGOEX, NTLM_OID, KRB5], Buffer.of(1)))).token).oid,
+      NTLM_OID,
+    );
+  });
+
+  it("sends one KRB-ERROR, and takes a corrected ticket in the same exchange or in a new one", async () => {
+    const rejected = async () => {
+      const context = begin();
+      await assert.rejects(
+        context.step(init([MS_KRB5], Buffer.from("skewed"))),
+        ({ token }: AuthenticationError) => {
+          const { state, oid: mechanism, token: inner } = fieldsOf(token);
+          assert.deepEqual([state, mechanism, String(inner)], [1, MS_KRB5, "KRB-ERROR"]);
+          return true;
+        },
+      );
+      return context;
+    };
+    const corrected = next(der(0x60, oid(KRB5), Buffer.of(1, 0)));
+    assert.equal((await begin().step(corrected)).login?.name, "anna");
+    const same = await rejected();
+    await same.step(corrected);
+    assert.equal((await same.step(next(null, micOf("client", mechTypes([MS_KRB5]))))).login?.name, "anna");
+    await assert.rejects((await rejected()).step(next(Buffer.from("skewed"))), { token: Buffer.alloc(0) });
   });
 
   it("says why when no mechanism is in common", async () => {

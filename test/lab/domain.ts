@@ -22,6 +22,12 @@ export const DOMAIN_PASSWORD = "Office-2026-pw";
 const IN_FOREGROUND = ["--foreground", "--no-process-group", "--debug-stdout"];
 const CONTROLLER_ADDRESS = "10.77.0.30";
 
+/** Those of the krb5.conf that Debian's krb5-config writes. Its list of other sites' realms is left out. */
+const KRB5_SETTINGS = [
+  ...[`default_realm = ${REALM}`, "kdc_timesync = 1", "ccache_type = 4"],
+  ...["forwardable = true", "proxiable = true", "rdns = false"],
+];
+
 /** Gives a host an /etc and Samba directories of its own. Arguments: its directory, the hosts file. */
 const ISOLATE = `set -e
 mkdir /run/samba /run/etc /run/etc-work
@@ -32,7 +38,7 @@ install -d -m 750 -g winbindd_priv /var/lib/samba/winbindd_privileged
 rm -f /etc/hosts /etc/resolv.conf /etc/krb5.conf /etc/samba/smb.conf
 cp "$2" /etc/hosts
 printf 'nameserver ${CONTROLLER_ADDRESS}\\nsearch office.test\\noptions timeout:1 attempts:2\\n' >/etc/resolv.conf
-printf '[libdefaults]\\ndefault_realm = ${REALM}\\nrdns = false\\ndns_canonicalize_hostname = false\\n' >/etc/krb5.conf
+printf '%s\\n' '[libdefaults]' '${KRB5_SETTINGS.join("' '")}' >/etc/krb5.conf
 printf '[global]\\nworkgroup = OFFICE\\nrealm = ${REALM}\\n' >/etc/samba/smb.conf
 echo 'holdfast:x:${SERVICE_ID}:${SERVICE_ID}::/:/bin/sh' >>/etc/passwd
 echo 'holdfast:x:${SERVICE_ID}:' >>/etc/group`;
@@ -52,7 +58,7 @@ db.add_remove_group_members("planners", ["anna"])
 db.add_remove_group_members("staff", ["planners"])
 `;
 
-/** Samba's SPNEGO client: prints its token, reads the server's, prints the session key. */
+/** Samba's client: prints its token and reads the server's. Prints the session key or, given a MIC, checks it and prints its own. */
 const INITIATOR = `
 import sys
 from samba import credentials, gensec, param
@@ -67,11 +73,27 @@ context.set_credentials(user)
 context.set_target_service("cifs")
 context.set_target_hostname("${SERVER_NAME}")
 context.want_feature(gensec.FEATURE_SESSION_KEY)
-context.start_mech_by_name("spnego")
+context.want_feature(gensec.FEATURE_SIGN)
+context.start_mech_by_name(sys.argv[2])
 print(context.update(b"")[1].hex(), flush=True)
-context.update(bytes.fromhex(input()))
-print(context.session_key().hex(), flush=True)
+reply, *signed = map(bytes.fromhex, input().split(","))
+context.update(reply)
+if signed:
+    data, mic = signed
+    context.check_packet(data, data, mic)
+    print(context.sign_packet(data, data).hex(), flush=True)
+else:
+    print(context.session_key().hex(), flush=True)
 `;
+
+/** The client's side of a Kerberos exchange. Either method ends it. */
+export interface Exchange {
+  readonly token: Buffer;
+  /** Returns the session key. */
+  finish(reply: Buffer): Promise<Buffer>;
+  /** Rejects unless `mic` is the server's over `data`. Returns the client's. */
+  confirm(reply: Buffer, data: Buffer, mic: Buffer): Promise<Buffer>;
+}
 
 /** The Active Directory domain OFFICE.TEST on a further host of a lab. anna is in planners, planners in staff; ben is in neither. */
 export class LabDomain {
@@ -161,9 +183,9 @@ export class LabDomain {
       throw new Error(`winbind has ended: ${readFileSync(host.logFile("winbind"), "utf8")}`);
   }
 
-  /** The client's side of a Kerberos exchange with the SMB server. */
-  async initiate(cache: string): Promise<{ readonly token: Buffer; finish(reply: Buffer): Promise<Buffer> }> {
-    const python = this.lab.client.spawn(["/usr/bin/python3", "-c", INITIATOR, cache], {
+  /** Begins an exchange with the SMB server. */
+  async initiate(cache: string, mechanism: "spnego" | "gssapi_krb5" = "spnego"): Promise<Exchange> {
+    const python = this.lab.client.spawn(["/usr/bin/python3", "-c", INITIATOR, cache, mechanism], {
       stdio: ["pipe", "pipe", "inherit"],
     });
     const lines = createInterface({ input: python.stdout as NodeJS.ReadableStream })[Symbol.asyncIterator]();
@@ -172,12 +194,10 @@ export class LabDomain {
       if (done === true) throw new Error("the Kerberos client has failed");
       return Buffer.from(value, "hex");
     };
-    return {
-      token: await next(),
-      finish(reply) {
-        python.stdin?.end(`${reply.toString("hex")}\n`);
-        return next();
-      },
+    const send = (...parts: Buffer[]) => {
+      python.stdin?.end(`${parts.map((part) => part.toString("hex")).join(",")}\n`);
+      return next();
     };
+    return { token: await next(), finish: send, confirm: send };
   }
 }

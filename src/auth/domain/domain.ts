@@ -6,17 +6,17 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import type { Account, Accounts } from "../accounts.js";
 import { IMPLICIT_SIDS, PrincipalList } from "../identity.js";
-import { AuthenticationError, type DomainLogin, type Established, type Mechanism } from "../mechanism.js";
+import {
+  AuthenticationError,
+  type DomainLogin,
+  type Established,
+  type Mechanism,
+  type Mic,
+} from "../mechanism.js";
 import type { NtlmResponse, PassThrough, TargetNames } from "../ntlm.js";
 import { POLL_INTERVAL_MS } from "../users/settled.js";
-import {
-  type AcceptedTicket,
-  type Gssapi,
-  KerberosCode,
-  KerberosError,
-  KRB5_OID,
-  loadGssapi,
-} from "./gssapi.js";
+import { KerberosCode, KerberosError, KRB5_OID } from "./gssapi.js";
+import { KerberosThread } from "./kerberos-thread.js";
 import { type KeytabEntry, readKeytab } from "./keytab.js";
 import { type DomainUser, readLogonInfo } from "./pac.js";
 import { Winbind } from "./winbind.js";
@@ -44,7 +44,7 @@ export class Domain implements Accounts {
   private readonly administrators: PrincipalList;
   private readonly problemOf = { kerberos: "", winbind: "" };
   private readonly stops: (() => void)[] = [];
-  private gssapi: Gssapi | null = null;
+  private thread: KerberosThread | null = null;
   private winbind: Winbind | null = null;
   /** Those for which the keytab has usable keys. */
   private services: readonly Service[] = [];
@@ -74,6 +74,7 @@ export class Domain implements Accounts {
 
   close(): void {
     for (const stop of this.stops) stop();
+    this.thread?.close();
   }
 
   /** What keeps users of the domain out now, in words for an operator. */
@@ -83,10 +84,11 @@ export class Domain implements Accounts {
 
   /** Null while tickets for this service cannot be accepted. */
   kerberos(service: Service): Mechanism | null {
-    if (!this.services.includes(service)) return null;
+    const { thread } = this;
+    if (thread === null || !this.services.includes(service)) return null;
     return {
       oids: [MS_KRB5_OID, KRB5_OID],
-      begin: () => ({ step: async (token) => this.accept(service, token) }),
+      begin: () => ({ step: (token) => this.accept(thread, service, token) }),
     };
   }
 
@@ -111,14 +113,9 @@ export class Domain implements Accounts {
     throw new HoldfastError(ErrorCode.NOT_READY, this.problemOf.winbind);
   }
 
-  private accept(service: Service, token: Buffer): Established {
+  private async accept(thread: KerberosThread, service: Service, token: Buffer): Promise<Established> {
     const { clock } = this.runtime;
-    let ticket: AcceptedTicket;
-    try {
-      ticket = (this.gssapi as Gssapi).accept(this.settings.keytab ?? "", service, token);
-    } catch (error) {
-      throw error instanceof KerberosError ? new AuthenticationError("rejected", whyRejected(error)) : error;
-    }
+    const ticket = await thread.call("accept", this.settings.keytab ?? "", service, token).catch(failLogin);
     if (ticket.logonInfo === null)
       throw new AuthenticationError(
         "rejected",
@@ -126,10 +123,14 @@ export class Domain implements Accounts {
         ticket.client,
       );
     const login = this.loginOf(
-      readLogonInfo(ticket.logonInfo),
+      readLogonInfo(Buffer.from(ticket.logonInfo)),
       clock.monotonicMs() + ticket.endMs - clock.wallMs(),
     );
-    return { login, token: ticket.reply, sessionKey: ticket.sessionKey };
+    const mic: Mic = {
+      sign: async (data) => Buffer.from(await thread.call("getMic", ticket.context, data).catch(failLogin)),
+      verify: (data, code) => thread.call("verifyMic", ticket.context, data, code).catch(failLogin),
+    };
+    return { login, token: Buffer.from(ticket.reply), sessionKey: Buffer.from(ticket.sessionKey), mic };
   }
 
   private isNamedBy({ user, domain }: NtlmResponse): boolean {
@@ -169,7 +170,7 @@ export class Domain implements Accounts {
   private async watchKeytab(file: string): Promise<void> {
     const note = (problem: string) => this.note("kerberos", problem && `Kerberos: ${problem}`);
     try {
-      this.gssapi = await loadGssapi();
+      this.thread = await KerberosThread.start(this.runtime.scheduler);
     } catch (error) {
       return note(`${(error as Error).message}, then restart the node`);
     }
@@ -261,6 +262,12 @@ export function splitName(text: string, defaultDomain: string): [domain: string,
 
 function isDomainSid(sid: string): boolean {
   return /^S-1-5-21(-\d+){4}$/.test(sid);
+}
+
+function failLogin(error: unknown): never {
+  if (error instanceof KerberosError)
+    throw new AuthenticationError("rejected", whyRejected(error), "", Buffer.from(error.token));
+  throw error instanceof HoldfastError ? new AuthenticationError("unavailable", error.message) : error;
 }
 
 function whyRejected({ code, message }: KerberosError): string {

@@ -1,7 +1,6 @@
 /** The host's winbind, through Samba's libwbclient and `koffi`: it verifies NTLM responses, and translates names and SIDs. */
 import type Koffi from "koffi";
 import type { Scheduler } from "../../runtime/api.js";
-import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { decodeSid, encodeSid } from "../../wire/sid.js";
 import type { Account } from "../accounts.js";
@@ -9,10 +8,9 @@ import { AuthenticationError } from "../mechanism.js";
 import type { NtlmResponse, TargetNames } from "../ntlm.js";
 import { loadKoffi } from "./gssapi.js";
 import type { DomainUser } from "./pac.js";
+import { Turns } from "./turns.js";
 
 export const WINBIND_LIBRARY = "libwbclient.so.0";
-export const WINBIND_TIMEOUT_MS = 10_000;
-const QUEUED_MAX = 1_024;
 
 /** From wbclient.h. */
 const WbcErr = { SUCCESS: 0, WINBIND_NOT_AVAILABLE: 6, AUTH_ERROR: 10 } as const;
@@ -36,29 +34,24 @@ const NO_CONTROLLER =
   /NO_LOGON_SERVERS|CONTROLLER_NOT_FOUND|TIMEOUT|UNREACHABLE|CONNECTION_|NETLOGON_NOT_STARTED/;
 const NOT_RUNNING = "winbind is not running on this host: start it";
 const NOT_PRIVILEGED =
-  "winbind denies the node's user its privileged socket: add that user to the group winbindd_priv";
+  "winbind denies the node's user its privileged socket: add that user to the group winbindd_priv (on RHEL and Fedora: wbpriv)";
 
 type Out = [unknown];
 type Bindings = ReturnType<typeof bind>;
 
 /** Every method rejects with NOT_READY, in words for an operator, if winbind or the controller is not available. */
 export class Winbind {
-  private last: Promise<unknown> = Promise.resolve();
-  private queued = 0;
-  /** A call has outlasted its timeout and still runs. */
-  private isStuck = false;
-
   private constructor(
     private readonly koffi: typeof Koffi,
     private readonly wbc: Bindings,
-    private readonly scheduler: Scheduler,
+    private readonly turns: Turns,
   ) {}
 
   /** Rejects with an Error whose message says what to install. */
   static async load(scheduler: Scheduler, library = WINBIND_LIBRARY): Promise<Winbind> {
     const koffi = await loadKoffi();
     try {
-      return new Winbind(koffi, bind(koffi, library), scheduler);
+      return new Winbind(koffi, bind(koffi, library), new Turns(scheduler, "winbind", noController));
     } catch (cause) {
       throw new Error(`${library} cannot be loaded: install winbind`, { cause });
     }
@@ -66,7 +59,7 @@ export class Winbind {
 
   /** The names under which this host has joined its domain. */
   names(): Promise<TargetNames> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const details: Out = [null];
       if ((await call(this.wbc.interfaceDetails, details)) !== WbcErr.SUCCESS) throw unavailable(NOT_RUNNING);
       const { computer, domain, dnsDomain } = this.take<Record<string, string | null>>(
@@ -85,7 +78,7 @@ export class Winbind {
 
   /** Resolves if a domain controller responds. */
   ping(): Promise<void> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const error: Out = [null];
       const result = await call(this.wbc.pingDc, null, error);
       if (result !== WbcErr.SUCCESS) throw noController(this.statusOf(result, error));
@@ -94,7 +87,7 @@ export class Winbind {
 
   /** Resolves if this process may have responses verified, and the host's account is valid. It makes winbind reconnect. */
   checkTrust(): Promise<void> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const error: Out = [null];
       const result = await call(this.wbc.checkTrust, null, error);
       if (result === WbcErr.SUCCESS) return;
@@ -113,7 +106,7 @@ export class Winbind {
     serverChallenge,
     ntResponse,
   }: NtlmResponse): Promise<DomainUser & { readonly sessionBaseKey: Buffer }> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const rejected = (why: string) => new AuthenticationError("rejected", why, user);
       const [info, error]: [Out, Out] = [[null], [null]];
       const response = {
@@ -166,7 +159,7 @@ export class Winbind {
 
   /** Null also if no controller could be asked: winbind does not tell the two apart. */
   lookupSid(sid: string): Promise<Account | null> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const [domain, name, type]: [Out, Out, [number]] = [[null], [null], [0]];
       const bytes = Buffer.alloc(SID_BYTES);
       bytes.set(encodeSid(sid));
@@ -179,37 +172,12 @@ export class Winbind {
 
   /** The SID of a name; null as for `lookupSid`. */
   lookupName(domain: string, name: string): Promise<string | null> {
-    return this.inTurn(async () => {
+    return this.turns.take(async () => {
       const bytes = Buffer.alloc(SID_BYTES);
       if (name.includes("\0") || !isFound(await call(this.wbc.lookupName, domain, name, bytes, [0])))
         return null;
       return decodeSid(bytes)?.sid ?? null;
     });
-  }
-
-  /** One call at a time: a winbind that waits for its controller then blocks one thread of the pool, which file I/O shares. */
-  private async inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const late = () => noController(`no response in ${WINBIND_TIMEOUT_MS / 1_000} s`);
-    if (this.isStuck) throw late();
-    if (this.queued >= QUEUED_MAX) throw unavailable(`${QUEUED_MAX} calls wait for winbind`);
-    let state: "queued" | "running" | "abandoned" = "queued";
-    this.queued += 1;
-    const done = this.last.then(async () => {
-      try {
-        if (state === "abandoned") throw late();
-        state = "running";
-        return { value: await work() };
-      } finally {
-        this.queued -= 1;
-        this.isStuck = false;
-      }
-    });
-    this.last = done.catch(() => {});
-    const result = await within(this.scheduler, WINBIND_TIMEOUT_MS, done);
-    if (result !== "late") return result.value;
-    if (state === "queued") state = "abandoned";
-    else this.isStuck = true;
-    throw late();
   }
 
   private statusOf(result: number, error: Out): string {

@@ -69,10 +69,12 @@ export class HttpAuthenticator {
     } catch (error) {
       if (!(error instanceof AuthenticationError)) throw error;
       users.rejections.note({ protocol, address, user: error.user, reason: error.message });
-      // Without Negotiate this time, so that a client outside the domain goes on with a password.
+      // Negotiate only with a KRB-ERROR this time, so that a client outside the domain goes on with a password.
       throw unauthorized(
         scheme === "negotiate" ? "the Kerberos ticket is not accepted" : "name or password is wrong",
-        BASIC_CHALLENGE,
+        error.token.length === 0
+          ? BASIC_CHALLENGE
+          : [`Negotiate ${error.token.toString("base64")}`, BASIC_CHALLENGE],
       );
     }
   }
