@@ -51,7 +51,6 @@ describe("holdfast init", () => {
     assert.ok(certificate.checkIP("192.0.2.2") && certificate.checkIP("192.0.2.10"));
     assert.equal(statSync(at("cluster", "n2", "tls", "node.key")).mode & 0o777, 0o600);
     assert.ok(!existsSync(at("cluster", "n2", "tls", "ca.key")));
-    assert.match(read("n2", "holdfast.service"), /^ReadWritePaths="\/mnt\/ceph fs"$/m);
     assert.match(
       read("n2", "keepalived.conf"),
       /^\$HEALTH=192.0.2.2:7501$[^]*^\$ADDRESS=192.0.2.10$[^]*router_id 10$/m,

@@ -17,6 +17,13 @@ describe("the files of deploy/", () => {
     assert.ok(words("holdfast.service", "After").includes("remote-fs.target"));
   });
 
+  it("make systemd look at no mount before a start, and leave openat2 on", () => {
+    for (const unit of ["holdfast.service", "holdfast-companion.service", "holdfast-backup.service"]) {
+      assert.deepEqual(words(unit, "ProtectSystem"), ["full"]);
+      assert.deepEqual(words(unit, "(?:\\w+Paths|RestrictSUIDSGID|DynamicUser)"), []);
+    }
+  });
+
   it("do not restart a node that needs an operator, as after a failed fsync", () => {
     const { usage, dataDamaged, dataUnwritable, diskFailed } = NODE_EXIT;
     assert.deepEqual(words("holdfast.service", "RestartPreventExitStatus").map(Number), [

@@ -36,7 +36,12 @@ describe("the generated units under systemd", function () {
     );
 
   before(async function () {
-    const why = missingPrograms({ ...guestPrograms("uml"), systemctl: "systemd", curl: "curl" });
+    const why = missingPrograms({
+      ...guestPrograms("uml"),
+      systemctl: "systemd",
+      curl: "curl",
+      perl: "perl",
+    });
     if (why !== null) {
       console.log(`      SKIPPED: ${why}`);
       this.skip();
@@ -77,14 +82,32 @@ describe("the generated units under systemd", function () {
     assert.match(await sh("journalctl --no-pager -u holdfast-companion"), /n1 ended: /);
   });
 
-  it("stop gracefully, start at boot without the storage, and serve once it is mounted", async () => {
+  it("leave openat2 and the setgid bit working", async () => {
+    // The same unit around a few lines of Perl. 437 is openat2, and 010000000 O_PATH.
+    const probe = `my ($path, $how) = ("/", pack("QQQ", 010000000, 0, 0));
+      syscall(437, -100, $path, $how, 24) >= 0 or die "openat2: $!";
+      mkdir("/srv/holdfast/demo/team") && chmod(02770, "/srv/holdfast/demo/team") or die "chmod: $!"`;
+    await sh(`echo '${probe}' >/opt/probe.pl
+      sed 's|^ExecStart=.*|ExecStart=/usr/bin/perl /opt/probe.pl|; s/^Type=.*/Type=oneshot/; /^Restart/d' \\
+        /etc/systemd/system/holdfast.service >/etc/systemd/system/probe.service
+      systemctl start probe`);
+    assert.equal(await sh("stat -c %a /storage/demo/team"), "2770");
+  });
+
+  it("stop gracefully, start at boot on a mount that hangs, and serve once the storage is mounted", async () => {
     await sh("systemctl stop holdfast holdfast-companion; umount /srv/holdfast");
     assert.deepEqual([await property("Result"), await property("ExecMainStatus")], ["success", "0"]);
+    // A FUSE mount whose server never responds, and then ends.
+    await sh(`modprobe fuse || true; exec 9<>/dev/fuse
+      mount -i -t fuse -o fd=9,rootmode=40000,user_id=0,group_id=0,allow_other silent /srv/holdfast
+      sleep infinity >/dev/null 2>&1 </dev/null & echo $! >/run/silent`);
     await sh("systemctl start multi-user.target");
+    await until("the node responds", WITHIN_MS, readyz);
+    const pid = await property("MainPID");
+    await sh("kill $(cat /run/silent); umount --lazy --no-canonicalize /srv/holdfast");
     await until("the node misses its storage", WITHIN_MS, async () =>
       /is the storage mounted/.test((await readyz()).text),
     );
-    const pid = await property("MainPID");
     await sh("mount --bind /storage /srv/holdfast");
     await ready();
     await dav("-X PUT -d second");
