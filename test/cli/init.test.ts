@@ -1,10 +1,20 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findContextFile } from "../../src/cli/context-file.js";
 import { makeContext } from "../../src/cli/context.js";
+import { ClusterDirectory } from "../../src/cli/deploy/cluster-directory.js";
 import { init, type InitOptions } from "../../src/cli/deploy/init.js";
 import { completeKeepalived } from "../../src/cli/deploy/keepalived.js";
 import { ownShares } from "../../src/cli/deploy/own-shares.js";
@@ -30,12 +40,28 @@ function inNewHome(): void {
   });
 }
 
+const DNS: Record<string, string[]> = {
+  "nas1.office.test": ["2001:db8::1", "192.0.2.1"],
+  nas2: ["192.0.2.2"],
+  "files.office.test": ["192.0.2.10"],
+  own: ["127.0.1.1"],
+  twice: ["192.0.2.1", "192.0.2.2"],
+};
+const resolve = async (name: string) =>
+  DNS[name] ?? Promise.reject(Object.assign(new Error(name), { code: "ENOTFOUND" }));
+
 describe("holdfast init", () => {
   inNewHome();
   const defaults = () => ({ dir: at("cluster"), name: "prod", mount: "/mnt/ceph fs", uid: 10_077 });
   const host = ["n1=192.0.2.1", "n2=192.0.2.2", "n3=192.0.2.3"];
   const run = (more: Partial<InitOptions> = {}) =>
-    init(context, { ...defaults(), host, share: ["demo"], storage: "ceph", vip: "192.0.2.10", ...more });
+    init(
+      context,
+      { ...defaults(), host, share: ["demo"], storage: "ceph", vip: "192.0.2.10", ...more },
+      resolve,
+    );
+  const refresh = () => init(context, { ...defaults(), refresh: true });
+  const edit = (more: string) => appendFileSync(at("cluster", "cluster.yaml"), more);
   const read = (...names: string[]) => readFileSync(at("cluster", ...names), "utf8");
   const configOf = (name: string) =>
     loadConfig({ file: at("cluster", name, "node.yaml"), env: {}, settings: [] });
@@ -51,6 +77,7 @@ describe("holdfast init", () => {
     assert.ok(certificate.checkIP("192.0.2.2") && certificate.checkIP("192.0.2.10"));
     assert.equal(statSync(at("cluster", "n2", "tls", "node.key")).mode & 0o777, 0o600);
     assert.ok(!existsSync(at("cluster", "n2", "tls", "ca.key")));
+    assert.doesNotMatch(read("n2", "holdfast.service"), /^[^#].*ceph fs/m);
     assert.match(
       read("n2", "keepalived.conf"),
       /^\$HEALTH=192.0.2.2:7501$[^]*^\$ADDRESS=192.0.2.10$[^]*router_id 10$/m,
@@ -110,38 +137,103 @@ describe("holdfast init", () => {
   it("keeps multicast and the id of a plan without vrrp, and says how to change them safely", async () => {
     await run();
     const plan = read("cluster.yaml").replace(/^vrrp:\n( .*\n)+/m, "");
-    const refresh = async (more: string) => {
+    const stops = async (more: string) => {
       writeFileSync(at("cluster", "cluster.yaml"), plan + more);
       said = "";
-      await init(context, { ...defaults(), refresh: true });
+      await refresh();
       return said.match(/\S+(?= systemctl stop keepalived)/g);
     };
-    await refresh("");
-    assert.equal(await refresh(""), null);
+    await stops("");
+    assert.equal(await stops(""), null);
     assert.match(said, /VRRP stays on multicast/);
     assert.match(read("n1", "keepalived.conf"), /router_id 10\n\tversion/);
     const others = ["root@192.0.2.2", "root@192.0.2.3"];
-    assert.deepEqual(await refresh("vrrp: { unicast: true }\n"), others);
-    assert.equal(await refresh("vrrp: { id: 10 }\n"), null);
-    assert.deepEqual(await refresh("vrrp: { id: 11 }\n"), others);
+    assert.deepEqual(await stops("vrrp: { unicast: true }\n"), others);
+    assert.equal(await stops("vrrp: { id: 10 }\n"), null);
+    assert.deepEqual(await stops("vrrp: { id: 11 }\n"), others);
+  });
+
+  it("takes host names, and puts them and the cluster's names into the certificates", async () => {
+    await run({ host: ["nas1.office.test", "n2=nas2"], vip: "files.office.test", dnsName: ["files"] });
+    await refresh();
+    assert.deepEqual(
+      [configOf("nas1").member.grpc, configOf("n2").virtualIp],
+      ["192.0.2.1:7401", "192.0.2.10"],
+    );
+    assert.equal(
+      new X509Certificate(read("nas1", "tls", "node.crt")).subjectAltName,
+      "DNS:files, DNS:files.office.test, DNS:nas1.office.test, IP Address:192.0.2.1, IP Address:192.0.2.10",
+    );
+  });
+
+  it("keeps the quoted words of a fence command together", async () => {
+    await run({ fenceCommand: `ssh pdu "power off {node}" -P 'a b'\\'` });
+    assert.deepEqual(configOf("n1").fence.command, ["ssh", "pdu", "power off {node}", "-P", "a b'"]);
+  });
+
+  it("lets the unit write to storage below /usr, without naming the mount", async () => {
+    await run({ mount: "/usr/local/our files/ceph" });
+    assert.match(read("n1", "holdfast.service"), /^ReadWritePaths="\/usr\/local\/our files"$/m);
+  });
+
+  it("carries the files that settings names, and keeps the comments of the plan", async () => {
+    await run();
+    const keytab = Buffer.of(5, 2, 0xff, 0);
+    writeFileSync(at("cluster", "files.keytab"), keytab);
+    edit("  # ours\n  domain:   {name: OFFICE, keytab: files.keytab}\n  users: absent\n");
+    writeFileSync(
+      at("cluster", "cluster.yaml"),
+      read("cluster.yaml").replace("name: n2", "name: n2 # rack 2"),
+    );
+    const text = read("cluster.yaml");
+    await refresh();
+    assert.equal(read("cluster.yaml"), text);
+    const carried = configOf("n3").domain?.keytab ?? "";
+    assert.deepEqual([readFileSync(carried), statSync(carried).mode & 0o777], [keytab, 0o600]);
+    assert.match(said, /absent is not beside cluster.yaml, so each host needs it as \/etc\/holdfast\/absent/);
+
+    const directory = new ClusterDirectory(at("cluster"));
+    const plan = directory.read();
+    const hosts = [...plan.hosts.slice(1), { name: "n4", address: "192.0.2.4", raftId: 4, join: true }];
+    directory.save({ ...plan, hosts, lastRaftId: 4 });
+    assert.deepEqual(directory.read(), { ...plan, hosts, lastRaftId: 4 });
+    assert.match(read("cluster.yaml"), /name: n2 # rack 2\n[^]*# ours\n/);
+  });
+
+  it("shows and keeps what was edited in a bundle, and is silent about its own changes", async () => {
+    await run();
+    appendFileSync(at("cluster", "n2", "node.yaml"), "logLevel: debug\n");
+    edit("  dav: null\n");
+    await refresh();
+    assert.deepEqual(said.match(/\w+\/node.yaml .*by hand/g), ["n2/node.yaml was edited by hand"]);
+    assert.match(said, /\d - logLevel: debug\n/);
+    assert.match(read("n2", "node.yaml.old"), /logLevel: debug/);
   });
 
   it("rejects bad input before it writes anything", async () => {
     const cases: [Partial<InitOptions>, RegExp][] = [
-      [{ host: ["n1"] }, /is not NAME=ADDRESS/],
-      [{ host: ["n1=192.0.2.1:7401"] }, /an IP address, without a port/],
+      [{ host: ["192.0.2.1"] }, /--host "192.0.2.1" is not NAME=ADDRESS/],
+      [{ host: ["n1"] }, /--host: n1 cannot be resolved \(ENOTFOUND\)/],
+      [{ host: ["own"] }, /127.0.1.1 here, which other hosts cannot reach/],
+      [{ host: ["n1=twice"] }, /several addresses/],
+      [{ host: Array.from({ length: 10 }, (_, i) => `n${i}=192.0.2.2${i}`) }, /--host is given more than 9/],
+      [{ vrrpId: 256 }, /--vrrp-id is 256: a number from 1 to 255/],
+      [{ dnsName: ["https://files"] }, /--dns-name is "https/],
+      [{ fenceCommand: "off 'n1" }, /--fence-command: the ' at character 5 has no end/],
+      [{ fenceCommand: "off {node} && sleep 1" }, /no shell runs the command/],
+      [{ host: ["n1=192.0.2.1:7401"] }, /the address in --host is .* an IP address, without a port/],
       [{ host: ["../n1=192.0.2.1"] }, /letters, digits/],
       [{ host: ["admin=192.0.2.1"] }, /reserved/],
-      [{ host: ["n1=192.0.2.1", "n2=192.0.2.1"] }, /192\.0\.2\.1:7401/],
+      [{ host: ["n1=192.0.2.1", "n2=192.0.2.1"] }, /two hosts have the address 192.0.2.1/],
       [{ vip: "192.0.2.2/24" }, /the address of n2/],
-      [{ vip: "192.0.2" }, /virtualIp is "192.0.2"/],
-      [{ storage: "zfs" }, /storage is "zfs"/],
+      [{ vip: "192.0.2" }, /--vip is "192.0.2"/],
+      [{ storage: "zfs" }, /--storage is "zfs"/],
       [{ storage: "local" }, /cannot share local storage/],
       [{ storage: "gluster" }, /name of the volume/],
       [{ share: ["demo=/etc"] }, /not below/],
       [{ share: ["a", "b=a/b"] }, /overlap/],
-      [{ mount: "srv" }, /absolute path/],
-      [{ name: "a b" }, /cluster\.id/],
+      [{ mount: "srv" }, /--mount is .*absolute path/],
+      [{ name: "a b" }, /--name is "a b"/],
     ];
     for (const [options, why] of cases) {
       await assert.rejects(run(options), why);

@@ -9,9 +9,10 @@ import { findContextFile } from "../context-file.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { ClusterDirectory } from "./cluster-directory.js";
+import { hostOf } from "./host-names.js";
 import { installCommands } from "./init.js";
 import { isUnicast } from "./keepalived.js";
-import { checkPlan, endpoint, hostOf } from "./plan.js";
+import { checkPlan, endpoint, withFlags } from "./plan.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast add-host`. */
@@ -26,7 +27,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const ofContext = existsSync(contextFile) ? dirname(realpathSync(contextFile)) : "holdfast-cluster";
   const directory = new ClusterDirectory(options.dir ?? ofContext);
   const before = directory.read();
-  const wanted = hostOf(word, 0);
+  const wanted = await hostOf(word, 0, "host");
   const all = directory.connect(given);
   const running = (await collectStatus(all)).filter(({ error }) => error === null);
   // Each step would wait for a dead host.
@@ -62,17 +63,18 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
   const host = { ...wanted, raftId: added?.raftId ?? lastRaftId + 1, join: true };
   // The cluster knows who is a member; the plan may have missed `holdfast members`.
   const others = staying.map(({ name, raftId, grpcAddress }) => ({
-    join: true,
-    ...before.hosts.filter((each) => each.raftId === raftId).map((each) => ({ join: false, ...each }))[0],
+    ...(before.hosts.find((each) => each.raftId === raftId) ?? { join: true }),
     name,
     raftId,
     address: parseAddress(grpcAddress)?.host,
   }));
-  const plan = checkPlan(
-    { ...before, hosts: [...others, host], lastRaftId: Math.max(lastRaftId, host.raftId) },
-    "holdfast add-host --help",
+  const raw = { ...before, hosts: [...others, host], lastRaftId: Math.max(lastRaftId, host.raftId) };
+  const plan = await withFlags([[/^hosts\.\d+\.(\w+)/, "the host's $1"]], () =>
+    checkPlan(raw, "holdfast add-host --help"),
   );
   await directory.check(plan, host);
+  // It may throw, so before the cluster changes.
+  directory.carriedFiles(plan);
   if (old) await removeMember(context, old.name);
   if (!added)
     await addMember(context, host.name, {
@@ -81,10 +83,14 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
       http: endpoint(host.address, plan.ports.http),
     });
   directory.save(plan);
-  directory.writeBundle(plan, host);
-  const peers = isUnicast(plan)
-    ? plan.hosts.slice(0, -1).filter((each) => directory.writePeers(plan, each))
-    : [];
+  const peers = plan.hosts
+    .slice(0, -1)
+    .filter((each) => isUnicast(plan) && existsSync(directory.bundleOf(each)));
+  const warnings = [
+    ...directory.writeBundle(plan, host),
+    ...peers.flatMap((each) => directory.writePeers(plan, each)),
+  ];
+  for (const warning of warnings) given.say(warning);
   if (plan.hosts.length === 2)
     given.say("warning: with two hosts, the failure of either stops the cluster. Add a third");
   given.out(
@@ -94,7 +100,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
         ? []
         : [
             `First give the other hosts their new VRRP peer, or ${host.name} takes the virtual IP too. This restarts no node:`,
-            ...peers.flatMap((each) => installCommands(directory, each, true)),
+            ...peers.flatMap((each) => installCommands(directory, each)),
           ]),
       `Copy the bundle of ${host.name} to its host, and install it:`,
       ...installCommands(directory, host),

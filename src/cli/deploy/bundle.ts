@@ -1,7 +1,9 @@
+import { posix } from "node:path";
 import { stringify } from "yaml";
+import { isWithin } from "../../runtime/is-within.js";
 import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
 import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
-import { template, unitWord, withLine } from "./template.js";
+import { template, unitWord } from "./template.js";
 
 /** Where `install` puts things. The templates in deploy/ say the same. */
 export const ETC = "/etc/holdfast";
@@ -10,6 +12,23 @@ export const DATA = "/var/lib/holdfast";
 export const TLS = { ca: "tls/ca.crt", cert: "tls/node.crt", key: "tls/node.key" } as const;
 export const FENCE_KEYRING = "fence.keyring";
 export const UNITS = ["holdfast.service", "holdfast-companion.service"] as const;
+
+const REWRITTEN =
+  "# holdfast init --refresh writes this file again. Changes belong below `settings` in cluster.yaml.";
+/** ProtectSystem=full makes these read-only. */
+const PROTECTED = ["/usr", "/etc", "/boot", "/efi"];
+
+interface NamingFiles {
+  readonly users?: unknown;
+  readonly domain?: { readonly keytab?: unknown } | undefined;
+  readonly dav?: { readonly certificate?: unknown; readonly key?: unknown } | undefined;
+}
+
+/** The operator's files that a configuration, or `settings`, names. Those beside cluster.yaml travel in the bundles. */
+export function namedFiles({ users, domain, dav }: NamingFiles): string[] {
+  const names = [users, domain?.keytab, dav?.certificate, dav?.key];
+  return [...new Set(names.filter((name) => typeof name === "string"))];
+}
 
 /** A host's configuration, not yet checked. */
 export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<string, unknown> {
@@ -50,11 +69,19 @@ export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<str
   const files = new Map([
     [
       "node.yaml",
-      `# Node ${host.name}. All fields: docs/configuration.md\n${stringify(configOf(plan, host, data))}`,
+      `# Node ${host.name}. All fields: docs/configuration.md\n${REWRITTEN}\n${stringify(configOf(plan, host, data))}`,
     ],
     ["site.yaml", `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp })}`],
-    [UNITS[0], withLine(template(UNITS[0]), "ReadWritePaths=", unitWord(mount))],
+    [UNITS[0], nodeUnit(mount)],
     [UNITS[1], template(UNITS[1])],
   ]);
   return virtualIp === undefined ? files : files.set(KEEPALIVED_CONF, keepalivedConf(plan, host, data));
+}
+
+/** It names the mount's parent at most: systemd looks at each such path before a start, and a dead mount would prevent that. */
+function nodeUnit(mount: string): string {
+  const unit = template(UNITS[0]);
+  const parent = posix.dirname(mount);
+  if (!PROTECTED.some((directory) => isWithin(directory, parent))) return unit;
+  return unit.replace(/^ProtectSystem=.*$/m, (line) => `${line}\nReadWritePaths=${unitWord(parent)}`);
 }

@@ -16,10 +16,6 @@ import { attempt, run, unfit } from "./this-host.js";
 /** One thing that `install` does to a host. The functions here only look, and return what is left to do. */
 export interface Change {
   readonly text: string;
-  /** The file that it writes. */
-  readonly path?: string;
-  /** That file exists with other content. */
-  readonly overwrites?: boolean;
   apply(): void | Promise<void>;
 }
 
@@ -61,6 +57,12 @@ export function serviceAccount(name: string, uid: number): { account: Account; c
   return { account: { name, uid, gid }, changes: [{ text: `create user ${name} (uid ${uid})`, apply }] };
 }
 
+/** A command that runs as the account, with the supplementary groups that systemd will give it. The account need not exist yet. */
+export function asUser({ name, uid, gid }: Account, command: readonly string[]): string[] {
+  const groups = attempt(["getent", "passwd", name]).ok ? "--init-groups" : "--clear-groups";
+  return ["setpriv", `--reuid=${uid}`, `--regid=${gid}`, groups, ...command];
+}
+
 /** A directory that exists keeps its owner and mode: it may hold the operator's files. */
 export function directory(path: string, mode: number, owner = ROOT): Change[] {
   if (existsSync(path)) return [];
@@ -72,20 +74,35 @@ export function directory(path: string, mode: number, owner = ROOT): Change[] {
   return [{ text: `create directory ${path} for ${owner.name}`, apply }];
 }
 
-export function file(path: string, content: string, mode: number, owner = ROOT): Change[] {
-  const present = statSync(path, { throwIfNoEntry: false });
-  const overwrites = present !== undefined && readFileSync(path, "utf8") !== content;
-  if (present?.uid === owner.uid && (present.mode & 0o777) === mode && !overwrites) return [];
-  const text = overwrites ? `overwrite ${path}, keeping ${path}.old` : `write ${path}`;
+/** A file as `install` wants it. */
+export interface WantedFile {
+  readonly path: string;
+  readonly content: string | Buffer;
+  readonly mode: number;
+  readonly owner?: Account;
+}
+
+export interface FileChange extends Change {
+  /** The other content that the file has now. */
+  readonly replaces: Buffer | undefined;
+}
+
+export function file(wanted: WantedFile): FileChange[] {
+  const { path, content, mode, owner = ROOT } = wanted;
+  const stats = statSync(path, { throwIfNoEntry: false });
+  const present = stats && readFileSync(path);
+  const replaces = present?.equals(Buffer.from(content)) ? undefined : present;
+  if (stats?.uid === owner.uid && (stats.mode & 0o777) === mode && !replaces) return [];
+  const text = replaces ? `overwrite ${path}, keeping ${path}.old` : `write ${path}`;
   const apply = () => {
-    if (overwrites) copyFileSync(path, `${path}.old`);
+    if (replaces) copyFileSync(path, `${path}.old`);
     put(path, content, mode, owner);
   };
-  return [{ text, path, overwrites, apply }];
+  return [{ text, replaces, apply }];
 }
 
 /** Atomically: a running node may read the file at any time. */
-export function put(path: string, content: string, mode: number, { uid, gid }: Account): void {
+export function put(path: string, content: string | Buffer, mode: number, { uid, gid }: Account): void {
   const next = `${path}.new`;
   mkdirSync(dirname(path), { recursive: true });
   rmSync(next, { force: true });

@@ -7,27 +7,26 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { stringify } from "yaml";
 import { useTls } from "../../admin/endpoint.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
+import { readYamlDocument, readYamlFile } from "../../node/yaml-file.js";
+import { isWithin } from "../../runtime/is-within.js";
 import { Authority } from "../certs/authority.js";
 import { type CliContext, makeContext, usageError } from "../context.js";
 import { inOurWords } from "../node-config.js";
-import { bundleFiles, configOf, TLS } from "./bundle.js";
+import { bundleFiles, configOf, namedFiles, TLS } from "./bundle.js";
+import { Checksums } from "./checksums.js";
+import { difference } from "./difference.js";
 import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
-import {
-  ADMIN,
-  checkPlan,
-  endpointsOf,
-  type Plan,
-  type PlannedHost,
-  readYaml,
-  virtualAddress,
-} from "./plan.js";
+import { ADMIN, checkPlan, endpointsOf, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
+import { updateDocument } from "./plan-text.js";
 
 const CA_DAYS = 3_650;
 const DAYS = 397;
+const NAME_IT = "name the directory that holdfast init or serve wrote, with --dir";
 
 /** The operator's directory for one cluster: its plan, its CA, a context file, and a bundle for each host. */
 export class ClusterDirectory {
@@ -52,7 +51,7 @@ export class ClusterDirectory {
   }
 
   read(): Plan {
-    const raw = readYaml(this.planFile, "name the directory that holdfast init or serve wrote, with --dir");
+    const raw = readYamlFile(this.planFile, NAME_IT);
     return checkPlan(raw, `correct ${this.planFile}`);
   }
 
@@ -76,30 +75,78 @@ export class ClusterDirectory {
     if (!existsSync(join(this.certs, "ca.crt"))) new Authority(this.certs).create(CA_DAYS);
   }
 
-  /** Writes the context file, with a renewed operator certificate, and then the plan. */
+  /** Writes the context file, with a renewed operator certificate, and then the plan. Comments in the plan stay. */
   save(plan: Plan): void {
     new Authority(this.certs).issue(ADMIN, [], DAYS);
     const tls = { ca: "certs/ca.crt", cert: `certs/${ADMIN}.crt`, key: `certs/${ADMIN}.key` };
     writeFileSync(this.contextFile, stringify({ endpoints: endpointsOf(plan), tls }));
-    writeFileSync(this.planFile, `# After a change: holdfast init --refresh\n${stringify(plan)}`);
+    if (!this.exists)
+      return writeFileSync(this.planFile, `# After a change: holdfast init --refresh\n${stringify(plan)}`);
+    const before = this.read();
+    if (isDeepStrictEqual(before, plan)) return;
+    const document = readYamlDocument(this.planFile, NAME_IT);
+    updateDocument(document, before, plan);
+    writeFileSync(this.planFile, String(document));
   }
 
-  /** Writes a host's bundle, with a renewed certificate. */
-  writeBundle(plan: Plan, host: PlannedHost, data?: string): void {
+  /** The files that `settings` names relative to cluster.yaml, by name; undefined for one that is not there. */
+  carriedFiles({ settings }: Plan): Map<string, Buffer | undefined> {
+    const isOwn = (name: string) => Object.values<string>(TLS).includes(name);
+    const isHere = (name: string) =>
+      !isAbsolute(name) && !name.startsWith("~") && isWithin(this.path, join(this.path, name));
+    const read = (file: string) => {
+      try {
+        return existsSync(file) ? readFileSync(file) : undefined;
+      } catch (error) {
+        throw usageError(
+          `${file} cannot be read: ${(error as Error).message}`,
+          `correct that, or ${this.planFile}`,
+        );
+      }
+    };
+    const names = namedFiles(settings).filter((name) => isHere(name) && !isOwn(name));
+    return new Map(names.map((name) => [name, read(join(this.path, name))]));
+  }
+
+  /** Writes a host's bundle, with a renewed certificate. Returns a warning for each file that was edited there. */
+  writeBundle(plan: Plan, host: PlannedHost, data?: string): string[] {
     const bundle = this.bundleOf(host);
+    const carried = this.carriedFiles(plan);
     mkdirSync(join(bundle, "tls"), { recursive: true, mode: 0o700 });
-    rmSync(join(bundle, KEEPALIVED_CONF), { force: true });
-    for (const [name, text] of bundleFiles(plan, host, data)) writeFileSync(join(bundle, name), text);
+    if (plan.virtualIp === undefined) rmSync(join(bundle, KEEPALIVED_CONF), { force: true });
+    const warnings = this.#write(bundle, bundleFiles(plan, host, data));
+    for (const [name, content] of carried) {
+      if (content === undefined) continue;
+      mkdirSync(dirname(join(bundle, name)), { recursive: true });
+      writeFileSync(join(bundle, name), content, { mode: 0o600 });
+    }
     this.certify(plan, host);
+    return warnings;
   }
 
-  /** Gives a host's bundle the plan's VRRP peers and nothing else, so that installing it restarts no node. False: it has no such file. */
-  writePeers(plan: Plan, host: PlannedHost): boolean {
-    const file = join(this.bundleOf(host), KEEPALIVED_CONF);
-    const text = bundleFiles(plan, host).get(KEEPALIVED_CONF);
-    if (text === undefined || !existsSync(file)) return false;
-    writeFileSync(file, text);
-    return true;
+  #write(bundle: string, files: ReadonlyMap<string, string>): string[] {
+    const checksums = new Checksums(join(bundle, ".checksums"));
+    const warnings: string[] = [];
+    for (const [name, text] of files) {
+      const file = join(bundle, name);
+      const present = existsSync(file) ? readFileSync(file, "utf8") : text;
+      const origin = present === text ? "written" : checksums.originOf(name, present);
+      if (origin !== "written") {
+        copyFileSync(file, `${file}.old`);
+        const what = origin === "edited" ? "was edited by hand" : "may have been edited by hand";
+        const warning = `warning: ${file} ${what}, and is kept as ${name}.old. Next: put what must stay into cluster.yaml, and refresh`;
+        warnings.push([warning, ...difference(present, text)].join("\n"));
+      }
+      writeFileSync(file, text);
+    }
+    checksums.save(files);
+    return warnings;
+  }
+
+  /** Gives a host's bundle the plan's VRRP peers and nothing else, so that installing it restarts no node. Warns as `writeBundle` does. */
+  writePeers(plan: Plan, host: PlannedHost): string[] {
+    const files = [...bundleFiles(plan, host)].filter(([name]) => name === KEEPALIVED_CONF);
+    return this.#write(this.bundleOf(host), new Map(files));
   }
 
   /** True if hosts with the present bundles and hosts with the plan's would each take the virtual IP. */
@@ -112,8 +159,12 @@ export class ClusterDirectory {
   }
 
   certify(plan: Plan, host: PlannedHost): void {
-    const virtual = virtualAddress(plan);
-    new Authority(this.certs).issue(host.name, [host.address, ...(virtual ? [virtual] : [])], DAYS);
+    const names = [...(plan.dnsNames ?? []), host.dnsName, host.address, virtualAddress(plan)];
+    new Authority(this.certs).issue(
+      host.name,
+      [...new Set(names.filter((name) => name !== undefined))],
+      DAYS,
+    );
     const sources = { ca: "ca.crt", cert: `${host.name}.crt`, key: `${host.name}.key` };
     for (const field of ["ca", "cert", "key"] as const)
       copyFileSync(join(this.certs, sources[field]), join(this.bundleOf(host), TLS[field]));

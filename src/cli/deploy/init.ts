@@ -9,6 +9,7 @@ import type { LocalShare } from "../local-cluster.js";
 import { shown } from "../local-folder.js";
 import { ETC, FENCE_KEYRING } from "./bundle.js";
 import { ClusterDirectory } from "./cluster-directory.js";
+import { addressOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
 import { defaultVrrpId } from "./keepalived.js";
 import { mountCommands, quoted } from "./mount-commands.js";
 import { checkShares } from "./own-shares.js";
@@ -16,12 +17,14 @@ import {
   ADMIN,
   checkPlan,
   endpoint,
-  hostOf,
+  isDnsName,
   type Plan,
   type PlannedHost,
   STANDARD_PORTS,
   virtualAddress,
+  withFlags,
 } from "./plan.js";
+import { shellWords } from "./shell-words.js";
 
 /** Options of `holdfast init`. */
 export interface InitOptions {
@@ -33,6 +36,7 @@ export interface InitOptions {
   readonly mount: string;
   readonly vip?: string;
   readonly vrrpId?: number;
+  readonly dnsName?: readonly string[];
   readonly uid: number;
   readonly glusterVolume?: string;
   readonly fenceCommand?: string;
@@ -40,14 +44,39 @@ export interface InitOptions {
 }
 
 const HELP = "holdfast init --help";
+/** The flags behind the fields of the plan and of the configuration. */
+const FLAGS = [
+  [/^hosts\.\d+\.(\w+)/, "the $1 in --host"],
+  [/^cluster\.members is .*: Too big.*/, "--host is given more than 9 times"],
+  [/^(storage|mount|uid)\b/, "--$1"],
+  [/^virtualIp/, "--vip"],
+  [/^vrrp\.id/, "--vrrp-id"],
+  [/^dnsNames\.\d+/, "--dns-name"],
+  [/^cluster\.id/, "--name"],
+  [/^shares\.\d+\.(\w+)/, "the $1 in --share"],
+  [/^fence\.gluster\.volume/, "--gluster-volume"],
+  [/^fence\.command(\.\d+)?/, "--fence-command"],
+] as const;
+/** Those without a default that describe a new cluster. */
+const OF_PLAN = [
+  "host",
+  "share",
+  "storage",
+  "vip",
+  "vrrpId",
+  "dnsName",
+  "glusterVolume",
+  "fenceCommand",
+] as const;
 
 /** `holdfast init`: writes a cluster directory. Contacts no host. */
-export async function init(context: CliContext, options: InitOptions): Promise<number> {
+export async function init(
+  context: CliContext,
+  options: InitOptions,
+  resolve = systemResolver,
+): Promise<number> {
   const directory = new ClusterDirectory(options.dir);
-  if (
-    options.refresh &&
-    (options.host ?? options.share ?? options.storage ?? options.vip ?? options.vrrpId) !== undefined
-  )
+  if (options.refresh && OF_PLAN.some((flag) => options[flag] !== undefined))
     throw usageError(
       "--refresh takes the cluster from its directory",
       `make the change in ${directory.planFile}`,
@@ -60,8 +89,11 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
         next: "edit its cluster.yaml and run holdfast init --refresh, or choose another directory with --dir",
       },
     );
-  const plan = options.refresh ? directory.read() : await planOf(options);
-  const configs = await Promise.all(plan.hosts.map((host) => directory.check(plan, host)));
+  const flags = options.refresh ? [] : FLAGS;
+  const plan = await withFlags(flags, () => (options.refresh ? directory.read() : planOf(options, resolve)));
+  const configs = await withFlags(flags, () =>
+    Promise.all(plan.hosts.map((host) => directory.check(plan, host))),
+  );
   const { shares = [], fence } = configs[0] ?? {};
   const outside = shares.find(({ path }) => !isWithin(plan.mount, path));
   if (outside !== undefined)
@@ -69,11 +101,17 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
       `share ${outside.name} is not below ${plan.mount}`,
       "name the storage's mount point with --mount",
     );
+  const carried = directory.carriedFiles(plan);
   if (!options.refresh) directory.create("--dir");
   const changesVrrp = plan.hosts.length > 1 && directory.changesVrrp(plan);
   directory.save(plan);
-  for (const host of plan.hosts) directory.writeBundle(plan, host);
+  for (const warning of plan.hosts.flatMap((host) => directory.writeBundle(plan, host))) context.say(warning);
 
+  for (const [name, content] of carried)
+    if (content === undefined)
+      context.say(
+        `warning: ${name} is not beside cluster.yaml, so each host needs it as ${posix.join(ETC, name)}`,
+      );
   if (plan.hosts.length < 3)
     context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
@@ -84,7 +122,7 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
     context.say(
       'note: VRRP stays on multicast, which many networks drop. For unicast, add "vrrp: { unicast: true }" to cluster.yaml and refresh again',
     );
-  const address = virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
+  const address = plan.dnsNames?.[0] ?? virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
   const reach = {
     smb: endpoint(address, plan.ports.smb),
     dav: `https://${endpoint(address, plan.ports.dav).replace(/:443$/, "")}`,
@@ -103,7 +141,7 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
       options.refresh
         ? "Install each bundle again, one host at a time:"
         : "Copy each bundle to its host, and install it:",
-      ...plan.hosts.flatMap((host) => installCommands(directory, host, options.refresh)),
+      ...plan.hosts.flatMap((host) => installCommands(directory, host)),
       "Then, here:",
       ...(makeDefaultContext(directory)
         ? []
@@ -118,18 +156,20 @@ export async function init(context: CliContext, options: InitOptions): Promise<n
 }
 
 /** The two commands that bring a bundle to its host. */
-export function installCommands(directory: ClusterDirectory, host: PlannedHost, overwrite = false): string[] {
+export function installCommands(directory: ClusterDirectory, host: PlannedHost): string[] {
   const { name, address } = host;
   return [
     `  scp -r ${quoted(shown(directory.bundleOf(host)))} root@${address.includes(":") ? `[${address}]` : address}:`,
-    `  ssh root@${address} holdfast install ${name}${overwrite ? " --overwrite" : ""}`,
+    `  ssh root@${address} holdfast install ${name}`,
   ];
 }
 
-async function planOf(options: InitOptions): Promise<Plan> {
+async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   for (const flag of ["host", "share", "storage"] as const)
     if (options[flag] === undefined) throw usageError(`--${flag} is required`, HELP);
-  const hosts = (options.host ?? []).map((word, i) => hostOf(word, i + 1));
+  const hosts = await Promise.all(
+    (options.host ?? []).map((word, i) => hostOf(word, i + 1, "--host", resolve)),
+  );
   const mount = posix.normalize(options.mount).replace(/(?<=.)\/$/, "");
   const shares = (options.share ?? []).map((word): LocalShare => {
     const [, name = word, path = word] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
@@ -137,7 +177,10 @@ async function planOf(options: InitOptions): Promise<Plan> {
   });
   await checkShares(shares);
   const fence = fenceOf(options);
-  const { name, storage, uid, vip: virtualIp } = options;
+  const { name, storage, uid, vip } = options;
+  const isNamed = vip !== undefined && isDnsName(vip);
+  const virtualIp = isNamed ? await addressOf(vip, "--vip", resolve) : vip;
+  const dnsNames = [...(options.dnsName ?? []), ...(isNamed ? [vip] : [])];
   const settings = { shares, ...(fence && { fence }) };
   if (virtualIp === undefined && options.vrrpId !== undefined)
     throw usageError("--vrrp-id needs a virtual IP", "add --vip");
@@ -151,6 +194,7 @@ async function planOf(options: InitOptions): Promise<Plan> {
       mount,
       uid,
       ...(virtualIp !== undefined && { virtualIp, vrrp }),
+      ...(dnsNames.length > 0 && { dnsNames }),
       ports: STANDARD_PORTS,
       settings,
     },
@@ -159,7 +203,7 @@ async function planOf(options: InitOptions): Promise<Plan> {
 }
 
 function fenceOf({ storage, glusterVolume, fenceCommand }: InitOptions): object | undefined {
-  if (fenceCommand !== undefined) return { command: fenceCommand.trim().split(/\s+/) };
+  if (fenceCommand !== undefined) return { command: shellWords(fenceCommand, "--fence-command") };
   if (storage === "ceph") return { ceph: { keyring: `${ETC}/${FENCE_KEYRING}` } };
   if (storage !== "gluster") return undefined;
   if (glusterVolume === undefined)

@@ -1,28 +1,21 @@
-import { existsSync, realpathSync } from "node:fs";
-import { dirname } from "node:path";
+import { existsSync } from "node:fs";
 import { packagePath } from "../../runtime/package-path.js";
 import type { NodeConfig } from "../../node/config.js";
-import { mountOf } from "../../node/fence/check.js";
-import { isLocalStorage } from "../../node/preflight/directory.js";
+import { readYamlFile } from "../../node/yaml-file.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { ETC } from "./bundle.js";
-import { readYaml, type Site, virtualAddress } from "./plan.js";
-import { attempt, interfaceFor, ownAddresses, unfit } from "./this-host.js";
+import { type Site, virtualAddress } from "./plan.js";
+import { attempt, interfaceFor, ownAddresses, STORAGE_LIMIT, unfit } from "./this-host.js";
 
 /** Where this package is installed. */
 export const PROGRAM = packagePath(".");
 
 /** ProtectHome and PrivateTmp hide these from the units. */
 const HIDDEN = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
-const MOUNT_TYPES: Partial<Record<Site["storage"], RegExp>> = {
-  ceph: /ceph/,
-  gluster: /glusterfs/,
-  nfs: /^nfs/,
-};
 
 /** Throws the first reason why a bundle cannot be installed here. Changes nothing. */
-export async function checkBeforeInstall(config: NodeConfig, site: Site): Promise<void> {
+export function checkBeforeInstall(config: NodeConfig, site: Site): void {
   checkAddress(config);
   if (process.getuid?.() !== 0) throw unfit("install needs root", "run it with sudo");
   if (!existsSync("/run/systemd/system"))
@@ -36,16 +29,14 @@ export async function checkBeforeInstall(config: NodeConfig, site: Site): Promis
     "Node.js": process.execPath,
     "the storage": site.mount,
   })) {
-    const hidden = HIDDEN.find((directory) =>
-      isWithin(directory, existsSync(path) ? realpathSync(path) : path),
-    );
+    const real = attempt(["realpath", "--canonicalize-missing", path], STORAGE_LIMIT).stdout.trim() || path;
+    const hidden = HIDDEN.find((directory) => isWithin(directory, real));
     if (hidden !== undefined)
       throw unfit(
         `${what} is in ${hidden}, which the service cannot see (${path})`,
         "put it below /usr/local, /opt or /srv",
       );
   }
-  await checkStorage(config, site);
   checkVirtualIp(site);
 }
 
@@ -69,30 +60,13 @@ function checkAddress({ name, member, cluster }: NodeConfig): void {
 function checkInstalledNode({ name, cluster, member, data }: NodeConfig): void {
   const file = `${ETC}/node.yaml`;
   if (!existsSync(file) || !existsSync(`${data}/db`)) return;
-  const present = readYaml(file, "correct or remove it") as Partial<NodeConfig> | null;
-  const raftId = present?.cluster?.members?.find((each) => each.name === present.name)?.raftId;
-  if (present?.name === name && present.cluster?.id === cluster.id && raftId === member.raftId) return;
+  const present = readYamlFile(file, "correct or remove it") as Partial<NodeConfig>;
+  const raftId = present.cluster?.members?.find((each) => each.name === present.name)?.raftId;
+  if (present.name === name && present.cluster?.id === cluster.id && raftId === member.raftId) return;
   throw unfit(
-    `this host has the data of ${present?.name} (Raft id ${raftId}) of cluster ${present?.cluster?.id}, and the bundle is for ${name} (${member.raftId}) of ${cluster.id}`,
+    `this host has the data of ${present.name} (Raft id ${raftId}) of cluster ${present.cluster?.id}, and the bundle is for ${name} (${member.raftId}) of ${cluster.id}`,
     `if that node is gone for good: systemctl stop holdfast holdfast-companion, move ${data} away, and install with --overwrite`,
   );
-}
-
-async function checkStorage({ shares }: NodeConfig, { storage, mount }: Site): Promise<void> {
-  const next = "mount the shared storage there, as in docs/storage.md";
-  for (const path of [mount, ...shares.map((share) => share.path)]) {
-    let nearest = path;
-    while (nearest !== mount && nearest !== "/" && !existsSync(nearest)) nearest = dirname(nearest);
-    const found = await mountOf(nearest).catch((error: Error) => {
-      throw unfit(`${nearest} cannot be opened: ${error.message}`, next);
-    });
-    if (storage === "local") continue;
-    const type = found?.type ?? "an unknown file system";
-    if (await isLocalStorage(nearest))
-      throw unfit(`${nearest} is on ${type}, which is not shared storage`, next);
-    if (MOUNT_TYPES[storage]?.test(type) === false)
-      throw unfit(`${nearest} is on ${type}, not on ${storage}`, next);
-  }
 }
 
 function checkVirtualIp(site: Site): void {

@@ -1,22 +1,24 @@
 import { existsSync, readFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { stringify } from "yaml";
 import { askOne } from "../../admin/ask.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
 import type { Finding } from "../../node/preflight/share.js";
+import { readYamlFile } from "../../node/yaml-file.js";
+import { isWithin } from "../../runtime/is-within.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { promoteMember } from "../commands/change-members.js";
 import { HOST_CONTEXT } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { inOurWords } from "../node-config.js";
-import { ETC, FENCE_KEYRING, TLS, UNITS } from "./bundle.js";
+import { ETC, FENCE_KEYRING, namedFiles, TLS, UNITS } from "./bundle.js";
 import {
   type Account,
+  asUser,
   type Change,
   directory,
-  file,
   isActive,
   service,
   serviceAccount,
@@ -24,9 +26,12 @@ import {
 } from "./changes.js";
 import { connectWith } from "./cluster-directory.js";
 import { fenceSetup } from "./fence-setup.js";
+import { securityNotes } from "./host-security.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
-import { completeKeepalived, KEEPALIVED_CONF } from "./keepalived.js";
-import { checked, readYaml, type Site, siteSchema } from "./plan.js";
+import { fileChanges, type InstalledFile } from "./installed-files.js";
+import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js";
+import { checked, type Site, siteSchema } from "./plan.js";
+import { shareDirectories } from "./share-directories.js";
 import { unitWord, withLine } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 
@@ -42,7 +47,7 @@ interface Bundle {
   /** As it will be in /etc. */
   readonly config: NodeConfig;
   readonly site: Site;
-  read(name: string): string;
+  read(name: string): Buffer;
 }
 
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
@@ -59,26 +64,23 @@ export async function install(context: CliContext, path: string, options: Instal
   const { config, site } = bundle;
   if (!/^[\w.][\w.@-]*$/.test(options.user))
     throw usageError(`--user ${options.user} is no user name`, "write --user holdfast");
-  await checkBeforeInstall(config, site);
+  checkBeforeInstall(config, site);
+  const { account, changes: ofAccount } = serviceAccount(options.user, site.uid);
+  const ofShares = shareDirectories(config, site, account);
   const isRunning = isActive(NODE_UNIT);
   if (!isRunning) await requirePorts(config, "change ports in cluster.yaml and run holdfast init --refresh");
-  const { account, changes: ofAccount } = serviceAccount(options.user, site.uid);
-  const files = filesOf(bundle, account);
-  const writes = (...paths: string[]) => files.some((change) => paths.includes(change.path ?? ""));
-  const differing = files.flatMap((change) => (change.overwrites ? [change.path] : []));
-  if (differing.length > 0 && !options.overwrite && !options.dryRun)
-    throw unfit(
-      `not as in the bundle: ${differing.join(", ")}`,
-      "add --overwrite, which keeps each file as FILE.old",
-    );
+  const files = fileChanges(filesOf(bundle, account));
+  const { writes } = files;
+  for (const line of files.differences) context.out(line);
+  if (files.refusal !== undefined && !options.overwrite && !options.dryRun) throw files.refusal;
   const isStale = writes(CONFIG, unitFile(NODE_UNIT));
   const mustPromote = config.cluster.join && (!isRunning || (await roleOf(context, config)) === "learner");
   const changes = [
     ...ofAccount,
     ...directory(ETC, 0o755),
     ...directory(config.data, 0o750, account),
-    ...config.shares.flatMap((share) => directory(share.path, 0o755, account)),
-    ...files,
+    ...ofShares,
+    ...files.changes,
     ...fenceSetup(bundle.path, config, account),
     ...(writes(...UNITS.map(unitFile)) ? [systemctl("daemon-reload")] : []),
     // It needs the node's ports.
@@ -90,6 +92,9 @@ export async function install(context: CliContext, path: string, options: Instal
     // A restart would move the virtual IP.
     ...(site.virtualIp === undefined ? [] : service("keepalived.service", writes(KEEPALIVED), "reload")),
   ];
+  // Before the start, which may need them.
+  const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);
+  for (const note of securityNotes(config, peers)) context.say(note);
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
   for (const change of changes) {
@@ -102,18 +107,18 @@ export async function install(context: CliContext, path: string, options: Instal
   }
   if (changes.length === 0) context.out(`${config.name} is installed and runs: nothing to change`);
   else if (options.dryRun)
-    context.out(`Nothing was changed.${differing.length > 0 ? " This needs --overwrite." : ""}`);
+    context.out(`Nothing was changed.${files.refusal ? " This needs --overwrite." : ""}`);
   else context.out(`${config.name} runs. A new cluster serves once all its hosts do. Next: holdfast status`);
   return EXIT.ok;
 }
 
 async function readBundle(path: string): Promise<Bundle> {
   const next = "name a bundle: a host's directory from holdfast init or add-host";
-  const site = checked(siteSchema, readYaml(join(path, "site.yaml"), next), `correct ${path}/site.yaml`);
-  const config = await inOurWords(async () => checkConfig(readYaml(join(path, "node.yaml"), next), ETC));
+  const site = checked(siteSchema, readYamlFile(join(path, "site.yaml"), next), `correct ${path}/site.yaml`);
+  const config = await inOurWords(async () => checkConfig(readYamlFile(join(path, "node.yaml"), next), ETC));
   const read = (name: string) => {
     try {
-      return readFileSync(join(path, name), "utf8");
+      return readFileSync(join(path, name));
     } catch (error) {
       throw usageError(`the bundle is incomplete: ${(error as Error).message}`, "copy it again");
     }
@@ -121,24 +126,33 @@ async function readBundle(path: string): Promise<Bundle> {
   return { path, config, site, read };
 }
 
-function filesOf(bundle: Bundle, account: Account): Change[] {
+function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
   const { config, site } = bundle;
-  const copy = (name: string, mode: number, owner?: Account) =>
-    file(join(ETC, name), bundle.read(name), mode, owner);
+  const has = (name: string) => existsSync(join(bundle.path, name));
+  const copy = (name: string) => ({ path: join(ETC, name), content: bundle.read(name), mode: 0o644 });
+  const secret = (name: string) => ({ ...copy(name), mode: 0o600, owner: account });
+  const text = (path: string, content: string) => ({ path, content, mode: 0o644, isShown: true });
+  const textOf = (name: string) => String(bundle.read(name));
+  const carried = namedFiles(config)
+    .filter((path) => isWithin(ETC, path))
+    .map((path) => relative(ETC, path))
+    .filter((name) => !Object.values<string>(TLS).includes(name));
   // A member's certificate is an operator's too.
   const endpoints = config.cluster.members.map(({ grpc }) => grpc);
-  const changes = [
-    ...copy(TLS.ca, 0o644),
-    ...copy(TLS.key, 0o600, account),
-    ...copy(TLS.cert, 0o644),
-    ...copy("node.yaml", 0o644),
-    ...(existsSync(join(bundle.path, FENCE_KEYRING)) ? copy(FENCE_KEYRING, 0o600, account) : []),
-    ...file(HOST_CONTEXT, stringify({ endpoints, tls: TLS }), 0o600),
-    ...UNITS.flatMap((unit) => file(unitFile(unit), unitFor(bundle.read(unit), account), 0o644)),
+  return [
+    // Another CA means another cluster.
+    { ...copy(TLS.ca), isPermanent: true },
+    secret(TLS.key),
+    copy(TLS.cert),
+    // Before the configuration that names them.
+    ...[FENCE_KEYRING, ...carried].filter(has).map(secret),
+    text(CONFIG, textOf("node.yaml")),
+    { ...text(HOST_CONTEXT, stringify({ endpoints, tls: TLS })), mode: 0o600 },
+    ...UNITS.map((unit) => text(unitFile(unit), unitFor(textOf(unit), account))),
+    ...(site.virtualIp === undefined
+      ? []
+      : [text(KEEPALIVED, completeKeepalived(textOf(KEEPALIVED_CONF), interfaceFor))]),
   ];
-  if (site.virtualIp === undefined) return changes;
-  const text = completeKeepalived(bundle.read(KEEPALIVED_CONF), interfaceFor);
-  return [...changes, ...file(KEEPALIVED, text, 0o644)];
 }
 
 /** Fills in what only the host knows: where Node.js and Holdfast are, and the account. */
@@ -150,7 +164,8 @@ function unitFor(template: string, { name, gid }: Account): string {
   return withLine(withLine(text, "User=", name), "Group=", String(gid));
 }
 
-function checkHost(context: CliContext, { name, uid, gid }: Account): Change {
+function checkHost(context: CliContext, account: Account): Change {
+  const { name } = account;
   const apply = () => {
     const command = [
       process.execPath,
@@ -160,7 +175,7 @@ function checkHost(context: CliContext, { name, uid, gid }: Account): Change {
       "--config",
       CONFIG,
     ];
-    const { stdout, why } = attempt([...command, "-o", "json"], { uid, gid });
+    const { stdout, why } = attempt(asUser(account, [...command, "-o", "json"]));
     if (stdout === "") throw unfit(`check host did not run as ${name}: ${why}`, AGAIN);
     const { items } = JSON.parse(stdout) as { items: Finding[] };
     const failed = items.find(({ result }) => result === "fail");

@@ -1,4 +1,6 @@
 import { isIPv4 } from "node:net";
+import type { NodeConfig } from "../../node/config.js";
+import { parseAddress } from "../../wire/address.js";
 import { endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
 import { lineOf, template, withLine } from "./template.js";
 
@@ -52,4 +54,13 @@ export function completeKeepalived(conf: string, interfaceFor: InterfaceFor): st
 export function hearEachOther(a: string, b: string): boolean {
   const channel = (conf: string) => `${lineOf(conf, ID)} ${lineOf(conf, SOURCE) !== undefined}`;
   return channel(a) === channel(b);
+}
+
+/** The hosts whose advertisements must arrive. With multicast the file names none, so they are the configuration's other members. */
+export function vrrpPeers(conf: string, { cluster, name }: NodeConfig): string[] {
+  const listed = /^\tunicast_peer \{([^}]*)/m.exec(conf)?.[1]?.match(/\S+/g);
+  return (
+    listed ??
+    cluster.members.flatMap((each) => (each.name === name ? [] : (parseAddress(each.grpc)?.host ?? [])))
+  );
 }

@@ -1,9 +1,8 @@
-import { readFileSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
-import { parse } from "yaml";
 import { z } from "zod";
 import { name } from "../../node/schema/fields.js";
 import { isUnspecified } from "../../wire/address.js";
+import { HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
 
 /** The name of the operator's certificate, and of the user who may sign in to the console. */
@@ -14,6 +13,11 @@ const VRRP_IDS = "a number from 1 to 255";
 const port = z.number().int().min(1).max(65_535);
 const isAddress = (text: string) => isIP(text) !== 0 && !text.includes("%") && !isUnspecified(text);
 
+/** The last label begins with a letter, or the resolver would take 192.0.2 for an address. */
+export const isDnsName = (text: string): boolean =>
+  text.length <= 253 && /^([a-z\d][\w-]{0,62}\.)*[a-z][\w-]{0,62}$/i.test(text);
+const dnsName = z.string().refine(isDnsName, "a DNS name, such as files.example.org");
+
 const hostSchema = z.strictObject({
   // Certificates and bundles are named after hosts, beside these.
   name: name.refine(
@@ -21,6 +25,8 @@ const hostSchema = z.strictObject({
     "a reserved name",
   ),
   address: z.string().refine(isAddress, "an IP address, without a port"),
+  /** For its certificate. */
+  dnsName: dnsName.optional(),
   raftId: z.number().int().min(1),
   /** Added to the running cluster. */
   join: z.boolean().optional(),
@@ -28,9 +34,9 @@ const hostSchema = z.strictObject({
 
 /** What `install` needs to know besides the node's configuration. */
 export const siteSchema = z.strictObject({
-  storage: z.enum(["ceph", "gluster", "nfs", "other", "local"]),
+  storage: z.enum(["ceph", "gluster", "nfs", "other", "local"], "ceph, gluster, nfs, other or local"),
   mount: z.string().regex(/^\/\P{Cc}+$/u, "an absolute path other than /"),
-  uid: z.number().int().min(0),
+  uid: z.number().int().min(0).max(0xffff_fffe, "a uid below 4294967295"),
   virtualIp: z.union([z.ipv4(), z.cidrv4()], "an IPv4 address, with or without a prefix length").optional(),
 });
 
@@ -44,6 +50,8 @@ const planSchema = siteSchema.extend({
       unicast: z.boolean().default(true),
     })
     .optional(),
+  /** By which clients reach the cluster; in every host's certificate. */
+  dnsNames: z.array(dnsName).optional(),
   /** A Raft id is never used twice, so this outlives its host. */
   lastRaftId: z.number().int(),
   ports: z.strictObject({ grpc: port, http: port, smb: port, dav: port, console: port }),
@@ -65,6 +73,21 @@ export function checked<T>(schema: z.ZodType<T>, raw: unknown, next: string): T 
   throw usageError(`${path.join(".") || "the file"}${value}: ${message}`, next);
 }
 
+/** Runs a check of fields that were typed as flags, and names those in its error. */
+export async function withFlags<T>(
+  flags: readonly (readonly [field: RegExp, flag: string])[],
+  check: () => T | Promise<T>,
+): Promise<T> {
+  try {
+    return await check();
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    const text = error.message.replace(/^configuration: /, "");
+    const found = flags.find(([field]) => field.test(text));
+    throw found === undefined ? error : usageError(text.replace(...found), "correct it; see --help");
+  }
+}
+
 export function checkPlan(raw: unknown, next: string): Plan {
   const plan = checked(planSchema, raw, next);
   if (plan.storage === "local" && plan.hosts.length > 1)
@@ -72,26 +95,16 @@ export function checkPlan(raw: unknown, next: string): Plan {
       "several hosts cannot share local storage",
       "see docs/storage.md for what they can share",
     );
+  for (const field of ["name", "address"] as const) {
+    const values = plan.hosts.map((host) => host[field]);
+    const twice = values.find((value, i) => values.indexOf(value) < i);
+    if (twice !== undefined)
+      throw usageError(`two hosts have the ${field} ${twice}`, "give each host its own");
+  }
   const owner = plan.hosts.find(({ address }) => address === virtualAddress(plan));
   if (owner !== undefined)
     throw usageError(`the virtual IP is the address of ${owner.name}`, "choose an address that no host has");
   return plan;
-}
-
-export function readYaml(file: string, next: string): unknown {
-  try {
-    return parse(readFileSync(file, "utf8"));
-  } catch (error) {
-    throw usageError(`${file} cannot be read: ${(error as Error).message.split("\n")[0]}`, next);
-  }
-}
-
-/** From `NAME=ADDRESS`. */
-export function hostOf(word: string, raftId: number): PlannedHost {
-  const [, hostName, address] = /^([^=]+)=(.+)$/.exec(word) ?? [];
-  if (hostName === undefined || address === undefined)
-    throw usageError(`host ${JSON.stringify(word)} is not NAME=ADDRESS`, "write it like n1=10.77.0.1");
-  return { name: hostName, address, raftId };
 }
 
 export const virtualAddress = ({ virtualIp }: Pick<Site, "virtualIp">): string | undefined =>

@@ -11,6 +11,8 @@ export function unfit(message: string, next: string): HoldfastError {
 }
 
 const PROGRAM_WITHIN_MS = 300_000;
+/** For a program that looks at the shared storage, which may hang. */
+export const STORAGE_LIMIT = { timeout: 60_000, killSignal: "SIGKILL" } as const;
 
 /** Runs a program to its end. `why` is the last line of its errors. */
 export function attempt([program = "", ...args]: readonly string[], options: SpawnSyncOptions = {}) {
@@ -54,9 +56,8 @@ export function interfaceFor(address: string, onLink = false): { name: string; p
   return undefined;
 }
 
-/** Throws unless the node could listen on all its ports now. `next`: how to choose others. */
-export async function requirePorts(config: NodeConfig, next: string): Promise<void> {
-  const { listen, smb, dav, console } = config;
+/** What a node listens for, and where. */
+export function listenersOf({ listen, smb, dav, console }: NodeConfig): [what: string, address: string][] {
   const listeners = {
     gRPC: listen.grpc,
     metrics: listen.http,
@@ -64,8 +65,13 @@ export async function requirePorts(config: NodeConfig, next: string): Promise<vo
     WebDAV: dav?.listen,
     "the console": console?.listen,
   };
-  for (const [what, address] of Object.entries(listeners)) {
-    const parsed = parseAddress(address ?? "");
+  return Object.entries(listeners).filter((entry): entry is [string, string] => entry[1] !== undefined);
+}
+
+/** Throws unless the node could listen on all its ports now. `next`: how to choose others. */
+export async function requirePorts(config: NodeConfig, next: string): Promise<void> {
+  for (const [what, address] of listenersOf(config)) {
+    const parsed = parseAddress(address);
     if (parsed === null) continue;
     const error = await new Promise<NodeJS.ErrnoException | null>((resolve) => {
       const server = createServer().once("error", resolve);

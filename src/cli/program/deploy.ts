@@ -42,7 +42,7 @@ export function addDeploy(program: Command): void {
       "holdfast init --refresh",
     ],
   })
-    .option("--host <name=ip>", "a host; repeat for each", collect)
+    .option("--host <host>", "NAME=IP, NAME=HOSTNAME or HOSTNAME; repeat for each", collect)
     .option("--storage <kind>", "ceph, gluster, nfs, other, or for one host local")
     .option("--mount <directory>", "where every host mounts the storage", "/srv/holdfast")
     .option(
@@ -50,12 +50,17 @@ export function addDeploy(program: Command): void {
       "a share, by default the directory of its name below the mount; repeat for each",
       collect,
     )
-    .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived")
+    .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived; or a DNS name for it")
+    .option(
+      "--dns-name <name>",
+      "a name by which clients reach the cluster, for the certificates; repeat for each",
+      collect,
+    )
     .option("--vrrp-id <id>", "VRRP router id, 1 to 255 (default: the last byte of the virtual IP)")
     .option("--name <name>", "name of the cluster", "holdfast")
     .option("--uid <uid>", "uid of the service user, which owns new files", "10077")
     .option("--gluster-volume <name>", "the volume, for the fence of --storage gluster")
-    .option("--fence-command <command>", "fence with this program; {node} is replaced")
+    .option("--fence-command <command>", "fence with this program, quoted as in a shell; {node} is replaced")
     .option("--dir <directory>", "where to write", "holdfast-cluster")
     .option("--refresh", "write the bundles again from cluster.yaml, with renewed certificates")
     .action(
@@ -76,7 +81,7 @@ export function addDeploy(program: Command): void {
     examples: ["holdfast install n1 --dry-run", "holdfast install n1"],
   })
     .option("--dry-run", "only show the changes")
-    .option("--overwrite", "replace files that differ, keeping each as FILE.old")
+    .option("--overwrite", "also replace files that were edited by hand, keeping each as FILE.old")
     .option("--user <name>", "the service user; created if it does not exist", "holdfast")
     .action(
       action<[string, InstallOptions]>(async (context, bundle, flags) => {
@@ -84,10 +89,14 @@ export function addDeploy(program: Command): void {
         return (await import("../deploy/install.js")).install(context, bundle, flags);
       }),
     );
-  addCommand(program, "add-host <name=ip>", {
+  addCommand(program, "add-host <host>", {
     group: "Maintain",
     does: "Add a host to the cluster, or replace one, and write its bundle",
-    examples: ["holdfast add-host n4=10.77.0.4", "holdfast add-host n3=10.77.0.3 --replace n3"],
+    examples: [
+      "holdfast add-host n4=10.77.0.4",
+      "holdfast add-host n4.example.org",
+      "holdfast add-host n3=10.77.0.3 --replace n3",
+    ],
   })
     .option("--replace <name>", "first remove this member, which must be stopped")
     .option("--dir <directory>", "what init or serve wrote (default: that of the context file)")

@@ -1,0 +1,86 @@
+/** What `install` does on the shared storage. It acts as the service user: with root_squash, root has the least rights there. */
+import { chownSync, chmodSync, mkdirSync, rmdirSync } from "node:fs";
+import { dirname } from "node:path";
+import type { NodeConfig } from "../../node/config.js";
+import { LOCAL_TYPES } from "../../vfs/local-storage.js";
+import { type Account, asUser, type Change } from "./changes.js";
+import { quoted } from "./mount-commands.js";
+import type { Site } from "./plan.js";
+import { attempt, STORAGE_LIMIT, unfit } from "./this-host.js";
+
+const MOUNT_TYPES: Partial<Record<Site["storage"], RegExp>> = {
+  ceph: /ceph/,
+  gluster: /glusterfs/,
+  nfs: /^nfs/,
+};
+const MOUNT_IT = "mount the shared storage there, as in docs/storage.md";
+
+/** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
+export function shareDirectories({ shares }: NodeConfig, site: Site, account: Account): Change[] {
+  nearestDirectory(site.mount, site, account);
+  return shares.flatMap(({ path }) => {
+    const nearest = nearestDirectory(path, site, account);
+    return nearest === path ? [] : [creation(path, nearest, account)];
+  });
+}
+
+const tryAs = (account: Account, ...command: string[]) =>
+  attempt(asUser(account, ["env", "LC_ALL=C", ...command]), STORAGE_LIMIT);
+
+/** The path, or the nearest directory above it that exists. Throws unless that is on the site's kind of storage. */
+function nearestDirectory(path: string, site: Site, account: Account): string {
+  const { ok, stdout, why } = tryAs(account, "stat", "--file-system", "--format=%t", `${path}/.`);
+  if (!ok) {
+    const reason = why.replace(/.*: /, "");
+    if (reason === "No such file or directory" && path !== site.mount)
+      return nearestDirectory(dirname(path), site, account);
+    throw unfit(
+      `${path} cannot be opened as ${account.name}: ${reason}`,
+      reason === "Permission denied"
+        ? `let uid ${account.uid} enter it and the directories above it`
+        : MOUNT_IT,
+    );
+  }
+  if (site.storage === "local") return path;
+  // Of mounts on top of each other, the last counts.
+  const types = tryAs(account, "findmnt", "--noheadings", "--output=FSTYPE", "--target", path).stdout;
+  const type = types.trim().split("\n").at(-1) || "an unknown file system";
+  if (LOCAL_TYPES.has(Number.parseInt(stdout, 16)))
+    throw unfit(`${path} is on ${type}, which is not shared storage`, MOUNT_IT);
+  if (MOUNT_TYPES[site.storage]?.test(type) === false)
+    throw unfit(`${path} is on ${type}, not on ${site.storage}`, MOUNT_IT);
+  return path;
+}
+
+/** As the account if it may write to `parent`, or else as root. */
+function creation(path: string, parent: string, account: Account): Change {
+  const { name, uid, gid } = account;
+  const text = `create directory ${path} for ${name}`;
+  const failure = (why: string) =>
+    unfit(
+      `${path} cannot be created for ${name}: ${why}`,
+      `if the export has root_squash, create it on the server: install -d -o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is ${parent}`,
+    );
+  if (tryAs(account, "test", "-w", parent).ok)
+    return {
+      text,
+      apply() {
+        const { ok, why } = tryAs(account, "mkdir", "-p", path);
+        if (!ok) throw failure(why);
+      },
+    };
+  if (!attempt(["test", "-w", parent], STORAGE_LIMIT).ok)
+    throw failure(`neither that user nor root may write to ${parent}`);
+  const apply = () => {
+    mkdirSync(path, { recursive: true });
+    try {
+      chmodSync(path, 0o755);
+      chownSync(path, uid, gid);
+    } catch (error) {
+      // The next run would take it for the share.
+      rmdirSync(path);
+      throw failure((error as Error).message);
+    }
+  };
+  return { text, apply };
+}
