@@ -1,7 +1,7 @@
 import { Attribute } from "../wire/attributes.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { fromBigInt, type v1 } from "../wire/index.js";
+import { fromBigInt, v1 } from "../wire/index.js";
 import type { AccessOption, DispositionOption } from "./access.js";
 import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
@@ -65,6 +65,9 @@ export interface LockGrant {
  */
 export class Handle {
   readonly #state: HandleState;
+  /** Acknowledged writes of a non-durable handle, and how many of them a flush has covered. */
+  #written = 0;
+  #flushed = 0;
   /** What the open did: OPENED, CREATED, OVERWRITTEN or SUPERSEDED. */
   readonly createAction: v1.CreateAction;
   /** The file as it was at the open. */
@@ -141,6 +144,7 @@ export class Handle {
       );
     }
     await Promise.all(parts);
+    if (this.kind === v1.HandleKind.PLAIN) this.#written += 1;
   }
 
   /** Adds `data` at the end of the file, once, wherever the end is; resolves with the offset that it got. */
@@ -220,7 +224,9 @@ export class Handle {
 
   /** Everything written through this handle is on stable storage when it resolves. */
   async flush(options?: CallOptions): Promise<void> {
+    const written = this.#written;
     await this.#call({ flush: { handle: this.#state.id } }, options, { mutating: false });
+    this.#flushed = Math.max(this.#flushed, written);
   }
 
   /** Renames the open file within its share: "share:/new/path". */
@@ -237,10 +243,14 @@ export class Handle {
     return { handle: this.#state.id, targetPath: this.#sameShare(target), replace };
   }
 
-  /** Closes it and releases its locks. Resolves also if the cluster had closed it before. */
+  /**
+   * Closes it and releases its locks. On a continuously available share its writes are on stable storage when this resolves.
+   * Resolves also if the cluster had closed it before, unless it is non-durable and had writes that were not flushed.
+   */
   async close(options?: CallOptions): Promise<v1.IFileInfo> {
     const state = this.#state;
-    if (state.status === "lost" || state.status === "closed") return {};
+    if (state.status === "closed") return {};
+    if (state.status === "lost") return this.#closedByCluster();
     state.closing = true;
     try {
       const response = await this.#call({ close: { handle: state.id } }, options, { mutating: true });
@@ -250,10 +260,20 @@ export class Handle {
       // It is closed, as was wanted, if not by this call.
       if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_CLOSED) throw error;
       this.#closed();
-      return {};
+      return this.#closedByCluster();
     } finally {
       state.closing = false;
     }
+  }
+
+  #closedByCluster(): v1.IFileInfo {
+    if (this.#flushed === this.#written) return {};
+    this.#flushed = this.#written;
+    throw new HoldfastError(
+      ErrorCode.FILE_CLOSED,
+      `${this.path}: the cluster closed the handle before its writes were flushed, so they may be lost`,
+      { next: "write the file again, or use a persistent handle" },
+    );
   }
 
   #closed(): void {

@@ -40,6 +40,20 @@ describe(`client: failover (SEED=${SEED})`, () => {
     assert.equal(cluster.requests("reconnect").length, 1);
   });
 
+  it("rejects the close of a non-durable handle that was lost with writes that were not flushed", async () => {
+    const { world, cluster, session, handle } = await opened();
+    const [unflushed, flushed] = await world.settle(
+      Promise.all(["b", "c"].map((name) => session.open(`demo:/${name}`, { kind: "plain" }))),
+    );
+    assert.ok(unflushed && flushed);
+    for (const each of [unflushed, flushed]) await world.settle(each.write(0, text("hello")));
+    await world.settle(flushed.flush());
+    failover(cluster, "n3", 300);
+    await world.settle(handle.write(0, text("after")));
+    await world.settle(assert.rejects(unflushed.close(), { code: ErrorCode.FILE_CLOSED }));
+    await world.settle(flushed.close());
+  });
+
   it("does each mutating call once when the answer is lost with the node", async () => {
     const { world, cluster, handle } = await opened();
     // n1 does the work and dies before its answers leave.

@@ -8,6 +8,7 @@ import { mayDefer, unsentUse } from "../sessions/sole.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeUnrecorded, noteWritten } from "./delegated.js";
 import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
+import { flush } from "./io.js";
 import { statOfHandle } from "./open-reply.js";
 
 /**
@@ -67,6 +68,39 @@ function unlessLeaseLost(error: unknown): null {
   return null;
 }
 
+/**
+ * On a continuously available share a close promises that the handle's writes are on the storage (semantics.md C12). Resolves
+ * with the reason if they may not be. The handle's calls have ended.
+ */
+export async function syncForClose(core: NodeCore, handle: OpenHandle): Promise<HoldfastError | null> {
+  const { unsynced, running } = handle;
+  if (handle.closed || (!unsynced.exist && unsynced.failure === null)) return null;
+  if (!(await core.isContinuouslyAvailable(handle.share))) return null;
+  // Its descriptor must stay open.
+  running.begin();
+  try {
+    await flush(core, handle);
+  } catch (error) {
+    core.admit(handle.session);
+    unsynced.mayBeLost(error);
+  } finally {
+    running.end();
+  }
+  return unsynced.failure;
+}
+
+/** The handle closes all the same, but not as its client asked: a repeat of the request gets FILE_CLOSED, never a success. */
+async function failClose(core: NodeCore, call: Call, handle: OpenHandle, why: HoldfastError): Promise<never> {
+  const closeHandle = {
+    fence: call.session.fence(),
+    handleId: handle.record.id ?? null,
+    forced: "its data could not be synced",
+  };
+  await core.execute({ closeHandle }, call.deadlineMs);
+  dropHandle(core, handle);
+  throw why;
+}
+
 async function closeOnce(
   core: NodeCore,
   call: Call,
@@ -76,6 +110,8 @@ async function closeOnce(
   let info: v1.IFileInfo | null = null;
   if (handle !== undefined) {
     await handle.running.drained();
+    const failure = await syncForClose(core, handle);
+    if (failure !== null) return failClose(core, call, handle, failure);
     await recallHandles(core, call, handle);
     const stat = request.briefly ? null : await statOfHandle(core, handle).catch(unlessLeaseLost);
     if (stat !== null) info = entryInfo(baseName(handle.path), stat);

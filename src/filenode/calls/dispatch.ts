@@ -12,7 +12,7 @@ import { listCall } from "./list.js";
 import { ackLeaseCall, lockCall } from "./lock.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { removeTreeCall } from "./remove-tree.js";
-import { closeCall } from "./close.js";
+import { closeCall, syncForClose } from "./close.js";
 import { openCall } from "./open.js";
 import { reconnectCall } from "./reconnect.js";
 import { callUnlogged, openUnlogged } from "./unlogged-read.js";
@@ -74,13 +74,17 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   const { session } = call;
   core.admit(session);
   session.ending += 1;
+  let failure: HoldfastError | null | undefined;
   try {
     // I/O in flight would land after other clients have the files.
     await apart(call, () => session.running.drained());
+    const written = [...session.handles.values()].filter((handle) => !handle.writeThrough);
+    failure = (await Promise.all(written.map((handle) => syncForClose(core, handle)))).find(Boolean);
     await core.execute({ closeSession: { fence: session.fence(), request: call.request } }, call.deadlineMs);
   } finally {
     session.ending -= 1;
   }
   dropSession(core, session);
+  if (failure) throw failure;
   return { done: {} };
 }

@@ -94,6 +94,7 @@ export async function asWrite(
     file.writers.add(handle);
     try {
       await queued(core, heldBytes, perform);
+      if (!handle.writeThrough) handle.unsynced.add();
     } finally {
       handle.wroteMs = core.options.runtime.clock.monotonicMs();
     }
@@ -219,11 +220,17 @@ async function appendEffect(
 export function flushCall(core: NodeCore, call: Call, request: v1.IFlushRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, READING, async () => {
-    const file = await descriptor(core, handle);
-    await core.writeGateOf(handle.share).run(
-      () => core.admit(call.session),
-      () => file.sync(),
-    );
+    await flush(core, handle);
     return { done: {} };
   });
+}
+
+/** Fsyncs the handle's file. Throws also if an earlier failure may have lost writes. */
+export async function flush(core: NodeCore, handle: OpenHandle): Promise<void> {
+  const file = await descriptor(core, handle);
+  await core.writeGateOf(handle.share).run(
+    () => core.admit(handle.session),
+    () => file.sync(),
+  );
+  if (handle.unsynced.failure !== null) throw handle.unsynced.failure;
 }

@@ -1,4 +1,5 @@
 import { Attribute } from "../../wire/attributes.js";
+import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
@@ -141,12 +142,15 @@ function holdDescriptor(
   const onStale = () => {
     if (handle.file !== file) return;
     handle.file = null;
+    handle.unsynced.mayBeLost(
+      new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${handle.path}: its descriptor is stale`),
+    );
     void handle.running.drained().then(() => file.then((stale) => stale.close()).catch(() => {}));
   };
   const file: Promise<VfsFile> = open(onStale).then((opened) =>
     interceptFile(opened, async (kind, run) => {
       try {
-        return await run();
+        return await (kind === "sync" ? handle.unsynced.cover(run) : run());
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
         onStale();
@@ -205,11 +209,16 @@ function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
     stat: () => file.stat(),
     close: () => file.close(),
     sync: async () => {
-      named ??= handle.vfs.syncDirectory(parentOf(handle.path));
+      named ??= handle.vfs.syncDirectory(parentOf(handle.path)).catch(unlessUnreadable);
       named.catch(() => (named = null));
       await Promise.all([file.sync(), named]);
     },
   };
+}
+
+/** No node creates a file in a directory that it cannot read, and so cannot fsync. */
+function unlessUnreadable(error: unknown): void {
+  if (errnoOf(error) !== "EACCES") throw error;
 }
 
 // The set is in order of use: its first idle member is the least recently used.

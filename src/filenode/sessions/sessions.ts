@@ -7,6 +7,7 @@ import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
 import type { OpenFile } from "../files/open-file.js";
+import { UnsyncedWrites } from "../files/unsynced-writes.js";
 import type { WritePipe } from "../files/write-pipe.js";
 
 /** A connection of a session's client. */
@@ -96,8 +97,9 @@ export class OpenHandle {
   wroteMs = Number.NEGATIVE_INFINITY;
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
-  /** Each write is fsynced before its response. Otherwise only a flush fsyncs. */
+  /** Each write is fsynced before its response. Otherwise a flush fsyncs, and so may the close. */
   writeThrough: boolean;
+  readonly unsynced = new UnsyncedWrites();
   /** Its rename and its delete need not wait for their outcomes (semantics.md C7). */
   respondsEarly = false;
   /** This node may defer its commands (semantics.md C8). It never becomes true again. */
