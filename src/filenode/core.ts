@@ -11,6 +11,7 @@ import type { ReportedSize } from "../vfs/reported-size.js";
 import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/table.js";
+import type { KnownWorkspaces } from "./effects/workspace.js";
 import { DeferredCommands } from "./sessions/deferred.js";
 import { Delegations } from "./sessions/delegations.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
@@ -87,6 +88,7 @@ export class NodeCore {
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
   private readonly writeGates = new Map<string, KernelGate>();
+  private readonly takeoverGates = new Map<string, KernelGate>();
   /** Bytes of all writes that wait or run. */
   queuedWriteBytes = 0;
   /** Handles whose descriptor is open, in order of use. */
@@ -144,6 +146,14 @@ export class NodeCore {
     });
   }
 
+  /** Below cluster version 10 a next owner might not look into this node's directory. */
+  async workspacesIn(share: string): Promise<KnownWorkspaces> {
+    const known = this.effects.workspacesIn(share);
+    const directory = this.options.shares.get(share)?.nodeDirectory?.() ?? "";
+    known.home = directory !== "" && (await this.hasLevel(10)) ? directory : "";
+    return known;
+  }
+
   /** Each share has its own, so that one that hangs holds up no other. */
   writeGateOf(share: string): KernelGate {
     let gate = this.writeGates.get(share);
@@ -153,6 +163,13 @@ export class NodeCore {
       this.writeGates.set(share, gate);
     }
     return gate;
+  }
+
+  /** Runs the first lookup of a file whose handle comes from another node, in its turn. */
+  afterTakeover<T>(share: string, lookup: () => Promise<T>): Promise<T> {
+    const gate = this.takeoverGates.get(share) ?? new KernelGate(this.limits.takeoverLookupsMax);
+    this.takeoverGates.set(share, gate);
+    return gate.run(() => {}, lookup);
   }
 
   /** Writes and fsyncs that are in the kernel, of all shares. */

@@ -7,6 +7,11 @@ export const filenodeLimits = {
   writesInKernelMax: 4,
   /** One that storage holds for so long no longer counts among them: files that hang must not stop writes to others. */
   writeOverdueMs: 1000,
+  /**
+   * Lookups for the handles that come from another node, on one share at once. They hang for as long as the storage keeps a dead
+   * host's locks, and each holds a thread.
+   */
+  takeoverLookupsMax: 16,
   /** Contiguous small writes are coalesced up to this many bytes: a copy costs less than a thread. */
   joinedWriteBytesMax: 256 * 1024,
   /** Bytes of writes that wait at one node before further ones are rejected with OVERLOADED. */

@@ -146,6 +146,8 @@ export interface Vfs {
    * False: it was not done, for any reason, such as a directory without a handle.
    */
   prepareSync?(path: string): Promise<boolean>;
+  /** An existing directory in `.holdfast` for this node's temporary names. Empty: they go into `.holdfast` itself. */
+  nodeDirectory?(): string;
   /** Durable when it resolves. */
   setAttributes(path: string, attributes: VfsAttributes): Promise<void>;
   /** The file's security descriptor, as Samba's NTACL attribute has it; null: none. Absent: the storage cannot keep them. */

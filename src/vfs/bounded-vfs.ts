@@ -3,11 +3,20 @@ import type { NodeLease } from "../runtime/api.js";
 import { SharedRuns } from "../runtime/shared-runs.js";
 import type { Vfs, VfsStat } from "./api.js";
 import { type Interceptor, interceptVfs, type VfsCall } from "./intercept.js";
+import { parentOf } from "./paths.js";
 import type { Claim, ThreadBudget } from "./thread-budget.js";
 
 /** Calls on one file in the kernel at once. A file that hangs holds no more threads than this, however often clients retry. */
 const BY_NAME_MAX = 2;
 const ON_DESCRIPTORS_MAX = 4;
+
+/**
+ * Many files may hang at once, as those of a dead host do. From this load of a mount on, the calls by name in one directory count as
+ * on one file: other directories still get threads.
+ */
+const BY_DIRECTORY_FROM = 1 / 3;
+/** From this load on all calls by name do: the remaining threads are for files that are open. */
+const AS_ONE_FROM = 0.85;
 
 /** The dependencies of a bounded share. */
 export interface Bounds {
@@ -21,11 +30,18 @@ export interface Bounds {
 
 /** A share whose calls wait in this process, not in the kernel, once too many of them hang. */
 export function boundedVfs(vfs: Vfs, { share, budget, group, lease }: Bounds): Vfs {
-  const claim = ({ path, isOpen }: Pick<VfsCall, "path" | "isOpen">): Claim => ({
-    group: group(),
-    lane: `${isOpen ? "open" : "name"} ${share}/${path}`,
-    laneMax: isOpen ? ON_DESCRIPTORS_MAX : BY_NAME_MAX,
-  });
+  const claim = ({ path, isOpen }: Pick<VfsCall, "path" | "isOpen">): Claim => {
+    const mount = group();
+    if (isOpen) return { group: mount, lane: `open ${share}/${path}`, laneMax: ON_DESCRIPTORS_MAX };
+    const load = budget.load(mount);
+    const lane =
+      load < BY_DIRECTORY_FROM
+        ? `name ${share}/${path}`
+        : load < AS_ONE_FROM
+          ? `directory ${share}/${parentOf(path)}`
+          : "names";
+    return { group: mount, lane, laneMax: BY_NAME_MAX };
+  };
   const around: Interceptor = (call, run) => {
     if (call.kind !== "change" || lease === null) return budget.run(claim(call), run);
     const { incarnation } = lease;

@@ -64,6 +64,7 @@ export function interceptVfs(
   if (vfs.prepareSync)
     intercepted.prepareSync = (path) =>
       byName("lookup", path, async () => (await vfs.prepareSync?.(path)) ?? false);
+  if (vfs.nodeDirectory) intercepted.nodeDirectory = () => vfs.nodeDirectory?.() ?? "";
   if (vfs.openDirectory)
     intercepted.openDirectory = async (path) => {
       const directory = await byName("lookup", path, () => openDirectory(vfs, path));

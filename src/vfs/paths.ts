@@ -11,6 +11,13 @@ export const RESERVED_PREFIX = ".holdfast";
 /** The directory below a share's root in which effects in flight keep their temporary names (semantics.md C4). */
 export const EFFECTS_DIRECTORY = ".holdfast";
 
+/** Followed by a node's name: the directory for that node's temporary names. */
+export const NODE_DIRECTORY_PREFIX = `${EFFECTS_DIRECTORY}/node-`;
+
+export function isNodeDirectory(path: string): boolean {
+  return path.startsWith(NODE_DIRECTORY_PREFIX) && !path.includes("/", NODE_DIRECTORY_PREFIX.length);
+}
+
 const LOOKS_RESERVED = /^\.h.{7}(?:$|-)/iu;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 

@@ -1,7 +1,7 @@
 import { type BigIntStats, closeSync, constants } from "node:fs";
 import { lstat, readFile, statfs } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { EFFECTS_DIRECTORY } from "./paths.js";
+import { EFFECTS_DIRECTORY, isNodeDirectory } from "./paths.js";
 import { type DirectIo, directIo } from "./direct-io.js";
 import { FUSE_TYPE, isIncoherent, LOCAL_TYPES } from "./local-storage.js";
 import { type LinuxCalls, linuxCalls } from "./linux-calls.js";
@@ -43,8 +43,8 @@ interface Anchor {
 interface Share {
   readonly root: Descriptor;
   readonly linux: LinuxCalls;
-  /** `.holdfast`, which is never renamed: it is opened once. */
-  own: Promise<number> | null;
+  /** `.holdfast` and the nodes' directories in it, which are never renamed: each is opened once. */
+  readonly own: Map<string, Promise<number>>;
   closed: boolean;
 }
 
@@ -76,7 +76,7 @@ export class PosixWalk {
         {
           root: new Descriptor(rootFd),
           linux: await linuxCalls(),
-          own: null,
+          own: new Map(),
           closed: false,
         },
         [],
@@ -176,11 +176,11 @@ export class PosixWalk {
     if (share.closed) return;
     share.closed = true;
     share.root.release();
-    await share.own?.then(closeFd, () => undefined);
+    for (const opened of share.own.values()) await opened.then(closeFd, () => undefined);
   }
 
   private async at<T>(path: string, what: string, use: (directory: string) => Promise<T>): Promise<T> {
-    if (path === EFFECTS_DIRECTORY) return this.inOwn(what, use);
+    if (path === EFFECTS_DIRECTORY || isNodeDirectory(path)) return this.inOwn(path, what, use);
     const descriptor = await this.descend(path, what);
     try {
       return await use(`/proc/self/fd/${descriptor.fd}`);
@@ -189,11 +189,13 @@ export class PosixWalk {
     }
   }
 
-  private async inOwn<T>(what: string, use: (ownDirectory: string) => Promise<T>): Promise<T> {
+  private async inOwn<T>(path: string, what: string, use: (ownDirectory: string) => Promise<T>): Promise<T> {
+    const { own } = this.share;
     for (let tries = 1; ; tries++) {
-      const opened = (this.share.own ??= this.descend(EFFECTS_DIRECTORY, what).then(({ fd }) => fd));
+      const opened = own.get(path) ?? this.descend(path, what).then(({ fd }) => fd);
+      own.set(path, opened);
       const forget = () => {
-        if (this.share.own === opened) this.share.own = null;
+        if (own.get(path) === opened) own.delete(path);
       };
       opened.catch(forget);
       const fd = await opened;

@@ -66,6 +66,13 @@ export class ThreadBudget {
     }
   }
 
+  /** How much of the threads that a group may have now it holds: from 0 to about 1. */
+  load(name: string): number {
+    const { running } = this.group(name);
+    const most = ((this.threads - this.running + running) * TAKEN_PER_FREE) / (TAKEN_PER_FREE + 1);
+    return running === 0 ? 0 : running / most;
+  }
+
   private group(name: string): Group {
     const group = this.groups.get(name) ?? { running: 0, lanes: new BusyMap(), ready: new Set() };
     this.groups.set(name, group);

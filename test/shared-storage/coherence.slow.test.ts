@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, ErrorCode, type Session } from "../../src/client/index.js";
@@ -115,7 +115,7 @@ describe("CephFS with ceph-fuse's default options", function () {
     other.path = mkdtempSync(join(tmpdir(), "holdfast-other-"));
   });
   const shares = [{ name: "demo" }, other];
-  const lab = useLab({ storage: "ceph", shares }, { setfattr: "attr" });
+  const lab = useLab({ storage: "ceph", shares }, { setfattr: "attr", rados: "ceph-common" });
   after(() => rmSync(other.path, { recursive: true }));
 
   onAnyStorage(lab);
@@ -211,42 +211,74 @@ describe("CephFS with ceph-fuse's default options", function () {
     await lab().untilReady();
   });
 
-  // Last, since nothing evicts the dead host here.
-  it("serves other files and commits while the files of a dead host hang", async () => {
+  // Last, since nothing evicts the dead host here. Its files hang for a minute.
+  it("loses no file that a dead host has closed, and serves other files while that host's hang", async () => {
     const [n1, n2, n3] = lab().nodes;
-    const sessions = await Promise.all(
-      [n1, n2, n3].map(({ grpc }) => connect({ nodes: [grpc], deadlineMs: WITHIN_MS })),
-    );
-    const [survivors, stranded] = [sessions.slice(0, 2), sessions[2] as Session];
+    const sessionAt = ({ grpc }: LabNode) => connect({ nodes: [grpc], deadlineMs: WITHIN_MS });
+    const survivors = await Promise.all([n1, n2].map(sessionAt));
+    const stranded = await Promise.all([n3, n3, n3, n3].map(sessionAt));
     try {
-      for (const [i, session] of survivors.entries()) await session.mkdir(`demo:/alive-${i}`);
-      await stranded.mkdir("demo:/held");
-      const handles = await Promise.all(
-        Array.from({ length: 20 }, (_, n) => stranded.open(`demo:/held/${n}`, { disposition: "create" })),
+      const others = [];
+      for (const [i, session] of survivors.entries()) {
+        await session.mkdir(`demo:/alive-${i}`);
+        const handle = await session.open(`demo:/alive-${i}/file`, { disposition: "create" });
+        others.push({ session, handle, directory: `demo:/alive-${i}` });
+      }
+      // The host that will die looks into the others' directories, as a sweep does.
+      for (const { name, host } of [n1, n2]) {
+        const directory = `${lab().mountPoint}/demo/.holdfast/node-${name}`;
+        await n3.host.must(["ls", directory]);
+        const seenMs = Date.now();
+        await until(`${name} has renewed its directory`, WITHIN_MS, async () => {
+          const seconds = await host.must(["stat", "--format=%.3Y", directory]);
+          return Number(seconds) * 1000 > seenMs;
+        });
+      }
+      // More than a node has threads for.
+      const held = await Promise.all(
+        stranded.map(async (session, i) => {
+          await session.mkdir(`demo:/held-${i}`);
+          await session.writeFile(`demo:/held-${i}/put`, "before");
+          const open = (n: number) => session.open(`demo:/held-${i}/${n}`, { disposition: "create" });
+          return Promise.all(Array.from({ length: 24 }, (_, n) => open(n)));
+        }),
       );
-      const others = await Promise.all(
-        survivors.map((session, i) => session.open(`demo:/alive-${i}/file`, { disposition: "create" })),
-      );
-      await Promise.all(handles.map((handle) => handle.write(0, Buffer.from("before"))));
+      await Promise.all(held.flat().map((handle) => handle.write(0, Buffer.from("before"))));
+      const saved = await (stranded[0] as Session).open("demo:/held-0/saved", {
+        disposition: "create",
+        kind: "plain",
+      });
+      const { ino } = statSync(`/proc/${n3.host.pid}/root${lab().mountPoint}/demo/held-0/saved`);
+      await saved.write(0, Buffer.from("saved"));
+      await saved.close();
+      n3.mountProcess?.kill("SIGSTOP");
       await n3.die();
+      // No mount can read it before the host is given up.
+      const object = ["rados", "--pool=data", "get", `${ino.toString(16)}.00000000`, "-"];
+      assert.equal(await lab().storageHost.must(object), "saved");
+
       let written = 0;
-      for (const handle of handles)
+      for (const handle of held.flat())
         handle.write(0, Buffer.from("after")).then(
           () => (written += 1),
           () => undefined,
         );
-      await until("the session has moved", WITHIN_MS, async () => {
-        const rows = await lab().items<{ session: string; owner: string }>("sessions");
-        return rows.some(({ session, owner }) => Number(session) === stranded.id && owner !== "n3");
-      });
-      for (let n = 0; n < 200; n++)
-        for (const handle of others) {
+      await until("the sessions have moved", WITHIN_MS, async () =>
+        (await lab().items<{ owner: string }>("sessions")).every(({ owner }) => owner !== "n3"),
+      );
+      for (let n = 0; n < 5; n++)
+        for (const { session, handle, directory } of others) {
           await handle.lock({ offset: n, length: 1 });
           await handle.write(n, Buffer.from("x"));
+          await session.writeFile(`${directory}/put`, n === 0 ? randomBytes(2 * MIB) : "small");
+          const made = await session.open(`${directory}/${n}`, { disposition: "create", access: "all" });
+          await made.write(0, Buffer.from("x"));
+          await made.setDeleteOnClose(true);
+          await made.close();
         }
       assert.equal(written, 0, "the dead host's files hung all the while");
     } finally {
-      for (const session of sessions) session.abandon();
+      for (const session of [...survivors, ...stranded]) session.abandon();
     }
   });
 });

@@ -28,7 +28,8 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   const staged = stagedId(request.staged);
   if (request.discard) {
     const name = await core.staging.end(call.session, share, staged);
-    await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name);
+    const { home } = await core.workspacesIn(share);
+    await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name, home);
     return { done: {} };
   }
   const isDirectory = !!request.files?.length || !!request.folder;

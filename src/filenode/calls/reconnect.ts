@@ -26,13 +26,23 @@ async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectReque
   await mayTakeUp(core, call.session, request);
   if (request.byId) await needLevel(core, 2, "handles that are named by their id alone");
   const path = await pathKnown(core, call.session, request);
+  const hasMoved = await comesFromAnotherNode(core, request);
   const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);
   const result = await core.execute(
     { reconnectHandle: copyOf(command, { request: call.request }) },
     call.deadlineMs,
     (response) => takeHandle(core, call.session, response),
   );
-  return reconnected(core, call.session, result);
+  return reconnected(core, call.session, result, hasMoved);
+}
+
+/** An SMB client reconnects in a new session, so the handle's former one tells. */
+async function comesFromAnotherNode(
+  core: NodeCore,
+  { handleId = null }: v1.IReconnectRequest,
+): Promise<boolean> {
+  const { sessions } = await core.options.coordinator.query({ stale: true, handleId });
+  return !!sessions?.[0]?.previousOwner;
 }
 
 /** The state compares names byte by byte: it gets the path as it has it, or had it before this client renamed the file. */
@@ -94,12 +104,14 @@ export async function reconnected(
   core: NodeCore,
   session: OwnedSession,
   result: v1.ICommandResult,
+  hasMoved: boolean,
 ): Promise<Reply> {
   const open = result.open ?? {};
   const record = open.handle;
   if (!record) throw new HoldfastError(ErrorCode.INTERNAL, "the state reconnected a handle without a record");
-  const { vfs } = takenHandle(core, session, record);
-  const stat = await statGranted(core, record, vfs);
+  const { vfs, share } = takenHandle(core, session, record);
+  const lookup = () => statGranted(core, record, vfs);
+  const stat = await (hasMoved ? core.afterTakeover(share, lookup) : lookup());
   core.admitReply(session);
   return { open: openReply(record, open, stat) };
 }

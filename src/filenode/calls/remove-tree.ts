@@ -18,7 +18,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.session.id,
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
-  let removed: { readonly vfs: Vfs; readonly path: string } | undefined;
+  let removed: { readonly vfs: Vfs; readonly path: string; readonly home: string } | undefined;
   const reply = await byPath(
     core,
     call,
@@ -32,7 +32,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
         await checkBelow(vfs, share, path);
       }
       await ensureEffectsDirectory(vfs);
-      removed = { vfs, path };
+      removed = { vfs, path, home: (await core.workspacesIn(share)).home };
       return {
         kind: v1.EffectKind.EFFECT_RENAME,
         share,
@@ -45,7 +45,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
   );
   // What is left of it goes with the next sweep.
   if (removed !== undefined)
-    void removeFromWorkspaces(removed.vfs, removed.path, targetPath).catch(() => undefined);
+    void removeFromWorkspaces(removed.vfs, removed.path, targetPath, removed.home).catch(() => undefined);
   return reply;
 }
 

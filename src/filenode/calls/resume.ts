@@ -155,7 +155,8 @@ function takeUp(
 
 // Prefetches what the first call would wait for.
 function prepare(core: NodeCore, handle: OpenHandle, broken: v1.ICommandResult | undefined): void {
-  if (!handle.record.directory) descriptor(core, handle).catch(() => {});
+  const open = async () => (handle.closed || handle.record.directory ? null : descriptor(core, handle));
+  (handle.session.record.previousOwner ? core.afterTakeover(handle.share, open) : open()).catch(() => {});
   // Anything but DONE: another client has to be waited for, and the write asks again.
   if (broken?.effect?.status === v1.EffectResult.Status.DONE)
     handle.openFile.leasesBroken(handle.record.leaseKey);
@@ -169,7 +170,7 @@ async function replyFor(
 ): Promise<v1.IFileResponse> {
   try {
     if (result.error) throw HoldfastError.fromDetail(result.error);
-    return await reconnected(core, session, result);
+    return await reconnected(core, session, result, !!session.record.previousOwner);
   } catch (thrown) {
     return { error: HoldfastError.from(thrown).toDetail() };
   }

@@ -20,10 +20,12 @@ import { overwriteFile, supersedeFile, truncateFile } from "./replace.js";
 import {
   allWorkspaces,
   inWorkspace,
-  type KnownWorkspaces,
+  KnownWorkspaces,
   removeFromWorkspaces,
   removeStrays,
   type Work,
+  type Workspace,
+  workspaceAt,
   workspacesOf,
 } from "./workspace.js";
 
@@ -40,7 +42,7 @@ export async function performEffect(
   record: v1.IEffectRecord,
   data?: Uint8Array,
   how: EffectRun = "first",
-  known?: KnownWorkspaces,
+  known = new KnownWorkspaces(),
   inPlace = false,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
@@ -49,15 +51,19 @@ export async function performEffect(
     if (how === "resolve") await orOutcomeUnknown(effect, () => removeTemporaryNames(vfs, effect));
     return createInPlace(vfs, effect, how);
   }
-  const run = async (there: Vfs) => {
+  const run = async (there: Workspace) => {
     try {
       return await act(there, effect, how, data);
     } catch (error) {
-      return afterRejection(there, effect, error, () => act(there, effect, "resolve", data));
+      return afterRejection(there.vfs, effect, error, () => act(there, effect, "resolve", data));
     }
   };
   const work = workOf(effect, how);
-  return work === null ? run(vfs) : inWorkspace(vfs, work, known, (workspace) => run(workspace.vfs));
+  if (work === null) return run(workspaceAt(vfs, known.home));
+  // Content may have been staged before its session moved here.
+  const inputs = work.input === undefined ? [] : [work.input];
+  const inherited = how === "resolve" ? [...work.names, ...inputs] : inputs;
+  return inWorkspace(vfs, { ...work, inherited }, known, run);
 }
 
 /** The effect may have begun below cluster version 5. What has reached its final name stays there. */
@@ -134,13 +140,16 @@ export async function cleanEffect(
   known?: KnownWorkspaces,
   inPlace = false,
 ): Promise<void> {
+  const first = effectName(effectId, ALL[0]);
+  const top = known?.found.get(first) ?? known?.home ?? "";
+  known?.found.delete(first);
   if (inPlace && record !== undefined && canBeInPlace(record)) return;
   const createsDirectory = record?.directory && record.kind === v1.EffectKind.EFFECT_CREATE;
   const kind = createsDirectory ? v1.EffectKind.EFFECT_MKDIR : record?.kind;
   const parts = record === undefined ? ALL : (LEFT[kind ?? 0] ?? []);
   if (parts.length === 0) return;
   const path = (kind === v1.EffectKind.EFFECT_LINK ? record?.targetPath : record?.path) ?? "";
-  for (const workspace of await workspacesOf(vfs, path, known))
+  for (const workspace of await workspacesOf(vfs, path, top, known?.realms))
     for (const part of parts) await removeTemporary(workspace.vfs, effectName(effectId, part));
 }
 
@@ -175,7 +184,13 @@ async function cleanWorkspace(vfs: Vfs, pendingNow: () => Promise<ReadonlySet<nu
   return cleaned;
 }
 
-function act(vfs: Vfs, effect: Effect, how: EffectRun, data: Uint8Array | undefined): Promise<EffectOutcome> {
+function act(
+  workspace: Workspace,
+  effect: Effect,
+  how: EffectRun,
+  data: Uint8Array | undefined,
+): Promise<EffectOutcome> {
+  const { vfs } = workspace;
   const { kind } = effect;
   switch (kind) {
     case v1.EffectKind.EFFECT_CREATE:
@@ -199,7 +214,7 @@ function act(vfs: Vfs, effect: Effect, how: EffectRun, data: Uint8Array | undefi
     case v1.EffectKind.EFFECT_FENCE:
       return continueOnCopy(vfs, effect);
     case v1.EffectKind.EFFECT_PUT:
-      return isStaged(effect) ? putStaged(vfs, effect) : putSmall(vfs, effect, how, data);
+      return isStaged(effect) ? putStaged(workspace, effect) : putSmall(workspace, effect, how, data);
     case v1.EffectKind.EFFECT_SET_ATTRIBUTES:
       return setAttributes(vfs, effect);
     case v1.EffectKind.EFFECT_HOLD:

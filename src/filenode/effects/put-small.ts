@@ -9,6 +9,7 @@ import { effectName, ensureEffectsDirectory, removeIfThere, unless } from "../..
 import { type Effect, type EffectOutcome, type EffectRun, fateOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
 import { protectNew } from "./descriptors.js";
+import type { Workspace } from "./workspace.js";
 
 /**
  * Gives a name small inline content. That is written in full before it gets the effect's temporary name,
@@ -16,11 +17,12 @@ import { protectNew } from "./descriptors.js";
  * can tell whether to complete it or have the client replay it.
  */
 export async function putSmall(
-  vfs: Vfs,
+  workspace: Workspace,
   effect: Effect,
   how: EffectRun,
   content: Uint8Array | undefined,
 ): Promise<EffectOutcome> {
+  const { vfs } = workspace;
   const own = effectName(effect.id);
   await ensureEffectsDirectory(vfs);
   const stands = how === "first" ? null : await vfs.stat(own);
@@ -29,7 +31,7 @@ export async function putSmall(
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   const placed =
-    effect.fileId === "" ? await putNew(vfs, effect, own, fileId) : await replace(vfs, effect, fileId);
+    effect.fileId === "" ? await putNew(vfs, effect, own, fileId) : await replace(workspace, effect, fileId);
   crashPoint("put.placed");
   await syncPlaces(vfs, effect);
   crashPoint("put.synced");
@@ -43,11 +45,12 @@ async function putNew(vfs: Vfs, effect: Effect, own: string, fileId: string): Pr
   return fileId;
 }
 
-async function replace(vfs: Vfs, effect: Effect, fileId: string): Promise<string> {
+async function replace(workspace: Workspace, effect: Effect, fileId: string): Promise<string> {
+  const { vfs } = workspace;
   const there = await idAt(vfs, effect.path);
   if (there === fileId) return fileId;
   if (there !== effect.fileId) throw changed(effect);
-  await putOver(vfs, effect);
+  await putOver(workspace, effect);
   return idAt(vfs, effect.path);
 }
 

@@ -15,6 +15,7 @@ import {
 import { type Effect, type EffectOutcome, fateOf, orOutcomeUnknown } from "./outcome.js";
 import { openExpected, takesAllOf } from "./replace.js";
 import { protectNew } from "./descriptors.js";
+import { counterparts, type Workspace } from "./workspace.js";
 
 /** Bytes that are copied at a time. */
 const PIECE = 1024 * 1024;
@@ -23,7 +24,8 @@ const PIECE = 1024 * 1024;
  * Gives a name its staged content, atomically. The content is first moved to the effect's temporary name,
  * which stays until the outcome is committed: so the next owner can tell what is done, and can complete it.
  */
-export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
+export async function putStaged(workspace: Workspace, effect: Effect): Promise<EffectOutcome> {
+  const { vfs } = workspace;
   const own = effectName(effect.id);
   await ensureEffectsDirectory(vfs);
   const before = await vfs.stat(effect.path);
@@ -31,7 +33,7 @@ export async function putStaged(vfs: Vfs, effect: Effect): Promise<EffectOutcome
   if (claimed === null || claimed.fileId !== before?.fileId) {
     if (claimed === null) await claim(vfs, effect, before);
     try {
-      await place(vfs, effect, before);
+      await place(workspace, effect, before);
     } catch (error) {
       if (fateOf(error) === "recorded") await restage(vfs, effect);
       throw error;
@@ -75,7 +77,8 @@ async function restage(vfs: Vfs, effect: Effect): Promise<void> {
     await vfs.rename(own, stagedOf(effect));
 }
 
-async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<void> {
+async function place(workspace: Workspace, effect: Effect, before: VfsStat | null): Promise<void> {
+  const { vfs } = workspace;
   const own = effectName(effect.id);
   const requested = v1.PutRequest.decode(effect.description);
   await closing(await vfs.open(own, { write: true }), async (file) => {
@@ -89,14 +92,19 @@ async function place(vfs: Vfs, effect: Effect, before: VfsStat | null): Promise<
   await vfs.syncDirectory(EFFECTS_DIRECTORY);
   crashPoint("put.complete");
   if (before === null) return putNew(vfs, effect, own);
-  await putOver(vfs, effect);
+  await putOver(workspace, effect);
 }
 
 /** Gives the complete content under the effect's temporary name to an existing file. */
-export async function putOver(vfs: Vfs, effect: Effect): Promise<void> {
+export async function putOver(workspace: Workspace, effect: Effect): Promise<void> {
+  const { vfs } = workspace;
   const own = effectName(effect.id);
   // Another file may take the name when nothing is lost by it: no other name of the old one, no owner, group, mode or attribute.
-  if (effect.replace && (await hasOneName(vfs, effect.path)) && (await takesAllOf(vfs, own, effect.path)))
+  if (
+    effect.replace &&
+    (await hasOneName(workspace, effect.path)) &&
+    (await takesAllOf(vfs, own, effect.path))
+  )
     return swap(vfs, effect, own);
   await copyInto(vfs, effect, own);
   const { modifiedMs, modifiedTicks } = await expectIdentity(vfs, own);
@@ -127,15 +135,23 @@ export function attributesOf(requested: Requested, made: VfsStat): FileAttribute
  * Names that effects keep until they are cleaned up do not count: no other program knows them. They may
  * vanish at any moment.
  */
-async function hasOneName(vfs: Vfs, path: string): Promise<boolean> {
+async function hasOneName(workspace: Workspace, path: string): Promise<boolean> {
+  const { vfs } = workspace;
   for (;;) {
     const { fileId, linkCount } = await expectIdentity(vfs, path);
     if (linkCount === 1) return true;
-    let names = linkCount;
-    for await (const part of vfs.names(EFFECTS_DIRECTORY))
-      for (const stat of await vfs.statAll(EFFECTS_DIRECTORY, part)) if (stat?.fileId === fileId) names--;
+    let names = linkCount - (await temporaryNamesOf(vfs, fileId));
+    if (names > 1)
+      for (const other of await counterparts(workspace)) names -= await temporaryNamesOf(other.vfs, fileId);
     if ((await expectIdentity(vfs, path)).linkCount === linkCount) return names === 1;
   }
+}
+
+async function temporaryNamesOf(vfs: Vfs, fileId: string): Promise<number> {
+  let count = 0;
+  for await (const part of vfs.names(EFFECTS_DIRECTORY))
+    for (const stat of await vfs.statAll(EFFECTS_DIRECTORY, part)) if (stat?.fileId === fileId) count++;
+  return count;
 }
 
 async function putNew(vfs: Vfs, effect: Effect, own: string): Promise<void> {

@@ -229,7 +229,7 @@ async function performNow(
   const admit = () => admitStill(core, session, incarnation);
   try {
     const gated = gatedVfs(core, record.share ?? "", vfs, admit);
-    const known = core.effects.workspacesIn(record.share ?? "");
+    const known = await core.workspacesIn(record.share ?? "");
     const outcome = await act(gated, known, await worksInPlace(core));
     return { incarnation, finish: finishOf(record, outcome), failure: null, stat: outcome.stat };
   } catch (thrown) {
@@ -326,7 +326,7 @@ async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promis
       vfs,
       record.id ?? 0,
       record,
-      core.effects.workspacesIn(record.share ?? ""),
+      await core.workspacesIn(record.share ?? ""),
       await worksInPlace(core),
     );
   } catch (error) {

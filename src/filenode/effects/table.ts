@@ -3,7 +3,7 @@ import { BusyMap } from "../../runtime/busy-map.js";
 import type { VfsStat } from "../../vfs/api.js";
 import type { HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import type { KnownWorkspaces } from "./workspace.js";
+import { KnownWorkspaces } from "./workspace.js";
 
 /** The effects that a node works on, by id. */
 export class EffectRuns {
@@ -19,7 +19,7 @@ export class EffectRuns {
   private readonly workspaces = new Map<string, KnownWorkspaces>();
 
   workspacesIn(share: string): KnownWorkspaces {
-    const known = this.workspaces.get(share) ?? new Set();
+    const known = this.workspaces.get(share) ?? new KnownWorkspaces();
     this.workspaces.set(share, known);
     return known;
   }

@@ -3,11 +3,14 @@
  * between there and the target: CephFS rejects that between quota realms and subvolumes, XFS and ext4 between
  * project quotas. Such a realm gets a `.holdfast` of its own. All temporary names of one operation are in one
  * workspace.
+ *
+ * Where a dead host blocks the directories that it has used, each node has a directory in the root's `.holdfast`, and works there
+ * instead. Only what a node inherits takes it into the directory of another.
  */
 import { createHash } from "node:crypto";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../../vfs/api.js";
-import { baseName, EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { baseName, EFFECTS_DIRECTORY, isNodeDirectory, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
 import { syncFile } from "./create.js";
 import {
@@ -21,10 +24,11 @@ import { readNote, writeNote } from "./notes.js";
 import { fateOf, TakenBack } from "./outcome.js";
 import { readDescriptor } from "../../vfs/directory.js";
 
-/** A directory that has a `.holdfast`. */
+/** A directory that has a `.holdfast`, or a node's directory. */
 export interface Workspace {
   /** Empty for the share's root. */
   readonly top: string;
+  readonly share: Vfs;
   /** The share, in which `.holdfast` means this workspace's. */
   readonly vfs: Vfs;
 }
@@ -39,16 +43,25 @@ export interface Work {
   readonly input?: string;
   /** None of its names can exist yet. */
   readonly isNew: boolean;
+  /** Those of its names, or its input, that another node may have left in its directory. */
+  readonly inherited?: readonly string[];
 }
 
-/** The tops of the workspaces that this process has used in one share. They save it a search, and a rename that fails. */
-export type KnownWorkspaces = Set<string>;
+/** What this process knows of the workspaces of one share. */
+export class KnownWorkspaces {
+  /** Where it works outside realms: in its node's directory, or at the root. */
+  home = "";
+  /** The tops of the realms that it has used. They save it a search, and a rename that fails. */
+  readonly realms = new Set<string>();
+  /** Until its cleanup: where work was found that another node had begun, by its first name. */
+  readonly found = new Map<string, string>();
+}
 
 /** Runs `use` in the workspace where the work has begun, or in one from which the storage renames to its path. */
 export async function inWorkspace<T>(
   share: Vfs,
   work: Work,
-  known: KnownWorkspaces | undefined,
+  known: KnownWorkspaces,
   use: (workspace: Workspace) => Promise<T>,
 ): Promise<T> {
   try {
@@ -66,46 +79,69 @@ export async function inWorkspace<T>(
 async function inFittingWorkspace<T>(
   share: Vfs,
   work: Work,
-  known: KnownWorkspaces | undefined,
+  { home, realms, found }: KnownWorkspaces,
   use: (workspace: Workspace) => Promise<T>,
 ): Promise<T> {
   const enter = async (top: string) => {
-    if (top !== "" && !known?.has(top)) {
+    if (!isRealm(top)) {
+      if (top !== home && work.names[0] !== undefined) found.set(work.names[0], top);
+    } else if (!realms.has(top)) {
       await register(share, top);
-      known?.add(top);
+      realms.add(top);
     }
     return use(workspaceAt(share, top));
   };
-  const first = await (work.isNew ? nearestKnown(share, work.path, known) : search(share, work));
+  const first = await (work.isNew ? nearestKnown(share, work.path, realms, home) : search(share, work, home));
   try {
     return await enter(first);
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.NOT_SAME_DEVICE) throw error;
     // A name that reappeared there after a power failure would mislead the next owner.
     await removeForGood(workspaceAt(share, first).vfs, work.names);
-    const top = await topOfRealm(share, work);
+    const top = (await topOfRealm(share, work)) || home;
     if (top === first) throw error;
-    if (top !== "") await makeWorkspace(share, top);
-    known?.delete(top);
+    if (isRealm(top)) await makeWorkspace(share, top);
+    realms.delete(top);
     return enter(top);
   }
 }
 
-/** The workspaces in which work on `path` may have left names, the root's last. With `known`: work of this process. */
+function isRealm(top: string): boolean {
+  return top !== "" && !isNodeDirectory(top);
+}
+
+/** The workspaces in which work on `path` may have left names, `home` last. With `realms`: work of this process. */
 export async function workspacesOf(
   share: Vfs,
   path: string,
-  known?: KnownWorkspaces,
+  home: string,
+  realms?: ReadonlySet<string>,
 ): Promise<readonly Workspace[]> {
   const tops: string[] = [];
   for (const top of ancestors(path))
-    if (known === undefined ? await hasWorkspace(share, top) : known.has(top)) tops.push(top);
-  return [...tops, ""].map((top) => workspaceAt(share, top));
+    if (realms === undefined ? await hasWorkspace(share, top) : realms.has(top)) tops.push(top);
+  return [...tops, home].map((top) => workspaceAt(share, top));
 }
 
-/** Removes a temporary name of work on `path`, in whichever workspace it lies. */
-export async function removeFromWorkspaces(share: Vfs, path: string, name: string): Promise<void> {
-  for (const { vfs } of await workspacesOf(share, path)) await removeTemporary(vfs, name);
+/** Removes a temporary name of work on `path`, whether it lies in a realm or in `home`. */
+export async function removeFromWorkspaces(share: Vfs, path: string, name: string, home = ""): Promise<void> {
+  for (const { vfs } of await workspacesOf(share, path, home)) await removeTemporary(vfs, name);
+}
+
+/** Where other nodes do what is done in this workspace. To look into a dead host's may hang. */
+export async function counterparts({ share, top }: Workspace): Promise<readonly Workspace[]> {
+  if (isRealm(top)) return [];
+  const tops = ["", ...(await entriesAtRoot(share)).filter(isNodeDirectory)];
+  return tops.filter((other) => other !== top).map((other) => workspaceAt(share, other));
+}
+
+/** The paths in the root's `.holdfast`. */
+async function entriesAtRoot(share: Vfs): Promise<string[]> {
+  if ((await share.stat(EFFECTS_DIRECTORY)) === null) return [];
+  const paths: string[] = [];
+  for await (const names of share.names(EFFECTS_DIRECTORY))
+    paths.push(...names.map((name) => `${EFFECTS_DIRECTORY}/${name}`));
+  return paths;
 }
 
 const NOTE = "workspace-";
@@ -113,25 +149,25 @@ const NOTE = "workspace-";
 /** Every workspace of the share, by the notes in the root's. One whose directory was renamed is noted again at its next use. */
 export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
   if ((await share.stat(EFFECTS_DIRECTORY)) === null) return [];
-  const notes: string[] = [];
-  for await (const names of share.names(EFFECTS_DIRECTORY))
-    for (const name of names) if (name.startsWith(NOTE)) notes.push(`${EFFECTS_DIRECTORY}/${name}`);
+  const entries = await entriesAtRoot(share);
   const found = [workspaceAt(share, "")];
-  for (const note of notes) {
+  for (const note of entries.filter((path) => baseName(path).startsWith(NOTE))) {
     const top = await readNote(share, note);
     // Its writer may still be at it.
     if (noteName(top) !== note) continue;
     if (await hasWorkspace(share, top)) found.push(workspaceAt(share, top));
     else await removeIfThere(share, note);
   }
-  return found;
+  // Last, since a dead host's may hang.
+  return [...found, ...entries.filter(isNodeDirectory).map((top) => workspaceAt(share, top))];
 }
 
 /** The workspace in `top`, whether it exists or not. */
 export function workspaceAt(share: Vfs, top: string): Workspace {
-  if (top === "") return { top, vfs: share };
+  if (top === "") return { top, share, vfs: share };
+  const directory = isRealm(top) ? `${top}/${EFFECTS_DIRECTORY}` : top;
   const at = (path: string) =>
-    path === EFFECTS_DIRECTORY || path.startsWith(`${EFFECTS_DIRECTORY}/`) ? `${top}/${path}` : path;
+    `${path}/`.startsWith(`${EFFECTS_DIRECTORY}/`) ? directory + path.slice(EFFECTS_DIRECTORY.length) : path;
   const vfs: Vfs = {
     stat: (path, options) => share.stat(at(path), options),
     open: (path, options) => share.open(at(path), options),
@@ -152,7 +188,7 @@ export function workspaceAt(share: Vfs, top: string): Workspace {
     copy: (from, to) => share.copy(at(from), at(to)),
     space: () => share.space(),
   };
-  return { top, vfs };
+  return { top, share, vfs };
 }
 
 /** The directories above `path`, nearest first, without the root. */
@@ -166,24 +202,30 @@ async function hasWorkspace(share: Vfs, top: string): Promise<boolean> {
   return (await statIfThere(share, `${top}/${EFFECTS_DIRECTORY}`))?.directory ?? false;
 }
 
-async function nearestKnown(share: Vfs, path: string, known: KnownWorkspaces | undefined): Promise<string> {
-  if (known === undefined || known.size === 0) return "";
+async function nearestKnown(share: Vfs, path: string, realms: Set<string>, home: string): Promise<string> {
   for (const top of ancestors(path)) {
-    if (!known.has(top)) continue;
+    if (!realms.has(top)) continue;
     if (await hasWorkspace(share, top)) return top;
-    known.delete(top);
+    realms.delete(top);
   }
-  return "";
+  return home;
 }
 
 /** The workspace that holds a name of the work; the nearest if none does. */
-async function search(share: Vfs, work: Work): Promise<string> {
+async function search(share: Vfs, work: Work, home: string): Promise<string> {
+  const { names, input, inherited = [] } = work;
   await removeForGood(share, probesOf(work));
-  const workspaces = await workspacesOf(share, work.path);
-  if (workspaces.length === 1) return "";
-  for (const name of work.input === undefined ? work.names : [...work.names, work.input])
+  const near = await workspacesOf(share, work.path, home);
+  const all = input === undefined ? names : [...names, input];
+  let top = await holderOf(near.length > 1 ? all : inherited, near);
+  if (inherited.length > 0) top ??= await holderOf(inherited, await counterparts(workspaceAt(share, home)));
+  return top ?? near[0]?.top ?? home;
+}
+
+async function holderOf(names: readonly string[], workspaces: readonly Workspace[]): Promise<string | null> {
+  for (const name of names)
     for (const { top, vfs } of workspaces) if ((await statIfThere(vfs, name)) !== null) return top;
-  return workspaces[0]?.top ?? "";
+  return null;
 }
 
 /** One after the other, each durably. */

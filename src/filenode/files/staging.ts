@@ -12,8 +12,14 @@ import {
   statIfThere,
 } from "../../vfs/names.js";
 import { attributesOf } from "../effects/put.js";
-import type { EffectRuns } from "../effects/table.js";
-import { allWorkspaces, inWorkspace } from "../effects/workspace.js";
+import {
+  allWorkspaces,
+  counterparts,
+  inWorkspace,
+  type KnownWorkspaces,
+  type Workspace,
+  workspaceAt,
+} from "../effects/workspace.js";
 import { KernelGate } from "../../vfs/kernel-gate.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import type { OwnedSession } from "../sessions/sessions.js";
@@ -22,7 +28,7 @@ import { StagedFile } from "./staged-file.js";
 /** What staging needs of its file node. */
 interface Host {
   readonly options: { readonly shares: ReadonlyMap<string, Vfs> };
-  readonly effects: EffectRuns;
+  workspacesIn(share: string): Promise<KnownWorkspaces>;
   writeGateOf(share: string): KernelGate;
   admit(session: OwnedSession): void;
 }
@@ -38,6 +44,8 @@ export class Staging {
   private readonly visited = new Map<number, Map<string, Place>>();
   /** By share: inherited sessions that have ended, and wait for the next sweep. */
   private readonly unswept = new Map<string, Set<number>>();
+  /** By share: what a session that has moved here has staged in the directories of other nodes. */
+  private readonly inherited = new WeakMap<OwnedSession, Map<string, readonly string[]>>();
   private readonly sweeps = new SharedRuns();
 
   constructor(private readonly core: Host) {}
@@ -119,20 +127,51 @@ export class Staging {
     await there.syncDirectory(name);
   }
 
-  private inWorkspace<T>(
+  private async inWorkspace<T>(
     session: OwnedSession,
     vfs: Vfs,
     { share, path, staged }: Destination,
     use: (there: Vfs) => Promise<T>,
   ): Promise<T> {
-    const work = { path, names: [], input: stagedName(session.id, staged), isNew: false };
-    return inWorkspace(vfs, work, this.core.effects.workspacesIn(share), (workspace) => {
+    const known = await this.core.workspacesIn(share);
+    const input = stagedName(session.id, staged);
+    const elsewhere = await this.stagedElsewhere(session, share, workspaceAt(vfs, known.home));
+    const work = {
+      path,
+      names: [],
+      input,
+      isNew: false,
+      inherited: elsewhere.includes(input) ? [input] : [],
+    };
+    return inWorkspace(vfs, work, known, (workspace) => {
       if (workspace.top !== "") {
         const places = this.visited.get(session.id) ?? new Map<string, Place>();
         this.visited.set(session.id, places.set(`${share}:${workspace.top}`, { share, vfs: workspace.vfs }));
       }
       return use(workspace.vfs);
     });
+  }
+
+  /** Listed once: a session that has moved must not depend on the other hosts for good. */
+  private async stagedElsewhere(
+    session: OwnedSession,
+    share: string,
+    home: Workspace,
+  ): Promise<readonly string[]> {
+    if (!session.record.previousOwner) return [];
+    const byShare = this.inherited.get(session) ?? new Map<string, readonly string[]>();
+    this.inherited.set(session, byShare);
+    // A change of home makes the former one another node's.
+    const key = `${share}:${home.top}`;
+    const listed = byShare.get(key);
+    if (listed !== undefined) return listed;
+    const paths: string[] = [];
+    for (const { vfs } of await counterparts(home))
+      for await (const names of vfs.names(EFFECTS_DIRECTORY))
+        for (const name of names)
+          if (sessionOfStaged(name) === session.id) paths.push(`${EFFECTS_DIRECTORY}/${name}`);
+    byShare.set(key, paths);
+    return paths;
   }
 
   private async writeWhole(

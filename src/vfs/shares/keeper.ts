@@ -12,6 +12,7 @@ import type { Belonging } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { MountWatch } from "./mount-watch.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
+import { renewNodeDirectory } from "./node-directory.js";
 import { CoherenceProbe } from "./coherence-probe.js";
 import { tryStorage } from "./trial.js";
 import { OthersWatch } from "./watch-others.js";
@@ -82,6 +83,7 @@ export class ShareKeeper {
   private place = "";
   private mount: Mount | null = null;
   private mountId = "";
+  private nodeDirectory = "";
   /** Shares on one device hang together. */
   private device: string;
   private tried = false;
@@ -119,7 +121,8 @@ export class ShareKeeper {
   forClients(lease: NodeLease): Vfs {
     const { node, share, budget } = this.env;
     const { vfs } = new MountWatch(node, share, this.vfs);
-    return boundedVfs(vfs, { share, budget, group: () => this.device, lease });
+    const bounded = boundedVfs(vfs, { share, budget, group: () => this.device, lease });
+    return { ...bounded, nodeDirectory: () => this.nodeDirectory };
   }
 
   get path(): string {
@@ -227,9 +230,11 @@ export class ShareKeeper {
   private async probeNow(): Promise<void> {
     try {
       this.rejection = await this.examine();
-      if (this.rejection === "")
+      if (this.rejection === "") {
+        const { node, runtime } = this.env;
+        this.nodeDirectory = await renewNodeDirectory(this.vfs, this.mount, node, runtime.clock.wallMs());
         await this.coherence.exchange(this.vfs, this.env.nodes(), this.incoherence() !== "");
-      else this.place = "";
+      } else this.place = "";
     } catch (thrown) {
       // The canary checks whether storage in use responds. The next probe reopens it: the open root may be
       // stale.

@@ -4,3 +4,7 @@ import { inPlace, operations } from "./operations.js";
 describe("an effect whose owner dies after any change on the storage, and whose heir does", () => {
   dieAfterEveryChange([...operations, ...inPlace]);
 });
+
+describe("the same where each node works in a directory of its own", () => {
+  dieAfterEveryChange(operations, 1, true);
+});

@@ -5,8 +5,10 @@ import {
   performEffect,
   resolveEffect,
 } from "../../../src/filenode/effects/index.js";
+import { KnownWorkspaces } from "../../../src/filenode/effects/workspace.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryOperation, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import { ensureEffectsDirectory } from "../../../src/vfs/names.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { type ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
@@ -53,6 +55,7 @@ async function work(
   vfs: MemoryVfs,
   record: v1.IEffectRecord,
   inPlace: boolean,
+  known: KnownWorkspaces | undefined,
   run: () => Promise<unknown>,
 ): Promise<Fate> {
   let outcome: ErrorCode | null | undefined;
@@ -64,7 +67,7 @@ async function work(
         throw error;
       },
     );
-    await cleanEffect(vfs, record.id ?? 0, record, undefined, inPlace);
+    await cleanEffect(vfs, record.id ?? 0, record, known, inPlace);
     return { died: null, outcome };
   } catch (error) {
     if (!(error instanceof Dead)) throw error;
@@ -79,6 +82,7 @@ async function threeNodes(
   second: number,
   cuts: Cuts,
   random: Prng,
+  hasNodeDirectories: boolean,
 ): Promise<{ readonly firstDied: boolean; readonly secondDied: boolean }> {
   const share = new MemoryShare(() => 1_700_000_000_000);
   const door = (life: number, node: string) => withRealms(mortal(share, node, life));
@@ -86,25 +90,34 @@ async function threeNodes(
   await build(builder, operation.before);
   const record = { ...(await operation.record(builder)), id: 7 };
   const data = operation.data === undefined ? undefined : new TextEncoder().encode(operation.data);
+  const knownAt = async (node: string) => {
+    if (!hasNodeDirectories) return undefined;
+    const home = `.holdfast/node-${node}`;
+    await ensureEffectsDirectory(builder);
+    await builder.makeDirectory(home);
+    await builder.syncDirectory(".holdfast");
+    return Object.assign(new KnownWorkspaces(), { home });
+  };
+  const known = { n1: await knownAt("n1"), n2: await knownAt("n2"), n3: await knownAt("n3") };
 
   const one = door(first, "n1");
   const [byFirst, byHeirs] = [operation.inPlace === "all", operation.inPlace !== undefined];
-  const inherit = (vfs: MemoryVfs) =>
-    work(vfs, record, byHeirs, () => resolveEffect(vfs, record, undefined, byHeirs));
-  let fate = await work(one, record, byFirst, () =>
-    performEffect(one, record, data, "first", undefined, byFirst),
+  const inherit = (vfs: MemoryVfs, node: "n2" | "n3") =>
+    work(vfs, record, byHeirs, known[node], () => resolveEffect(vfs, record, known[node], byHeirs));
+  let fate = await work(one, record, byFirst, known.n1, () =>
+    performEffect(one, record, data, "first", known.n1, byFirst),
   );
   const firstDied = fate.died;
   if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
   let secondDied: string | null = null;
   if (fate.outcome === undefined) {
     const two = door(second, "n2");
-    fate = await inherit(two);
+    fate = await inherit(two, "n2");
     secondDied = fate.died;
     if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
   }
   const three = door(Number.POSITIVE_INFINITY, "n3");
-  if (fate.outcome === undefined) fate = await inherit(three);
+  if (fate.outcome === undefined) fate = await inherit(three, "n3");
   if (cuts.atEnd) share.powerCut(random);
   await cleanLeavings(three, async () => new Set());
   const where = `${operation.name}; first died at: ${firstDied ?? "its end"}; second: ${secondDied ?? "its end"}`;
@@ -118,7 +131,11 @@ async function threeNodes(
  * Named crash points stand between the steps of an operation. Here no step is trusted to be one: a node dies after every
  * single change that it makes on the storage, the one that resolves it too, and a third finishes (semantics.md C4).
  */
-export function dieAfterEveryChange(operations: readonly Operation[], seedsMax = Infinity): void {
+export function dieAfterEveryChange(
+  operations: readonly Operation[],
+  seedsMax = Infinity,
+  hasNodeDirectories = false,
+): void {
   for (const operation of operations)
     for (const cuts of CUTS)
       it(`${operation.name}: ${cuts.name}`, async () => {
@@ -129,7 +146,14 @@ export function dieAfterEveryChange(operations: readonly Operation[], seedsMax =
           for (let first = 1, firstDied = true; firstDied; first++)
             for (let second = 1, secondDied = true; secondDied; second++) {
               try {
-                ({ firstDied, secondDied } = await threeNodes(operation, first, second, cuts, random));
+                ({ firstDied, secondDied } = await threeNodes(
+                  operation,
+                  first,
+                  second,
+                  cuts,
+                  random,
+                  hasNodeDirectories,
+                ));
               } catch (error) {
                 throw new Error(`SEED=${seed}: ${error instanceof Error ? error.message : String(error)}`, {
                   cause: error,

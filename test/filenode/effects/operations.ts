@@ -354,7 +354,7 @@ export async function namesInWorkspaces(vfs: Vfs, { before }: Operation): Promis
   const found: string[] = [];
   for (const top of ["", ...Object.keys(before).map((path) => `${path}/`)])
     found.push(...(await vfs.list(`${top}.holdfast`, "", 100).catch(() => ({ names: [] }))).names);
-  return found.filter((name) => !isRealmNote(name, before));
+  return found.filter((name) => !isRealmNote(name, before) && !name.startsWith("node-"));
 }
 
 function isRealmNote(name: string, tree: Tree): boolean {
@@ -368,5 +368,7 @@ export function hiddenNames(share: MemoryShare): string[] {
       `${path}/${name}`,
       ...below(inode, `${path}/${name}`),
     ]);
-  return below(share.root, "").filter((path) => /\/\.holdfast(?!$|\/workspace-|\/canary-)/.test(path));
+  return below(share.root, "").filter((path) =>
+    /\/\.holdfast(?!$|\/workspace-|\/canary-|\/node-n\d$)/.test(path),
+  );
 }

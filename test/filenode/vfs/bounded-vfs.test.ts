@@ -64,13 +64,35 @@ describe("calls into a share that hangs", () => {
   it("leave threads for other mounts", async () => {
     const budget = new ThreadBudget(120);
     const [a, b, c] = [hanging(budget, "a"), hanging(budget, "b"), hanging(budget, "c")];
-    const calls = [a, b].flatMap(({ vfs }) => Array.from({ length: 500 }, (_, i) => vfs.stat(`hung${i}`)));
+    const calls: Promise<unknown>[] = [];
+    for (const { vfs, plain, seen } of [a, b]) {
+      seen.hangs = false;
+      for (let i = 0; i < 200; i++) await plain.create(`hung${i}`);
+      const files = [];
+      for (let i = 0; i < 200; i++) files.push(await vfs.open(`hung${i}`, { write: false }));
+      seen.hangs = true;
+      calls.push(...files.map((file) => file.stat()));
+    }
     await quiet();
     assert.deepEqual([a.seen.inKernel, b.seen.inKernel], [90, 23]);
     await c.vfs.makeDirectory("served");
     a.release();
     b.release();
     await Promise.all(calls);
+  });
+
+  it("leave threads for other directories, however many files hang in a few", async () => {
+    const { vfs } = hanging(new ThreadBudget(120), "a");
+    for (let d = 0; d < 20; d++) for (let i = 0; i < 100; i++) void vfs.stat(`hung${d}/${i}`);
+    await vfs.makeDirectory("other");
+    await vfs.create("other/file");
+  });
+
+  it("leave threads for open files, however many directories hang", async () => {
+    const { vfs } = hanging(new ThreadBudget(120), "a");
+    const file = await vfs.create("file");
+    for (let d = 0; d < 500; d++) void vfs.stat(`hung${d}/file`);
+    await file.write(0, Buffer.from("text"));
   });
 
   it("refuse a change that has waited past the node lease", async () => {
