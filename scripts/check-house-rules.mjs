@@ -67,6 +67,72 @@ const WORLD =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime|setTimeout|setInterval|setImmediate|randomBytes|randomUUID)\b/;
 const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|node)\//;
 
+/** What can hold the event loop until a share or the network responds. `opendir` stats entries of unknown type there. */
+const BLOCKING = {
+  fs: /Sync$|^opendir$|^\*$/,
+  "fs/promises": /^opendir$|^\*$/,
+  child_process: /^[a-z*]/,
+  os: /^(userInfo|homedir|\*)$/,
+};
+
+/** Directories and files that may use any of it, or the calls that are named. Each has its reason. */
+const MAY_BLOCK = {
+  // No serving node runs these.
+  "cli/": "all",
+  "testing/": "all",
+  "node/check-config.ts": "all",
+  "node/companion/companion.ts": "all",
+  "node/companion/report.ts": "all",
+  "node/preflight/": "all",
+  "node/recovery/": "all",
+  // Threads and processes of their own, and what starts them.
+  "auth/": "all",
+  "node/fence/": "all",
+  "vfs/stat-worker.ts": "all",
+  // The data directory, the package and /proc are local.
+  "storage/": "all",
+  "console/server.ts": "readFileSync",
+  "node/companion/link.ts": "rmSync",
+  "node/companion/word.ts": "openSync",
+  "node/data-folder.ts": "all",
+  "node/open-storage.ts": "existsSync",
+  "node/open-users.ts": "chmodSync statSync",
+  "node/virtual-ip.ts": "readFileSync",
+  "runtime/version.ts": "readFileSync",
+  "vfs/ownership.ts": "readFileSync",
+  "vfs/posix-stat.ts": "lstatSync",
+  // Before the node serves, or as it exits. Only the configuration file is read again in this way.
+  "node/certificates.ts": "readFileSync",
+  "node/paths.ts": "existsSync homedir",
+  "node/rights.ts": "statSync",
+  "protocols/webdav/certificate.ts": "readFileSync",
+  "runtime/log-sink.ts": "fstatSync openSync writeSync",
+  "node/yaml-file.ts": "readFileSync",
+  // On local storage only.
+  "vfs/directory-entries.ts": "opendir",
+  "vfs/posix-file.ts": "fstatSync",
+  // These calls ask no storage: see their comments. `getOwnSync` is for the stat worker.
+  "vfs/direct-io.ts": "koffi",
+  "vfs/extended-attributes.ts": "koffi",
+  "vfs/linux-calls.ts": "closeSync koffi",
+  "vfs/posix-walk.ts": "closeSync",
+  // These call `koffi` on a thread of the pool.
+  "vfs/exact-times.ts": "koffi",
+  "vfs/system-call.ts": "koffi",
+};
+
+/** The calls that a file imports and may not use. */
+function blockingCalls(name, text) {
+  const used = /(from |import\()"koffi"/.test(text) ? ["koffi"] : [];
+  for (const [, list, module] of text.matchAll(/^import (?!type )([^;]*?) from "node:([\w/]+)"/gm)) {
+    const names = list.startsWith("{") ? list.slice(1, -1).split(",") : ["*"];
+    const values = names.map((each) => each.trim().split(" ")[0]).filter((each) => each !== "type");
+    used.push(...values.filter((each) => BLOCKING[module]?.test(each)));
+  }
+  const [, allowed = ""] = Object.entries(MAY_BLOCK).find(([place]) => name.startsWith(`src/${place}`)) ?? [];
+  return allowed === "all" ? [] : used.filter((call) => !allowed.split(" ").includes(call));
+}
+
 for (const path of sources(join(root, "src"))) {
   const name = relative(root, path).replaceAll("\\", "/");
   const text = readFileSync(path, "utf8");
@@ -87,6 +153,10 @@ for (const path of sources(join(root, "src"))) {
     );
   if (name !== "src/wire/channels.ts" && /\bnew Client\(/.test(text))
     problems.push(`${name}: makes a gRPC client; take openChannel, whose options hold for all`);
+  for (const call of blockingCalls(name, text))
+    problems.push(
+      `${name}: ${call} can block the event loop; use an asynchronous call, or give the reason in MAY_BLOCK of scripts/check-house-rules.mjs`,
+    );
   if (MAY_TOUCH_WORLD.test(name)) continue;
   text.split("\n").forEach((line, i) => {
     const code = line.replace(/\/\/.*$/, "").replace(/^\s*\*.*$/, "");

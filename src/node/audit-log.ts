@@ -59,15 +59,14 @@ export class AuditLog implements Audit {
 
   /** Goes on in a new file where the old one was moved away. */
   reopen(): void {
-    try {
-      this.sink.reopen();
-    } catch (error) {
-      const { message } = error as Error;
-      this.parts.log.error(
-        { error: message },
-        "the audit log cannot be reopened; writing continues in the old file",
+    this.sink
+      .reopenLater()
+      .catch(({ message }: Error) =>
+        this.parts.log.error(
+          { error: message },
+          "the audit log cannot be reopened; writing continues in the old file",
+        ),
       );
-    }
   }
 
   async close(): Promise<void> {

@@ -19,17 +19,20 @@ function ownHome(): string | null {
  * user's home all the same, while quotes and variables in it would silently name a new folder. What is there under the very
  * name is taken as it is.
  */
-export function findPath(text: string, folder: string, home = ownHome()): FoundPath {
+export function findPath(text: string, folder: string, givenHome?: string | null): FoundPath {
   const literal = resolve(folder, text);
   // Looked at only where it matters: a share that hangs would hold up the start of the whole node.
-  if (!/^["'~]|\$/.test(text) || existsSync(literal)) return { path: literal };
+  if (!/^["'~]|\$[\w{(]/.test(text) || existsSync(literal)) return { path: literal };
   const unquoted = /^(["'])(.*)\1$/s.exec(text)?.[2];
   if (unquoted !== undefined)
     return { why: "the quotes are part of the value", next: `write ${unquoted} without them` };
-  if (text === "~" || text.startsWith("~/"))
+  if (text === "~" || text.startsWith("~/")) {
+    // Without HOME this asks the user database, which may be on the network.
+    const home = givenHome === undefined ? ownHome() : givenHome;
     return home === null
       ? { why: "this user has no home directory", next: "write the full path, or set HOME" }
       : { path: join(home, text.slice(1)) };
+  }
   if (text.startsWith("~"))
     return { why: "only this user's home directory can be abbreviated, as ~/", next: "write the full path" };
   const variable = /\$(\w+|\{[^}]*\}?|\()/.exec(text)?.[0];

@@ -1,5 +1,6 @@
-import { closeSync, constants, fstatSync, openSync, write, writeSync } from "node:fs";
+import { close, constants, fstatSync, open, openSync, write, writeSync } from "node:fs";
 import { Socket } from "node:net";
+import { promisify } from "node:util";
 
 /** Where lines go: 1 (stdout), 2 (stderr), or a file that is appended to. */
 export type LogTarget = 1 | 2 | { readonly file: string; readonly mode?: number };
@@ -27,6 +28,8 @@ export class LogSink {
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
   #writing = false;
+  /** Opens in flight. Lines wait for the new file. */
+  #reopening = 0;
   #closed = false;
   #dropped = 0;
   readonly #onDropped: (lines: number) => void;
@@ -82,7 +85,7 @@ export class LogSink {
 
   /** Last resort at exit: one attempt to write what waits, dropped if it would block. */
   flushNow(): void {
-    if (this.#socket !== null || this.#writing || this.#closed) return;
+    if (this.#socket !== null || this.#writing || this.#reopening > 0 || this.#closed) return;
     try {
       while (this.#waiting.length > 0) {
         const bytes = this.#waiting[0] as Buffer;
@@ -96,9 +99,26 @@ export class LogSink {
   /** Goes on in a new file where the old one was moved away. Throws when that cannot be opened; the old one stays then. */
   reopen(): void {
     if (this.#file === null || this.#closed) return;
-    const fd = openFile(this.#file);
+    this.#continueIn(openFile(this.#file));
+  }
+
+  /** The same for a file that may lie on network storage. */
+  async reopenLater(): Promise<void> {
+    if (this.#file === null || this.#closed) return;
+    this.#reopening += 1;
+    try {
+      const fd = await promisify(open)(this.#file.file, FILE_FLAGS, this.#file.mode);
+      if (this.#closed) closeLater(fd);
+      else this.#continueIn(fd);
+    } finally {
+      this.#reopening -= 1;
+      this.#pump();
+    }
+  }
+
+  #continueIn(fd: number): void {
     if (this.#writing && this.#formerFd === null) this.#formerFd = this.#fd;
-    else closeSync(this.#fd);
+    else closeLater(this.#fd);
     this.#fd = fd;
   }
 
@@ -106,16 +126,16 @@ export class LogSink {
     if (this.#closed) return;
     this.flushNow();
     this.#closed = true;
-    if (this.#ownsFd && !this.#writing) closeSync(this.#fd);
+    if (this.#ownsFd && !this.#writing) closeLater(this.#fd);
   }
 
   #pump(): void {
-    if (this.#writing || this.#waiting.length === 0 || this.#closed) return;
+    if (this.#writing || this.#reopening > 0 || this.#waiting.length === 0 || this.#closed) return;
     this.#writing = true;
     const bytes = this.#waiting.length === 1 ? (this.#waiting[0] as Buffer) : this.#merge();
     write(this.#fd, bytes, 0, bytes.length, null, (error, written) => {
       this.#writing = false;
-      if (this.#formerFd !== null) closeSync(this.#formerFd);
+      if (this.#formerFd !== null) closeLater(this.#formerFd);
       this.#formerFd = null;
       if (error === null) this.#taken(written);
       else if (error.code !== "EAGAIN") this.#abandon();
@@ -155,12 +175,15 @@ export class LogSink {
 }
 
 /** It may be a named pipe. */
+const FILE_FLAGS = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
+
 function openFile({ file, mode }: Exclude<LogTarget, number>): number {
-  return openSync(
-    file,
-    constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK,
-    mode,
-  );
+  return openSync(file, FILE_FLAGS, mode);
+}
+
+/** Network storage writes a file back at its close. */
+function closeLater(fd: number): void {
+  close(fd, () => {});
 }
 
 function openTarget(target: LogTarget): { fd: number; owns: boolean } {

@@ -1,16 +1,5 @@
-import { type BigIntStats, constants, type Dirent } from "node:fs";
-import {
-  chmod,
-  link,
-  lstat,
-  mkdir,
-  opendir,
-  readFile,
-  rename,
-  rmdir,
-  statfs,
-  unlink,
-} from "node:fs/promises";
+import { type BigIntStats, constants } from "node:fs";
+import { chmod, link, lstat, mkdir, readFile, rename, rmdir, statfs, unlink } from "node:fs/promises";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type {
@@ -27,6 +16,7 @@ import { EFFECTS_DIRECTORY, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
 import { copyContent } from "./direct-io.js";
+import { type Entry, openEntries } from "./directory-entries.js";
 import { exactTimes, type SetTimes } from "./exact-times.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } from "./metadata.js";
@@ -277,12 +267,11 @@ export class PosixVfs implements Vfs {
     return found;
   }
 
-  private entries(path: string): Promise<AsyncIterable<Dirent<Buffer>>> {
+  private entries(path: string): Promise<AsyncIterable<Entry>> {
     const what = placeOf(path);
     return this.inDirectory(path, what, async (directory) => {
       try {
-        const options = { encoding: "buffer", bufferSize: ENTRIES_AT_ONCE } as object;
-        return (await opendir(directory, options)) as unknown as AsyncIterable<Dirent<Buffer>>;
+        return await openEntries(directory, this.walk.isLocal);
       } catch (error) {
         throw fileError(error, what);
       }
@@ -466,8 +455,6 @@ async function readMount(mountId: string): Promise<Mount | null> {
   return mountWith(await readFile("/proc/self/mountinfo", "utf8"), mountId);
 }
 
-/** Entries that are read in one go; the event loop is held while it takes them in. */
-const ENTRIES_AT_ONCE = 128;
 /** No thread is started to stat so few files. */
 const FEW = 16;
 

@@ -11,13 +11,24 @@ import { fileError } from "./posix-errors.js";
 
 const DIRECTORY = O_PATH | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 
-/** An O_PATH descriptor of a directory. Closing it asks nothing of the storage, so that is done at once, by its last user. */
+/**
+ * An O_PATH descriptor of a directory. Closing it asks nothing of the storage, so that is done at once, by its last user. But the
+ * last descriptor of a detached mount unmounts it, which waits for the storage: so the root's is the last, and closes on a thread.
+ */
 class Descriptor {
   private users = 1;
   /** A second descriptor, which can be fsynced. Closing a directory flushes nothing, so that needs no thread either. */
   readable: number | null = null;
+  /** Of the root, once its last user has released it. */
+  closed: Promise<void> | null = null;
 
-  constructor(readonly fd: number) {}
+  constructor(
+    readonly fd: number,
+    /** Null: this is the root. */
+    private readonly root: Descriptor | null,
+  ) {
+    root?.retain();
+  }
 
   retain(): this {
     this.users += 1;
@@ -27,8 +38,12 @@ class Descriptor {
   release(): void {
     this.users -= 1;
     if (this.users > 0) return;
-    closeSync(this.fd);
     if (this.readable !== null) closeSync(this.readable);
+    if (this.root === null) this.closed = closeFd(this.fd);
+    else {
+      closeSync(this.fd);
+      this.root.release();
+    }
   }
 }
 
@@ -44,7 +59,7 @@ interface Share {
   readonly root: Descriptor;
   readonly linux: LinuxCalls;
   /** `.holdfast` and the nodes' directories in it, which are never renamed: each is opened once. */
-  readonly own: Map<string, Promise<number>>;
+  readonly own: Map<string, Promise<Descriptor>>;
   closed: boolean;
 }
 
@@ -74,7 +89,7 @@ export class PosixWalk {
       const { type } = await statfs(`/proc/self/fd/${rootFd}/.`);
       return new PosixWalk(
         {
-          root: new Descriptor(rootFd),
+          root: new Descriptor(rootFd, null),
           linux: await linuxCalls(),
           own: new Map(),
           closed: false,
@@ -175,8 +190,11 @@ export class PosixWalk {
     const { share } = this;
     if (share.closed) return;
     share.closed = true;
+    const own = [...share.own.values()];
+    share.own.clear();
+    for (const opened of own) (await opened.catch(() => null))?.release();
     share.root.release();
-    for (const opened of share.own.values()) await opened.then(closeFd, () => undefined);
+    await share.root.closed;
   }
 
   private async at<T>(path: string, what: string, use: (directory: string) => Promise<T>): Promise<T> {
@@ -192,20 +210,21 @@ export class PosixWalk {
   private async inOwn<T>(path: string, what: string, use: (ownDirectory: string) => Promise<T>): Promise<T> {
     const { own } = this.share;
     for (let tries = 1; ; tries++) {
-      const opened = own.get(path) ?? this.descend(path, what).then(({ fd }) => fd);
+      const opened = own.get(path) ?? this.descend(path, what);
       own.set(path, opened);
-      const forget = () => {
-        if (own.get(path) === opened) own.delete(path);
-      };
+      const forget = () => own.get(path) === opened && own.delete(path);
       opened.catch(forget);
-      const fd = await opened;
+      const descriptor = (await opened).retain();
       try {
-        return await use(`/proc/self/fd/${fd}`);
+        return await use(`/proc/self/fd/${descriptor.fd}`);
       } catch (error) {
-        // The directory was removed, or its storage mounted again. The descriptor stays open: others may be about to use it.
-        const stats = await statFd(fd).catch(() => null);
+        // The directory was removed, or its storage mounted again.
+        const stats = await statFd(descriptor.fd).catch(() => null);
         if (tries > 1 || (stats !== null && stats.nlink > 0n)) throw error;
-        forget();
+        // After those that already await it.
+        if (forget()) void opened.then(() => descriptor.release());
+      } finally {
+        descriptor.release();
       }
     }
   }
@@ -220,7 +239,7 @@ export class PosixWalk {
       const { openCached, openBeneath } = this.share.linux;
       let fd = openCached?.(at.fd, rest) ?? -1;
       if (fd < 0 && components.length > 1 && openBeneath !== null) fd = await openBeneath(at.fd, rest);
-      if (fd >= 0) return new Descriptor(fd);
+      if (fd >= 0) return new Descriptor(fd, this.share.root);
       // Step by step, also to learn which component is in the way.
       for (const component of components) {
         const name = `/proc/self/fd/${at.fd}/${component}`;
@@ -228,7 +247,7 @@ export class PosixWalk {
           throw await this.pathError(error, name, component, what);
         });
         at.release();
-        at = new Descriptor(next);
+        at = new Descriptor(next, this.share.root);
       }
       return at.retain();
     } finally {

@@ -1,11 +1,11 @@
 import { isUtf8 } from "node:buffer";
-import type { Dirent } from "node:fs";
+import type { Entry } from "./directory-entries.js";
 import { RESERVED_PREFIX } from "./paths.js";
 import { PART_NAMES } from "./sorted-parts.js";
 
 /** The names in a directory that clients can ask for, in parts. */
 export async function* servedNames(
-  entries: AsyncIterable<Dirent<Buffer>>,
+  entries: AsyncIterable<Entry>,
   withLinks = false,
 ): AsyncGenerator<readonly string[]> {
   let found: string[] = [];
@@ -21,13 +21,12 @@ export async function* servedNames(
 }
 
 /** Null for what is not listed: names that are not UTF-8 cannot be asked for, links and special files cannot be opened. */
-export function servedName(entry: Dirent<Buffer>, withLinks = false): string | null {
+export function servedName(entry: Entry, withLinks = false): string | null {
   return (isFile(entry) || (withLinks && entry.isSymbolicLink())) && isUtf8(entry.name)
     ? entry.name.toString()
     : null;
 }
 
-export function isFile(entry: Dirent<Buffer>): boolean {
-  if (entry.isSymbolicLink() || entry.isFIFO() || entry.isSocket()) return false;
-  return !entry.isBlockDevice() && !entry.isCharacterDevice();
+export function isFile(entry: Entry): boolean {
+  return entry.isFile() || entry.isDirectory();
 }

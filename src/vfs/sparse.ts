@@ -1,8 +1,7 @@
 /** Holes in files, through the system calls that Node lacks. */
 import { constants } from "node:os";
-import { getSystemErrorName } from "node:util";
 import type { ByteRange } from "./api.js";
-import { callLater } from "./system-call.js";
+import { checked, type SystemCall, systemCall } from "./system-call.js";
 
 const FALLOC_FL_KEEP_SIZE = 0x1;
 const FALLOC_FL_PUNCH_HOLE = 0x2;
@@ -10,42 +9,18 @@ const SEEK_DATA = 3;
 const SEEK_HOLE = 4;
 const { ENXIO, EOPNOTSUPP } = constants.errno;
 
-/** Returns the call's result, or minus the errno. */
-type SystemCall = (...args: number[]) => Promise<number>;
-
 let loaded: Promise<{ fallocate: SystemCall; lseek: SystemCall } | null> | undefined;
 
 /** Null without `koffi`. */
 function systemCalls() {
-  loaded ??= import("koffi").then(
-    ({ default: koffi }) => {
-      const libc = koffi.load(null);
-      const bind = (name: string, result: string, types: string[]): SystemCall => {
-        const call = libc.func(name, result, types);
-        // errno is valid only inside koffi's callback.
-        const async = (...args: unknown[]) => {
-          const done = args.pop() as (error: Error | null, result: number) => void;
-          call.async(...args, (error: Error | null, value: number) =>
-            done(error, value < 0 ? -koffi.errno() : value),
-          );
-        };
-        return (...args) => callLater({ async }, ...args);
-      };
-      return {
-        fallocate: bind("fallocate", "int", ["int", "int", "int64_t", "int64_t"]),
-        lseek: bind("lseek", "int64_t", ["int", "int64_t", "int"]),
-      };
-    },
+  loaded ??= Promise.all([
+    systemCall("fallocate", "int", ["int", "int", "int64_t", "int64_t"]),
+    systemCall("lseek", "int64_t", ["int", "int64_t", "int"]),
+  ]).then(
+    ([fallocate, lseek]) => ({ fallocate, lseek }),
     () => null,
   );
   return loaded;
-}
-
-function checked(result: number, call: string): number {
-  if (result >= 0) return result;
-  // ENOTSUP has the same number, and only this name maps to NOT_SUPPORTED.
-  const code = result === -EOPNOTSUPP ? "EOPNOTSUPP" : getSystemErrorName(result);
-  throw Object.assign(new Error(`${code}: ${call}`), { code, errno: result });
 }
 
 export async function punchHole(fd: number, { offset, length }: ByteRange): Promise<void> {

@@ -53,6 +53,22 @@ describe("the house rules", () => {
     ]);
   });
 
+  it("reject calls that can block the event loop, but for those with a reason", () => {
+    const problems = problemsOf({
+      "cli/good.ts": 'import { readFileSync } from "node:fs";',
+      "filenode/a.ts": 'import {\n  type Stats,\n  stat,\n  statSync as look,\n} from "node:fs";',
+      "filenode/b.ts": 'import fs from "node:fs";',
+      "filenode/good.ts": 'import { stat } from "node:fs/promises";',
+      "node/c.ts": 'import { spawn } from "node:child_process";\nimport { userInfo } from "node:os";',
+      "protocols/d.ts": 'const { default: koffi } = await import("koffi");',
+      "vfs/posix-walk.ts": 'import { closeSync, lstatSync } from "node:fs";',
+    });
+    assert.deepEqual(
+      problems.map((line) => /: (\S+) can block the event loop/.exec(line)?.[1]),
+      ["statSync", "*", "spawn", "userInfo", "koffi", "lstatSync"],
+    );
+  });
+
   it("find an import cycle that closes through a type", () => {
     const problems = problemsOf({
       "vfs/a.ts": 'import { b } from "./b.js";\nimport { c } from "./c.js";',

@@ -1,5 +1,6 @@
 import { X509Certificate } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import type { Server } from "node:https";
 import { createSecureContext } from "node:tls";
 import type { Runtime } from "../../runtime/api.js";
@@ -17,7 +18,6 @@ interface Pems {
 /** The certificate that people's computers see: of the name by which they know the file server, the same at all nodes. */
 export class Certificate {
   private pems: Pems;
-  private mark: string;
   private server: Server | null = null;
   /** Ends the looks at the files. */
   stop = (): void => {};
@@ -27,8 +27,15 @@ export class Certificate {
     private readonly files: { readonly certificate: string; readonly key: string },
     private readonly runtime: Pick<Runtime, "clock" | "scheduler" | "log">,
   ) {
-    this.mark = this.seen();
-    this.pems = this.read();
+    try {
+      this.pems = this.checked({ cert: readFileSync(files.certificate), key: readFileSync(files.key) });
+    } catch (error) {
+      throw new HoldfastError(
+        ErrorCode.INVALID_ARGUMENT,
+        `the certificate of dav (${files.certificate}) cannot be used: ${(error as Error).message}`,
+        { next: "correct dav.certificate and dav.key, or renew the certificate" },
+      );
+    }
   }
 
   /** Gives it to a server, and each new one after it. */
@@ -47,50 +54,34 @@ export class Certificate {
     return { name: name.replace("*", "node"), certificate: this.pems.cert };
   }
 
-  /** Reads the files now, also where they seem unchanged. */
+  /** Takes what the files hold now, also where that is unchanged. */
   reload(): void {
-    this.mark = "";
-    this.look();
+    void this.look(true);
   }
 
-  private look(): void {
+  /** The files may lie on shared storage, which can hang. */
+  private async look(always = false): Promise<void> {
     const { log } = this.runtime;
+    const file = this.files.certificate;
     try {
-      const mark = this.seen();
-      if (mark === this.mark) return;
-      const pems = this.read();
+      const pems = { cert: await readFile(file), key: await readFile(this.files.key) };
+      if (!always && pems.cert.equals(this.pems.cert) && pems.key.equals(this.pems.key)) return;
+      this.pems = this.checked(pems);
       this.server?.setSecureContext(pems);
-      this.pems = pems;
-      this.mark = mark;
-      log.info({ file: this.files.certificate }, "the WebDAV certificate was reloaded");
+      log.info({ file }, "the WebDAV certificate was reloaded");
     } catch (error) {
       log.warn(
-        { error: String(error) },
+        { file, error: String(error) },
         "the new WebDAV certificate cannot be used; the old one remains in use",
       );
     }
   }
 
-  private seen(): string {
-    const { certificate, key } = this.files;
-    return [certificate, key].map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs).join(":");
-  }
-
-  private read(): Pems {
-    const { certificate, key } = this.files;
-    try {
-      const pems = { cert: readFileSync(certificate), key: readFileSync(key) };
-      const { validTo } = new X509Certificate(pems.cert);
-      if (Date.parse(validTo) < this.runtime.clock.wallMs()) throw new Error(`it expired on ${validTo}`);
-      // Throws where the key is that of another certificate.
-      createSecureContext(pems);
-      return pems;
-    } catch (error) {
-      throw new HoldfastError(
-        ErrorCode.INVALID_ARGUMENT,
-        `the certificate of dav (${certificate}) cannot be used: ${(error as Error).message}`,
-        { next: "correct dav.certificate and dav.key, or renew the certificate" },
-      );
-    }
+  private checked(pems: Pems): Pems {
+    const { validTo } = new X509Certificate(pems.cert);
+    if (Date.parse(validTo) < this.runtime.clock.wallMs()) throw new Error(`it expired on ${validTo}`);
+    // Throws where the key is that of another certificate.
+    createSecureContext(pems);
+    return pems;
   }
 }

@@ -1,4 +1,4 @@
-import { opendir } from "node:fs/promises";
+import { openEntries } from "../directory-entries.js";
 import { errnoOf } from "../../wire/errno.js";
 import { extendedAttributes, NTACL, SAMBA_NTACL } from "../extended-attributes.js";
 
@@ -50,7 +50,8 @@ async function firstWithAcl(root: string): Promise<string | null> {
     );
   if (await hasAcl(".")) return ".";
   let seen = 0;
-  for await (const { name } of await opendir(root)) {
+  for await (const entry of await openEntries(root)) {
+    const name = entry.name.toString();
     if (await hasAcl(name)) return name;
     if (++seen === ENTRIES_MAX) break;
   }
