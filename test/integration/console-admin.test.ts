@@ -48,7 +48,9 @@ describe("the console's pages for administrators", function () {
       symlinkSync(cluster.share, mount);
       const users = join(cluster.folder, USERS_FILE);
       const config = localConfig({ ...node, console, smb, dav }, cluster.nodes, mount, {}, users, "demo");
-      writeFileSync(node.config, `${config}audit: { file: ${join(node.data, "audit")} }\n`);
+      // All nodes have this address, as hosts do when VRRP is blocked.
+      const virtualIp = "virtualIp: 127.0.0.1\n";
+      writeFileSync(node.config, `${config}${virtualIp}audit: { file: ${join(node.data, "audit")} }\n`);
     });
     origin = `http://${addresses[0]}`;
     webdav = `http://${addresses[2]}/demo`;
@@ -81,6 +83,13 @@ describe("the console's pages for administrators", function () {
         await page.screenshot({ path: join(directory, `${name}-${width}.png`), fullPage: true });
     }
   }
+
+  it("marks the holders of the virtual IP, and warns of several", async () => {
+    await page.goto(origin);
+    await page.getByText("the virtual IP 127.0.0.1 is on several hosts (n1, n2, n3)").waitFor();
+    assert.equal(await row("virtual IP").count(), 3);
+    await fitsEveryWidth("virtual-ip");
+  });
 
   it("gives mount commands that work, and shows each open file's user, protocol, lease and locks", async () => {
     await page.goto(`${origin}/#shares`);

@@ -130,11 +130,9 @@ export class ClusterDirectory {
     for (const [name, text] of files) {
       const file = join(bundle, name);
       const present = existsSync(file) ? readFileSync(file, "utf8") : text;
-      const origin = present === text ? "written" : checksums.originOf(name, present);
-      if (origin !== "written") {
+      if (present !== text && checksums.originOf(name, present) === "edited") {
         copyFileSync(file, `${file}.old`);
-        const what = origin === "edited" ? "was edited by hand" : "may have been edited by hand";
-        const warning = `warning: ${file} ${what}, and is kept as ${name}.old. Next: put what must stay into cluster.yaml, and refresh`;
+        const warning = `warning: ${file} was edited by hand, and is kept as ${name}.old. Next: put what must stay into cluster.yaml, and refresh`;
         warnings.push([warning, ...difference(present, text)].join("\n"));
       }
       writeFileSync(file, text);

@@ -59,7 +59,7 @@ function creation(path: string, parent: string, account: Account): Change {
   const failure = (why: string) =>
     unfit(
       `${path} cannot be created for ${name}: ${why}`,
-      `if the export has root_squash, create it on the server: install -d -o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is ${parent}`,
+      `if the export has root_squash, create it on the server: install -d -o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is the server's path of ${parent}`,
     );
   if (tryAs(account, "test", "-w", parent).ok)
     return {

@@ -87,7 +87,9 @@ function notesOn(conf: SmbConf, shares: readonly ShareEntry[]): string[] {
   };
   const notes = ignored("global", conf.global.keys());
   if (isDomainMember(conf))
-    notes.push("Samba is a member of a domain: add the section `domain` to the configuration");
+    notes.push(
+      "Samba is a member of a domain: add the section `domain` below `settings` in cluster.yaml, as in docs/domain.md",
+    );
   for (const { name } of shares) {
     const parameters = parametersOf(conf, name);
     const modules = listOf(parameters, "vfs objects").filter(
