@@ -69,6 +69,7 @@ function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
     /** Null if the node knows of none. */
     virtualIp: state.virtualIp || null,
     holdsVirtualIp: state.holdsVirtualIp === true,
+    warnings: state.warnings ?? [],
     /** Null unless failovers are paused. */
     pause: pauseOf(state),
     /** Why the node could not be asked; null when it answered. */

@@ -21,7 +21,7 @@ import { build, version } from "../runtime/version.js";
 export interface NodeView
   extends Pick<
     Roles,
-    "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "shareStates" | "needsAddress"
+    "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "warnings" | "shareStates" | "needsAddress"
   > {
   readonly config: NodeConfig;
   readonly replica: Replica;
@@ -92,6 +92,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
     shares: view.shareStates(),
+    warnings: [...view.warnings()],
     ...clientAddresses(config),
     pause: replica.state.cluster().pause ?? null,
   };

@@ -73,6 +73,8 @@ export interface Roles {
   withheld(): string;
   /** What is wrong with shares that are served all the same. */
   shareDoubts(): readonly string[];
+  /** What needs attention, and leaves the node healthy. */
+  warnings(): readonly string[];
   shareStates(): v1.IShareState[];
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
@@ -140,6 +142,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       leaseLeftMs: () => undefined,
       withheld: () => "",
       shareDoubts: fenceProblems,
+      warnings: () => [],
       shareStates: () => [],
       needsAddress: () => false,
       rejectedOpens: () => [],
@@ -302,6 +305,7 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(atStart),
     ],
+    warnings: () => fence?.warnings() ?? [],
     shareStates: () => shareStates(served.all, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),

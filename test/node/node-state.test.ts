@@ -36,6 +36,7 @@ function leaderless(more: Partial<NodeView>): NodeView {
     withheld: () => "",
     companion: { problem: () => "" },
     shareDoubts: () => [],
+    warnings: () => [],
     shareStates: () => [],
     users: { digest: "", problem: "", inFile: new Map() },
     rights: { digest: "", problem: "" },

@@ -1,14 +1,21 @@
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
+import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { Mount } from "../../src/vfs/shares/mounts.js";
 import { cephFence } from "../../src/node/fence/ceph.js";
 import { Evictions } from "../../src/node/fence/evictions.js";
-import { clientsIn, glusterFence, rejectedIn } from "../../src/node/fence/gluster.js";
+import { glusterFence } from "../../src/node/fence/gluster.js";
+import { clientsIn, connectedPeersIn, volumeIn } from "../../src/node/fence/gluster-output.js";
+import { localGlusterd } from "../../src/node/fence/glusterd.js";
 import { Launcher } from "../../src/node/fence/launcher.js";
 import type { Run } from "../../src/node/fence/program.js";
-import type { StorageFence } from "../../src/node/fence/storage-fence.js";
+import { type StorageFence, Unfenceable } from "../../src/node/fence/storage-fence.js";
 import { fenceSchema } from "../../src/node/schema/fence.js";
 import type { StateView } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
+import { commandsOf } from "../lab/manual.js";
 
 const mount = (type: string, source = type): Mount => ({ point: "/mnt", type, source, options: [] });
 
@@ -28,67 +35,134 @@ function program(respond: (words: string) => string): { run: Run; calls: string[
 }
 
 describe("the fence for CephFS", () => {
-  function setup(ranks: number[], refuses = /^$/) {
-    const { run, calls } = program((words) => {
-      if (refuses.test(words)) throw new Error("Error EPERM: no caps");
-      if (words === "fsid") return '{"fsid":"f1"}';
-      if (words === "fs dump")
-        return JSON.stringify({ filesystems: [{ mdsmap: { fs_name: "a", in: ranks } }] });
-      return words.endsWith("ls id=41") ? '[{"id":41}]' : "[]";
+  const ADDRESS = "10.0.0.3:0/99";
+  const IDENTITY = `f1/41/1/${ADDRESS}`;
+
+  /** Client 41 has a session at the ranks of file system 1. The MDS of file system 2 fails each command. */
+  function setup({ ranks = [0], refuses = /^$/, mayBlocklist = true, mdsBlocklists = true } = {}) {
+    const ceph = { ranks, sessions: new Set(ranks), untilMs: 0, lateLooks: 2, monitor: "10.0.0.9" };
+    const mdsmap = (name: string, up: number[]) => ({
+      fs_name: name,
+      up: Object.fromEntries(up.map((rank) => [`mds_${rank}`, 4_000 + rank])),
+      info: {},
     });
-    const read = async (_path: string, name: string) => (name === "ceph.client_id" ? "client41" : "f1");
-    return {
-      fence: cephFence({ user: "u" }, run, 1_000, read),
-      evicted: () => calls.filter((call) => call.includes("evict")),
+    const atRank = (rank: number, command: string): unknown => {
+      if (command.startsWith("config get")) return { [command.split(" ")[2] ?? ""]: "true" };
+      if (command === "client evict id=41") {
+        if (!ceph.sessions.delete(rank)) throw new Error("Error ESRCH: no hosts match");
+        if (mdsBlocklists) ceph.untilMs ||= Date.now() + 3_600_000;
+      }
+      if (ceph.untilMs > 0 && ceph.lateLooks-- <= 0) ceph.sessions.delete(rank);
+      const isOpen = command === "client ls id=41" && ceph.sessions.has(rank);
+      return isOpen ? [{ state: "open", inst: `client.41 v1:${ADDRESS}` }] : [];
     };
+    const respond = (words: string): unknown => {
+      const [, name, rank, command = ""] = /^tell mds\.(\w):(\d) (.*)/.exec(words) ?? [];
+      if (refuses.test(words)) throw new Error("Error EPERM: no caps");
+      if (name === "b") throw new Error("Error ETIMEDOUT");
+      if (name === "a") return atRank(Number(rank), command);
+      if (words === "fsid") return { fsid: "f1" };
+      if (words === "mon dump") return { mons: [{ addr: `${ceph.monitor}:6789/0` }] };
+      if (words === "osd dump") return { osds: [] };
+      if (words === "fs dump") {
+        const filesystems = [mdsmap("a", ceph.ranks), mdsmap("b", [0])];
+        return { standbys: [], filesystems: filesystems.map((each, i) => ({ id: i + 1, mdsmap: each })) };
+      }
+      const [, , verb, address, seconds] = words.split(" ");
+      if (verb === "ls") return ceph.untilMs ? [{ addr: ADDRESS, until: new Date(ceph.untilMs) }] : [];
+      if (!mayBlocklist) throw new Error("Error EACCES: access denied");
+      if (address === ADDRESS)
+        ceph.untilMs = verb === "rm" ? 0 : ceph.untilMs || Date.now() + Number(seconds) * 1_000;
+      return "";
+    };
+    const { run } = program((words) => JSON.stringify(respond(words)));
+    const read = async (_path: string, name: string) => (name === "ceph.client_id" ? "client41" : "f1");
+    const years = () => Math.round((ceph.untilMs - Date.now()) / (365 * 86_400_000));
+    return { ceph, years, fence: cephFence({ user: "u" }, run, 10_000, read) };
   }
 
-  it("evicts a client id at every active MDS, also at one that has come since the check", async () => {
-    const ranks = [0];
-    const { fence, evicted } = setup(ranks);
-    await fence.check(await fence.identify("/mnt/a", mount("fuse.ceph-fuse")));
-    assert.deepEqual(evicted(), []);
-    ranks.push(1);
-    assert.equal(await fence.evict(["f1/77"]), "client.77");
-    assert.deepEqual(evicted(), ["tell mds.a:0 client evict id=77", "tell mds.a:1 client evict id=77"]);
+  it("blocklists for years, and waits until each rank of the mount's file system has ended the session", async () => {
+    const { ceph, years, fence } = setup();
+    assert.equal(await fence.identify("/mnt/a", mount("fuse.ceph-fuse")), IDENTITY);
+    assert.deepEqual([await fence.check(IDENTITY), ceph.untilMs], [[], 0]);
+    ceph.ranks.push(1);
+    ceph.sessions.add(1);
+    for (let attempt = 0; attempt < 2; attempt++) assert.equal(await fence.evict([IDENTITY]), "client.41");
+    assert.deepEqual([years(), ceph.sessions.size], [10, 0]);
+  });
+
+  it("needs no MDS while the mount's file system has none", async () => {
+    const { years, fence } = setup({ ranks: [] });
+    await fence.evict([IDENTITY]);
+    assert.equal(years(), 10);
+  });
+
+  it("looks up the address of a client that was registered by its id alone", async () => {
+    const { years, fence } = setup();
+    await fence.evict(["f1/41"]);
+    assert.equal(years(), 10);
+  });
+
+  it("with a key that may not blocklist, judges by the blocklist and not by the exit code of the eviction", async () => {
+    const { ceph, fence } = setup({ ranks: [0, 1], mayBlocklist: false });
+    ceph.sessions.delete(1);
+    assert.match((await fence.check(IDENTITY)).join(), /ends after an hour.*ceph auth caps client\.u mon /);
+    for (let attempt = 0; attempt < 2; attempt++) assert.equal(await fence.evict([IDENTITY]), "client.41");
+    const unlisted = setup({ mayBlocklist: false, mdsBlocklists: false });
+    await assert.rejects(unlisted.fence.evict([IDENTITY]), /has not put 10.0.0.3:0\/99 on the blocklist/);
+  });
+
+  it("warns if Ceph runs on the cluster's hosts", async () => {
+    const { ceph, fence } = setup();
+    assert.deepEqual(await fence.check(IDENTITY, ["10.0.0.3"]), []);
+    ceph.monitor = "10.0.0.3";
+    assert.match((await fence.check(IDENTITY, ["10.0.0.3"])).join(), /on the cluster's hosts \(10.0.0.3\)/);
   });
 
   it("says in one line why it cannot work, and evicts nothing in another cluster", async () => {
-    const { fence, evicted } = setup([0]);
+    const { ceph, fence } = setup({ refuses: /^tell mds.b/ });
     await assert.rejects(fence.identify("/mnt/a", mount("ext4")), /\/mnt\/a is on ext4, not on CephFS/);
-    await assert.rejects(fence.check("f1/42"), /no MDS knows client.42/);
-    await assert.rejects(fence.evict(["f2/41"]), /of Ceph cluster f2, but ceph reaches f1/);
-    assert.deepEqual(evicted(), []);
+    const recovers = { ...mount("ceph"), options: ["rw", "recover_session=clean"] };
+    await assert.rejects(fence.identify("/mnt/a", recovers), (error) => error instanceof Unfenceable);
+    await assert.rejects(fence.evict([`f2/41/1/${ADDRESS}`]), /of Ceph cluster f2, but ceph reaches f1/);
+    assert.equal(ceph.untilMs, 0);
     await assert.rejects(
-      setup([0], /tell/).fence.evict(["f1/7"]),
+      setup({ refuses: /tell/ }).fence.check(IDENTITY),
       /: ceph tell .*: Error EPERM: no caps; .*client\.u/,
     );
-    await assert.rejects(setup([]).fence.evict(["f1/7"]), /no active MDS/);
   });
 });
 
 describe("the fence for GlusterFS", () => {
-  const table = (addresses: readonly string[]) =>
-    `Brick : 10.0.0.9:/b1\nClients connected : ${addresses.length}\n${addresses.map((at) => `${at}:49147   1876   1664   100000\n`).join("")}`;
+  const BRICKS = ["10.0.0.7:/b", "10.0.0.8:/b", "10.0.0.9:/b"];
+  const table = (bricks: readonly string[], addresses: readonly string[]) => {
+    const rows = addresses.map((at) => `${at}:49147   1876   1664   100000\n`).join("");
+    return bricks
+      .map((brick) => `Brick : ${brick}\nClients connected : ${addresses.length}\n${rows}`)
+      .join("---\n");
+  };
+  const info = (layout: string, options: string) =>
+    `Number of Bricks: ${layout}\n${BRICKS.map((brick, i) => `Brick${i + 1}: ${brick}\n`).join("")}Options Reconfigured:\n${options}`;
 
-  /** Its bricks drop a rejected client after so many looks at them. */
-  function setup(rejected: string, looks = 1) {
-    const volume = { rejected, looks, isBusy: true };
+  /** Its bricks drop a rejected client after one look at them. */
+  function setup(rejected: string) {
+    const volume = { rejected, looks: 1, isBusy: true, layout: "1 x 3 = 3", options: "", responding: BRICKS };
     const { run } = program((words) => {
       const [, verb, , , value] = words.split(" ");
+      if (verb === "info") return info(volume.layout, `${volume.options}\nauth.reject: ${volume.rejected}\n`);
       if (volume.isBusy) {
         volume.isBusy = false;
         throw new Error("Another transaction is in progress for v.");
       }
-      if (verb === "get")
-        return `Option   Value\n------   -----\nauth.reject   ${volume.rejected || "(null) (DEFAULT)"}   \n`;
       if (verb !== "status") return String((volume.rejected = value ?? ""));
       const dropped = volume.looks-- > 0 ? [] : volume.rejected.split(",");
-      return table(["10.0.0.1", "10.0.0.2", "10.0.0.3"].filter((address) => !dropped.includes(address)));
+      const clients = ["10.0.0.1", "10.0.0.2", "10.0.0.3"].filter((address) => !dropped.includes(address));
+      return table(volume.responding, clients);
     });
+    const settings = { volume: "v", command: ["gluster"] };
     return {
       volume,
-      at: (address: string) => glusterFence({ volume: "v", command: ["gluster"] }, address, run, 2_000),
+      at: (address: string, timeoutMs = 10_000) => glusterFence(settings, address, run, timeoutMs, null),
     };
   }
 
@@ -99,6 +173,37 @@ describe("the fence for GlusterFS", () => {
     assert.ok(volume.looks < 0, "it has waited for the bricks");
     await Promise.all([fence.readmit?.(["10.0.0.2"]), fence.evict(["10.0.0.3"])]);
     assert.equal(volume.rejected, "192.0.2.*,10.0.0.3");
+  });
+
+  for (const [what, layout, options, responding, works] of [
+    ["replica 3 with one brick silent", "1 x 3 = 3", "", 2, true],
+    ["replica 3 with two silent", "1 x (2 + 1) = 3", "", 1, false],
+    ["replica 3 without a client quorum, one silent", "1 x 3 = 3", "cluster.quorum-type: none", 2, false],
+    ["a distributed volume with one silent", "3", "", 2, false],
+  ] as const)
+    it(`${works ? "succeeds" : "fails"} for ${what}`, async () => {
+      const { volume, at } = setup("");
+      Object.assign(volume, {
+        layout,
+        options,
+        responding: BRICKS.slice(0, responding),
+        looks: 0,
+        isBusy: false,
+      });
+      const evicting = at("10.0.0.1", 0).evict(["10.0.0.2"]);
+      if (works) assert.equal(await evicting, "10.0.0.2 from volume v");
+      else await assert.rejects(evicting, /too few bricks confirm it, as .*10.0.0.9:\/b did not respond/);
+    });
+
+  it("warns of bricks on the cluster's hosts, and fails if bricks keep rejected clients", async () => {
+    const { volume, at } = setup("");
+    const check = async (...hosts: string[]) => (await at("10.0.0.1").check("10.0.0.1", hosts)).join();
+    assert.equal(await check("10.0.0.2"), "");
+    assert.match(await check("10.0.0.8"), /hosts \(10.0.0.8\).*network.ping-timeout/);
+    volume.layout = "3";
+    assert.match(await check("10.0.0.8"), /nothing is taken over/);
+    volume.options = "server.dynamic-auth: off";
+    await assert.rejects(check(), /set v server.dynamic-auth on/);
   });
 
   it("registers no address that the bricks do not see, and no mount of another volume", async () => {
@@ -114,13 +219,37 @@ describe("the fence for GlusterFS", () => {
     );
   });
 
-  it("reads garbled output as a list or rejects it in words", () => {
+  it("warns of glusterd's shipped timeouts, and of new ones until glusterd has restarted", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "glusterd-"));
+    const [volfile, socket] = [join(directory, "glusterd.vol"), join(directory, "socket")];
+    const glusterd = localGlusterd(volfile, socket);
+    writeFileSync(
+      volfile,
+      "volume management\n    option ping-timeout 0\n#   option transport.tcp-user-timeout 1\nend-volume\n",
+    );
+    assert.match(await glusterd.warning(), /set .*transport.tcp-user-timeout 1, ping-timeout 10 in /);
+    const [commands] = commandsOf("glusterfs", "The pool");
+    execSync(commands.replace("/etc/glusterfs/glusterd.vol", volfile).replaceAll(/^systemctl .*/gm, ""));
+    writeFileSync(socket, "");
+    assert.equal(await glusterd.warning(), "");
+    utimesSync(socket, 1, 1);
+    assert.match(await glusterd.warning(), /systemctl restart glusterd/);
+    rmSync(directory, { recursive: true });
+  });
+
+  it("reads garbled output, or rejects it in words", () => {
     assert.throws(() => clientsIn(""), /unexpected output/);
+    assert.equal(clientsIn("Brick : h:/b\nBrick is offline\n").get("h:/b")?.size, 0);
     const prng = Prng.fromSeed(1);
+    const peers = `${"0".repeat(36)}\th1 \tConnected \n`;
     for (let i = 0; i < 2_000; i++) {
-      const bytes = Buffer.from(`${table(["10.0.0.1", "::1"])}auth.reject  a,b\n`);
+      const bytes = Buffer.from(
+        peers + info("1 x 3 = 3", "auth.reject: a,b\n") + table(BRICKS, ["10.0.0.1", "::1"]),
+      );
       for (let n = prng.below(6); n > 0; n--) bytes[prng.below(bytes.length)] = prng.below(256);
-      for (const parse of [clientsIn, rejectedIn])
+      const bricks = (text: string) => volumeIn(text).sets.flat();
+      const clients = (text: string) => [...clientsIn(text).values()].flatMap((each) => [...each]);
+      for (const parse of [bricks, clients, connectedPeersIn])
         try {
           for (const entry of parse(bytes.toString())) assert.notEqual(entry, "");
         } catch (error) {

@@ -92,6 +92,7 @@ export async function status(context: CliContext): Promise<number> {
   const open = openToAnybody(rows);
   if (open !== null) context.say(open);
   if (virtualIp?.warning) context.say(`warning: ${virtualIp.warning}`);
+  for (const line of warningsOf(rows)) context.say(line);
   if (nowhere.length > 0)
     context.say(
       `no response from ${nowhere.join(", ")}, and the cluster has no node there. Next: correct --endpoints or HOLDFAST_ENDPOINTS`,
@@ -122,6 +123,14 @@ export function degraded(rows: readonly Pick<StatusRow, "node" | "address" | "he
   const named = unhealthy.find(({ node }) => node !== "");
   const next = named === undefined ? "holdfast members" : `holdfast explain node ${named.node}`;
   return `degraded: the cluster works, but ${states.join(", ")}. Next: ${next}`;
+}
+
+/** Each warning once, with the nodes that give it. */
+function warningsOf(rows: readonly StatusRow[]): string[] {
+  return [...new Set(rows.flatMap((row) => row.warnings))].map((text) => {
+    const nodes = rows.filter((row) => row.warnings.includes(text)).map((row) => row.node);
+    return `warning: ${nodes.join(", ")}: ${text}`;
+  });
 }
 
 /** Endpoints at which there was a node once are no fault of the cluster. */

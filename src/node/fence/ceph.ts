@@ -1,98 +1,193 @@
-import { z } from "zod";
+import { setTimeout as sleep } from "node:timers/promises";
 import { callLater } from "../../vfs/system-call.js";
-import type { NodeConfig } from "../config.js";
+import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank } from "./ceph-cli.js";
+import { colocated } from "./colocation.js";
 import type { Run } from "./program.js";
-import { type StorageFence, tool, Unfenceable } from "./storage-fence.js";
-
-type Settings = NonNullable<NodeConfig["fence"]["ceph"]>;
+import { type StorageFence, Unfenceable } from "./storage-fence.js";
 
 /** Reads an extended attribute; null where it cannot be read. */
 export type ReadAttribute = (path: string, name: string) => Promise<string | null>;
 
-const FS_DUMP = z.object({
-  filesystems: z.array(z.object({ mdsmap: z.object({ fs_name: z.string(), in: z.array(z.number()) }) })),
-});
-const SESSIONS = z.array(z.object({ id: z.number() }));
+/** Where Ceph knows a client. The address has a nonce, so a later mount of the same host has another. */
+interface Location {
+  readonly fileSystem: number;
+  readonly address: string;
+}
+
+/** `FSID/ID/FILE_SYSTEM/ADDRESS`. Nodes of earlier releases, and those whose key fails, register only the first two. */
+const IDENTITY = /^([^/]+)\/(\d+)(?:\/(\d+)\/(.+))?$/;
+const YEAR_S = 365 * 86_400;
+const BLOCKLIST_S = 10 * YEAR_S;
+/** Reserved for documentation (RFC 5737), so no client has it. */
+const NO_CLIENT = "192.0.2.0:0/1";
+const MDS_BLOCKLISTS = ["mds_session_blocklist_on_evict", "mds_session_blocklist_on_timeout"];
+const RETRY_MS = 50;
 const ATTRIBUTE_BYTES = 128;
 
-/**
- * Evicts CephFS clients by their ids, which a cluster never gives out twice: a later mount of the same host is never hit. The
- * MDS frees the client's capabilities, and responds once the client is on the blocklist of the OSDs.
- */
 export function cephFence(
-  settings: Settings,
+  settings: CephSettings,
   run: Run,
   timeoutMs: number,
   read: ReadAttribute = readAttribute,
 ): StorageFence {
-  const { user, conf, keyring } = settings;
-  const ceph = tool(
-    run,
-    [
-      ...["ceph", `--id=${user}`, "--format=json", "--admin-socket=", "--log-file="],
-      ...(conf === undefined ? [] : [`--conf=${conf}`]),
-      ...(keyring === undefined ? [] : [`--keyring=${keyring}`]),
-    ],
-    timeoutMs,
-    `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/fencing.md`,
-  );
-  const activeRanks = async () =>
-    parsed(FS_DUMP, await ceph("fs", "dump")).filesystems.flatMap(({ mdsmap }) =>
-      mdsmap.in.map((rank) => `mds.${mdsmap.fs_name}:${rank}`),
-    );
-  let fsid = "";
-  let ranks: readonly string[] = [];
-  /** An id of another Ceph cluster would be some other client here. */
-  const idOf = async (identity: string) => {
-    const [cluster, id = ""] = identity.split("/");
-    fsid ||= parsed(z.object({ fsid: z.string() }), await ceph("fsid")).fsid;
-    if (cluster === fsid && /^\d+$/.test(id)) return id;
-    throw new Error(`the mount is of Ceph cluster ${cluster}, but ceph reaches ${fsid}; set fence.ceph.conf`);
-  };
-  return {
-    kind: "ceph",
-    async identify(path, mount) {
-      if (mount !== null && !mount.type.includes("ceph"))
-        throw new Unfenceable(`${path} is on ${mount.type}, not on CephFS`);
-      const [cluster, client] = [await read(path, "ceph.cluster_fsid"), await read(path, "ceph.client_id")];
-      const id = /^client\.?(\d+)$/.exec(client ?? "")?.[1];
-      if (cluster !== null && id !== undefined) return `${cluster}/${id}`;
+  return new CephFence(new CephCli(settings, run, timeoutMs), settings.user, timeoutMs, read);
+}
+
+/**
+ * Evicts a CephFS client by a lasting entry in the OSD blocklist. Each MDS then ends its session and frees its capabilities.
+ * `client evict` would leave the entry to the MDS, which makes it for an hour, or not at all.
+ */
+class CephFence implements StorageFence {
+  readonly kind = "ceph";
+  private fsid = "";
+  /** By client id. The MDS forgets a client that is evicted, and a second attempt still needs its address. */
+  private readonly locations = new Map<string, Location>();
+
+  constructor(
+    private readonly ceph: CephCli,
+    private readonly user: string,
+    private readonly timeoutMs: number,
+    private readonly read: ReadAttribute,
+  ) {}
+
+  readonly identify: StorageFence["identify"] = async (path, mount) => {
+    if (mount !== null && !mount.type.includes("ceph"))
+      throw new Unfenceable(`${path} is on ${mount.type}, not on CephFS`);
+    if (mount?.options.includes("recover_session=clean"))
+      throw new Unfenceable(
+        `with recover_session=clean an evicted mount reconnects and sends its old requests; mount ${mount.point} without it`,
+      );
+    const [cluster, client] = [
+      await this.read(path, "ceph.cluster_fsid"),
+      await this.read(path, "ceph.client_id"),
+    ];
+    const id = /^client\.?(\d+)$/.exec(client ?? "")?.[1];
+    if (cluster === null || id === undefined)
       throw new Unfenceable(
         `${path} does not report its ceph.client_id: the mount has failed, or its Ceph client is too old`,
       );
-    },
-    async check(identity) {
-      const id = await idOf(identity);
-      ranks = await activeRanks();
-      const lists = await Promise.all(ranks.map((rank) => ceph("tell", rank, "client", "ls", `id=${id}`)));
-      if (!lists.some((list) => parsed(SESSIONS, list).length > 0))
-        throw new Error(`no MDS knows client.${id}, the mount of this host`);
-    },
-    async evict(identities) {
-      const ids: string[] = [];
-      for (const identity of identities) ids.push(await idOf(identity));
-      const evictAt = (some: readonly string[]) =>
-        Promise.all(
-          some.flatMap((rank) => ids.map((id) => ceph("tell", rank, "client", "evict", `id=${id}`))),
-        );
-      // Each start of the program costs time, so the known ranks are told while the present ones are looked up.
-      const known = ranks;
-      const [first, present] = await Promise.allSettled([evictAt(known), activeRanks()]);
-      if (present.status === "rejected") throw present.reason;
-      ranks = present.value;
-      if (first.status === "rejected") throw first.reason;
-      if (ranks.length === 0) throw new Error("Ceph has no active MDS");
-      await evictAt(ranks.filter((rank) => !known.includes(rank)));
-      return ids.map((id) => `client.${id}`).join(", ");
-    },
+    // `check` reports why this fails. The leader's key may work all the same.
+    const { location } = await this.client(`${cluster}/${id}`).catch(() => ({ location: null }));
+    return `${cluster}/${id}${location === null ? "" : `/${location.fileSystem}/${location.address}`}`;
   };
-}
 
-function parsed<T>(schema: z.ZodType<T>, text: string): T {
-  try {
-    return schema.parse(JSON.parse(text));
-  } catch {
-    throw new Error(`unexpected output from ceph: ${JSON.stringify(text.slice(0, 80))}`);
+  async check(identity: string, hosts: readonly string[] = []): Promise<string[]> {
+    const { id, location } = await this.client(identity);
+    const ranks = location === null ? [] : await this.ranksOf(location);
+    if (!(await this.hasSession(id, ranks)))
+      throw new Error(`no MDS knows client.${id}, the mount of this host`);
+    const warnings: string[] = [];
+    if (!(await this.ceph.changeBlocklist("rm", NO_CLIENT))) {
+      await this.requireMdsBlocklists(ranks);
+      warnings.push(`the fence ends after an hour, and old writes can then land. ${this.grantAdvice}`);
+    }
+    const shared = await colocated(await this.ceph.servers(), hosts);
+    if (shared.length > 0)
+      warnings.push(
+        `Ceph's daemons run on the cluster's hosts (${shared.join(", ")}), so clients wait for Ceph's own failover when one dies. ` +
+          "For a pause of seconds, run Ceph on other hosts",
+      );
+    return warnings;
+  }
+
+  async evict(identities: readonly string[]): Promise<string> {
+    const ids = await Promise.all(identities.map((identity) => this.evictOne(identity)));
+    return [...new Set(ids)].map((id) => `client.${id}`).join(", ");
+  }
+
+  private async evictOne(identity: string): Promise<string> {
+    const { id, location } = await this.client(identity);
+    // Without an address or a session there is nothing to act on: it was unmounted, or the MDS has evicted it.
+    if (location === null) return id;
+    const { address } = location;
+    const [mayBlocklist, ranks] = await Promise.all([this.blocklist(address), this.ranksOf(location)]);
+    if (mayBlocklist) await Promise.all([this.confirmEntry(address), this.untilNoSession(id, ranks)]);
+    else await this.evictByMds(id, address, ranks);
+    return id;
+  }
+
+  private blocklist(address: string): Promise<boolean> {
+    return this.ceph.changeBlocklist("add", address, String(BLOCKLIST_S));
+  }
+
+  private async confirmEntry(address: string): Promise<void> {
+    const lasts = async () => (await this.ceph.blocklistedUntil(address)) > Date.now() + YEAR_S * 1_000;
+    if (await lasts()) return;
+    // The MDS was first, and `add` does not extend an entry. No session has moved yet, so the gap does no harm.
+    await this.ceph.changeBlocklist("rm", address);
+    await this.blocklist(address);
+    if (!(await lasts())) throw new Error(`Ceph's blocklist has no lasting entry for ${address}`);
+  }
+
+  /** Until an MDS has the new OSD map, it would carry out the client's renames. */
+  private async untilNoSession(id: string, ranks: readonly Rank[]): Promise<void> {
+    const untilMs = performance.now() + this.timeoutMs;
+    while (await this.hasSession(id, ranks)) {
+      if (performance.now() > untilMs) throw new Error(`the MDS still has a session of client.${id}`);
+      await sleep(RETRY_MS);
+    }
+  }
+
+  /** For a key without the cap `osd blocklist`. */
+  private async evictByMds(id: string, address: string, ranks: readonly Rank[]): Promise<void> {
+    if (ranks.length === 0) throw new Error("Ceph has no active MDS");
+    const [hasSession] = await Promise.all([this.hasSession(id, ranks), this.requireMdsBlocklists(ranks)]);
+    if (!hasSession) return;
+    // Some versions fail at a rank that has no such session.
+    await Promise.allSettled(ranks.map((rank) => this.ceph.evictAt(rank, id)));
+    const [until] = await Promise.all([this.ceph.blocklistedUntil(address), this.untilNoSession(id, ranks)]);
+    if (until === 0) throw new Error(`the MDS has not put ${address} on the blocklist. ${this.grantAdvice}`);
+  }
+
+  private async requireMdsBlocklists(ranks: readonly Rank[]): Promise<void> {
+    const requireOn = async (rank: Rank, option: string) => {
+      if (!(await this.ceph.isOn(rank, option)))
+        throw new Error(`${option} is off, so an evicted host could still write. ${this.grantAdvice}`);
+    };
+    await Promise.all(ranks.flatMap((rank) => MDS_BLOCKLISTS.map((option) => requireOn(rank, option))));
+  }
+
+  private get grantAdvice(): string {
+    return `Let the fence's key blocklist: ceph auth caps client.${this.user} ${CEPH_CAPS_QUOTED}`;
+  }
+
+  private async hasSession(id: string, ranks: readonly Rank[]): Promise<boolean> {
+    return (await Promise.all(ranks.map((rank) => this.ceph.sessionAt(rank, id)))).some(Boolean);
+  }
+
+  private async ranksOf({ fileSystem }: Location): Promise<Rank[]> {
+    return (await this.ceph.ranks()).filter((rank) => rank.fileSystem === fileSystem);
+  }
+
+  private async client(identity: string): Promise<{ id: string; location: Location | null }> {
+    const [, cluster = identity, id = "", fileSystem, address] = IDENTITY.exec(identity) ?? [];
+    this.fsid ||= await this.ceph.fsid();
+    // An id of another Ceph cluster would be some other client here.
+    if (cluster !== this.fsid)
+      throw new Error(
+        `the mount is of Ceph cluster ${cluster}, but ceph reaches ${this.fsid}; set fence.ceph.conf`,
+      );
+    if (address !== undefined) return { id, location: { fileSystem: Number(fileSystem), address } };
+    return { id, location: this.locations.get(id) ?? (await this.locate(id)) };
+  }
+
+  /** The first rank that knows the client decides, so another file system's MDS cannot hold this up. */
+  private async locate(id: string): Promise<Location | null> {
+    const ranks = await this.ceph.ranks();
+    if (ranks.length === 0) throw new Error("Ceph has no active MDS");
+    return new Promise((resolve, reject) => {
+      const asked = ranks.map(async (rank) => {
+        const address = await this.ceph.sessionAt(rank, id);
+        if (address === null) return;
+        const location = { fileSystem: rank.fileSystem, address };
+        this.locations.set(id, location);
+        resolve(location);
+      });
+      void Promise.allSettled(asked).then((all) => {
+        const failed = all.find((one) => one.status === "rejected");
+        return failed === undefined ? resolve(null) : reject(failed.reason as Error);
+      });
+    });
   }
 }
 

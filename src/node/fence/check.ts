@@ -17,6 +17,11 @@ export function storageFenceOf(config: NodeConfig, run: Run): StorageFence | nul
   return glusterFence(gluster, address, run, commandTimeoutMs);
 }
 
+/** The addresses or names of the cluster's hosts. */
+export function hostsOf({ cluster }: NodeConfig): string[] {
+  return cluster.members.flatMap(({ grpc }) => parseAddress(grpc)?.host ?? []);
+}
+
 /** The mount that a directory is on; null where the system does not tell. */
 export async function mountOf(path: string): Promise<Mount | null> {
   const directory = await open(path, "r");
@@ -37,13 +42,16 @@ export async function checkFence(config: NodeConfig): Promise<Finding[]> {
   try {
     const identities = new Set<string>();
     for (const { path } of config.shares) identities.add(await fence.identify(path, await mountOf(path)));
-    for (const identity of identities) await fence.check(identity);
+    const warnings = new Set<string>();
+    for (const identity of identities)
+      for (const warning of await fence.check(identity, hostsOf(config))) warnings.add(warning);
     return [
       {
         check,
         result: "ok",
         text: `can evict; the storage knows this host as ${[...identities].join(", ")}`,
       },
+      ...[...warnings].map((text): Finding => ({ check, result: "warn", text })),
     ];
   } catch (error) {
     return [{ check, result: "fail", text: (error as Error).message }];

@@ -1,13 +1,21 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeConfig } from "../config.js";
+import { colocated } from "./colocation.js";
+import { clientsIn, type Volume, volumeIn } from "./gluster-output.js";
+import { type Glusterd, localGlusterd } from "./glusterd.js";
 import type { Run } from "./program.js";
 import { type StorageFence, tool, Unfenceable } from "./storage-fence.js";
 
 type Settings = NonNullable<NodeConfig["fence"]["gluster"]>;
 
 const RETRY_MS = 100;
-/** glusterd runs one command on a volume at a time, and rejects the others. */
-const BUSY = /another transaction|locking failed/i;
+/** glusterd runs one command on a volume at a time, and rejects the others. One also fails when a peer is dropped under it. */
+const BUSY = /another transaction|(locking|staging|commit) failed/i;
+const OFF = /^(off|disable|false|no|0)$/i;
+
+/** With another command, the glusterd that it reaches may be on any host. */
+export const usesLocalGlusterd = ({ command }: Settings): boolean =>
+  command.length === 1 && /(^|\/)gluster$/.test(command.join());
 
 /**
  * Evicts a host from a GlusterFS volume by its address in `auth.reject`: the bricks drop its connections, and with them its
@@ -18,15 +26,18 @@ export function glusterFence(
   ownAddress: string,
   run: Run,
   timeoutMs: number,
+  glusterd: Glusterd | null = usesLocalGlusterd(settings) ? localGlusterd() : null,
 ): StorageFence {
   const { volume, command } = settings;
   const gluster = tool(
     run,
     [...command, "--mode=script", "--log-file=/dev/null"],
     timeoutMs,
-    "the node's user needs access to glusterd's socket, as in docs/fencing.md",
+    "the node's user needs a glusterd that runs, and access to its socket, as in docs/glusterfs.md",
   );
-  const onVolume = async (verb: string, ...words: string[]): Promise<string> => {
+  /** Takes no lock, and asks no peer. */
+  const info = async () => volumeIn(await gluster("volume", "info", volume));
+  const transaction = async (verb: string, ...words: string[]): Promise<string> => {
     for (const untilMs = performance.now() + timeoutMs; ; await sleep(RETRY_MS)) {
       try {
         return await gluster("volume", verb, volume, ...words);
@@ -35,19 +46,25 @@ export function glusterFence(
       }
     }
   };
-  const connected = async () => clientsIn(await onVolume("status", "clients"));
+  const clients = async () => clientsIn(await transaction("status", "clients"));
   let turn: Promise<unknown> = Promise.resolve();
   /** The option is one list for the volume, with the operator's own entries in it: one change at a time. */
-  const changeRejected = (change: (list: string[]) => string[]): Promise<void> => {
+  const changeRejected = (change: (list: string[]) => string[]): Promise<Volume> => {
     const done = turn.then(async () => {
-      const before = rejectedIn(await onVolume("get", "auth.reject"));
+      const [present] = await Promise.all([info(), glusterd?.untilPeersRespond(gluster)]);
+      const before = rejectedBy(present);
       const after = change(before);
-      if (after.join() === before.join()) return;
-      if (after.length === 0) await onVolume("reset", "auth.reject");
-      else await onVolume("set", "auth.reject", after.join());
+      if (after.join() === before.join()) return present;
+      if (after.length === 0) await transaction("reset", "auth.reject");
+      else await transaction("set", "auth.reject", after.join());
+      return present;
     });
     turn = done.catch(() => undefined);
     return done;
+  };
+  const isSeen = async () => {
+    await glusterd?.untilPeersRespond(gluster);
+    return [...(await clients()).values()].some((addresses) => addresses.has(ownAddress));
   };
   let seen = false;
   return {
@@ -58,56 +75,82 @@ export function glusterFence(
           `${path} is on ${mount?.source ?? "no mount"}, not on GlusterFS volume ${volume}`,
         );
       // To reject an address that the mount does not use would succeed, and stop nothing.
-      seen ||= await connected().then(
-        (clients) => clients.has(ownAddress),
-        (error: Error) => Promise.reject(new Unfenceable(error.message)),
-      );
+      seen ||= await isSeen().catch((error: Error) => Promise.reject(new Unfenceable(error.message)));
       if (seen) return ownAddress;
       throw new Unfenceable(
         `no brick of ${volume} has a client at ${ownAddress}; set fence.gluster.address to this host's address on the storage network`,
       );
     },
-    async check() {
-      if (
-        !/^server\.dynamic-auth\s+(on|enable|true|yes|1)\b/m.test(
-          await onVolume("get", "server.dynamic-auth"),
-        )
-      )
-        throw new Error(
-          `bricks would keep a rejected host: gluster volume set ${volume} server.dynamic-auth on`,
-        );
+    async check(_identity, hosts = []) {
+      const present = await info();
+      requireDynamicAuth(volume, present);
+      const warnings = [
+        (await glusterd?.warning()) ?? "",
+        await bricksWarning(present, [...hosts, ownAddress]),
+      ];
+      return warnings.filter((warning) => warning !== "");
     },
     async evict(addresses) {
-      await changeRejected((list) => [...new Set([...list, ...addresses])]);
+      const present = await changeRejected((list) => [...new Set([...list, ...addresses])]);
+      requireDynamicAuth(volume, present);
       // The bricks fetch the new setting after the command has returned.
       for (const untilMs = performance.now() + timeoutMs; ; await sleep(RETRY_MS)) {
-        const clients = await connected();
-        const left = addresses.filter((address) => clients.has(address));
-        if (left.length === 0) return `${addresses.join(", ")} from volume ${volume}`;
-        if (performance.now() > untilMs)
-          throw new Error(`bricks of ${volume} still have a client at ${left.join(", ")}`);
+        const why = unconfirmed(present, await clients(), addresses);
+        if (why === "") return `${addresses.join(", ")} from volume ${volume}`;
+        if (performance.now() > untilMs) throw new Error(why);
       }
     },
-    readmit: (addresses) => changeRejected((list) => list.filter((entry) => !addresses.includes(entry))),
+    async readmit(addresses) {
+      await changeRejected((list) => list.filter((entry) => !addresses.includes(entry)));
+    },
   };
 }
 
-/** The entries in the output of `volume get VOLUME auth.reject`. */
-export function rejectedIn(output: string): string[] {
-  const value = /^auth\.reject[ \t]+(.*)$/m.exec(output)?.[1];
-  if (value === undefined) throw notUnderstood(output);
-  const entries = value.replace("(DEFAULT)", "").split(",");
-  return entries.map((entry) => entry.trim()).filter((entry) => entry !== "" && entry !== "(null)");
+function rejectedBy({ options }: Volume): string[] {
+  const entries = (options.get("auth.reject") ?? "").split(",");
+  return entries.map((entry) => entry.trim()).filter((entry) => entry !== "");
 }
 
-/** The addresses in the output of `volume status VOLUME clients`. */
-export function clientsIn(output: string): Set<string> {
-  // Nothing at all would pass for "the host is gone".
-  if (!/^Clients connected : \d+/m.test(output)) throw notUnderstood(output);
-  const rows = output.matchAll(/^(\S+):\d+[ \t]+\d+[ \t]+\d+/gm);
-  return new Set([...rows].map(([, address = ""]) => address.replace(/^::ffff:(?=\d+\.)/, "")));
+function requireDynamicAuth(name: string, { options }: Volume): void {
+  if (OFF.test(options.get("server.dynamic-auth") ?? ""))
+    throw new Error(`bricks would keep a rejected host: gluster volume set ${name} server.dynamic-auth on`);
 }
 
-function notUnderstood(output: string): Error {
-  return new Error(`unexpected output from gluster: ${JSON.stringify(output.slice(0, 80))}`);
+/** How many bricks of a set may stay silent: fewer than a client needs to write. */
+function spare({ options }: Volume, set: readonly string[]): number {
+  const minority = Math.ceil(set.length / 2) - 1;
+  const quorum = options.get("cluster.quorum-type");
+  if (quorum === "fixed") return Math.min(minority, Number(options.get("cluster.quorum-count") ?? 1) - 1);
+  return quorum === "none" ? 0 : minority;
+}
+
+/** Why these addresses might still write; empty if they cannot. A silent brick may not have the new setting. */
+function unconfirmed(
+  volume: Volume,
+  clients: Map<string, Set<string>>,
+  addresses: readonly string[],
+): string {
+  for (const [brick, connected] of clients) {
+    const left = addresses.find((address) => connected.has(address));
+    if (left !== undefined) return `brick ${brick} still has a client at ${left}`;
+  }
+  for (const set of volume.sets) {
+    const silent = set.filter((brick) => !clients.has(brick));
+    if (silent.length > spare(volume, set))
+      return `too few bricks confirm it, as ${silent.join(", ")} did not respond; see gluster volume status`;
+  }
+  return "";
+}
+
+async function bricksWarning(volume: Volume, hosts: readonly string[]): Promise<string> {
+  const hostOf = (brick: string) => brick.slice(0, brick.indexOf(":/"));
+  const shared = await colocated(volume.sets.flat().map(hostOf), hosts);
+  if (shared.length === 0) return "";
+  const lostWith = (set: readonly string[], host: string) =>
+    set.filter((brick) => hostOf(brick) === host).length;
+  const isFatal = volume.sets.some((set) => shared.some((host) => lostWith(set, host) > spare(volume, set)));
+  const effect = isFatal
+    ? "nothing is taken over until it is back, since the volume cannot spare its bricks. Use replica 3 on three hosts"
+    : "clients wait for the volume's network.ping-timeout";
+  return `bricks are on the cluster's hosts (${shared.join(", ")}). When one dies, ${effect}. For a pause of seconds, keep the bricks on other hosts`;
 }

@@ -6,7 +6,7 @@ import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
 import type { NodeConfig } from "../config.js";
 import { fenceCommand } from "../fence-command.js";
-import { mountOf, storageFenceOf } from "./check.js";
+import { hostsOf, mountOf, storageFenceOf } from "./check.js";
 import { Evictions } from "./evictions.js";
 import { Launcher } from "./launcher.js";
 import { OwnMounts } from "./own-mounts.js";
@@ -45,8 +45,9 @@ export class NodeFence {
     const serving = () => standstill.serving;
     this.standstill = standstill;
     this.evictions = storage && new Evictions(storage, () => replica.state);
+    const [node, hosts] = [config.name, hostsOf(config)];
     this.mounts =
-      storage && new OwnMounts({ node: config.name, runtime, replica, storage, labels, serving, mountOf });
+      storage && new OwnMounts({ node, hosts, runtime, replica, storage, labels, serving, mountOf });
     const { command = [], commandTimeoutMs: timeoutMs } = config.fence;
     this.forCoordinator = {
       fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
@@ -74,6 +75,11 @@ export class NodeFence {
     const isOut = this.lease !== null && this.lease.leftMs() <= 0 && this.lease.withheld !== "";
     const ofOthers = this.parts.replica.leader().isLeader ? this.evictions?.problems() : undefined;
     return [...(this.mounts?.problems(isOut) ?? []), ...(ofOthers ?? [])];
+  }
+
+  /** For `status` too, but the node is healthy all the same. */
+  warnings(): readonly string[] {
+    return this.mounts?.warnings ?? [];
   }
 
   close(): void {

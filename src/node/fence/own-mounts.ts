@@ -14,6 +14,8 @@ export interface OwnMountsEnv {
   readonly runtime: Runtime;
   readonly replica: Pick<Replica, "state" | "appliedIndex" | "propose">;
   readonly storage: StorageFence;
+  /** The addresses or names of the cluster's hosts. */
+  readonly hosts: readonly string[];
   /** Those with which the node registers; changed in place. */
   readonly labels: Record<string, string>;
   /** The incarnation that serves or is about to; zero: none does, and the next registers with `labels`. */
@@ -22,14 +24,19 @@ export interface OwnMountsEnv {
 }
 
 const RETRY_MS = 200;
-const CHECK_AGAIN_MS = 10_000;
+/** What fails or warns is tried again, so that `status` follows an operator's repair. */
+const AFTER_FAILURE_MS = 10_000;
+const AFTER_WARNING_MS = 60_000;
 
 /** A node's side of a built-in fence: nothing is served from a mount before the log knows how to evict it. */
 export class OwnMounts {
   private readonly current = new Map<string, { readonly identity: string; readonly point: string }>();
   private readonly troubles = new Map<string, string>();
-  private checked: "no" | "running" | "yes" = "no";
-  private checkAtMs = -Infinity;
+  /** By share: the latest call of `opened`. */
+  private readonly openings = new Map<string, symbol>();
+  private isChecking = false;
+  /** For `status`: the fence works, but slowly or not for good. */
+  warnings: readonly string[] = [];
   /** What had been applied when a mount last answered. */
   private workedRevision = 0;
 
@@ -37,10 +44,20 @@ export class OwnMounts {
 
   /** A share's path was opened, perhaps on a new mount. */
   async opened(share: string, path: string): Promise<void> {
-    const { storage, labels, replica } = this.env;
-    const label = labelOf(storage, share);
-    const revision = replica.appliedIndex;
+    const opening = Symbol(share);
+    this.openings.set(share, opening);
+    const revision = this.env.replica.appliedIndex;
     const mount = await this.env.mountOf(path);
+    const isSettled = async () => this.openings.get(share) !== opening || this.register(share, path, mount);
+    if (await this.register(share, path, mount)) this.workedRevision = revision;
+    // At boot, glusterd may come up after the mount.
+    else this.repeat(async () => ((await isSettled()) ? null : AFTER_FAILURE_MS), AFTER_FAILURE_MS);
+  }
+
+  /** False: the mount cannot be fenced. */
+  private async register(share: string, path: string, mount: Mount | null): Promise<boolean> {
+    const { storage, labels } = this.env;
+    const label = labelOf(storage, share);
     try {
       const identity = await storage.identify(path, mount);
       const isNew = !this.isCurrent(identity);
@@ -51,8 +68,8 @@ export class OwnMounts {
       while ([...all].join(" ").length > limits.labelBytesMax) all.delete([...all][0] ?? "");
       labels[label] = [...all].join(" ");
       this.trouble(share, "");
-      this.workedRevision = revision;
-      this.check(identity);
+      if (!this.isChecking) this.repeat(() => this.check(label), 0);
+      this.isChecking = true;
     } catch (error) {
       // A node that could not be fenced from its start serves, and says so. One that could must not go on with another mount.
       if (!(error instanceof Unfenceable) || this.current.has(label)) throw error;
@@ -62,6 +79,7 @@ export class OwnMounts {
       );
     }
     await this.publish(label);
+    return this.current.has(label);
   }
 
   /** No descriptor of the former incarnation is open any more. */
@@ -113,23 +131,31 @@ export class OwnMounts {
     }
   }
 
-  /** In the background, until it has passed once. */
-  private check(identity: string): void {
-    const { storage, runtime, node } = this.env;
-    if (this.checked !== "no" || runtime.clock.monotonicMs() < this.checkAtMs) return;
-    this.checked = "running";
-    storage.check(identity).then(
-      () => {
-        this.checked = "yes";
-        this.trouble("", "");
-        runtime.log.info({ fence: storage.kind, identity }, "the fence works");
-      },
-      (error: Error) => {
-        this.checked = "no";
-        this.checkAtMs = runtime.clock.monotonicMs() + CHECK_AGAIN_MS;
-        this.trouble("", `${node} could not fence another node: ${error.message}`);
-      },
-    );
+  /** Resolves with when to check again. */
+  private async check(label: string): Promise<number | null> {
+    const { storage, runtime, node, hosts } = this.env;
+    const identity = this.current.get(label)?.identity ?? "";
+    try {
+      const warnings = (await storage.check(identity, hosts)).map((text) => `fence.${storage.kind}: ${text}`);
+      for (const why of warnings)
+        if (!this.warnings.includes(why)) runtime.log.warn({ why }, "the fence is limited");
+      if (this.warnings.length === 0) runtime.log.info({ fence: storage.kind, identity }, "the fence works");
+      this.warnings = warnings;
+      this.trouble("", "");
+      return warnings.length === 0 ? null : AFTER_WARNING_MS;
+    } catch (error) {
+      this.trouble("", `${node} could not fence another node: ${(error as Error).message}`);
+      return AFTER_FAILURE_MS;
+    }
+  }
+
+  /** In the background, until `step` resolves with null, or rejects. */
+  private repeat(step: () => Promise<number | null>, firstMs: number): void {
+    const { scheduler, log } = this.env.runtime;
+    void (async () => {
+      for (let waitMs: number | null = firstMs; waitMs !== null; waitMs = await step())
+        await sleep(scheduler, waitMs);
+    })().catch((error: unknown) => log.warn({ error: String(error) }, "the fence was not checked again"));
   }
 
   private trouble(about: string, text: string): void {

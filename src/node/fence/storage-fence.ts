@@ -1,14 +1,17 @@
 import type { Mount } from "../../vfs/shares/mounts.js";
 import { type Run, said } from "./program.js";
 
-/** A fence that evicts a host's mounts at the storage. Errors are one line for an operator. */
+/** A fence that evicts a host's mounts at the storage. Errors and warnings are one line for an operator. */
 export interface StorageFence {
   readonly kind: "ceph" | "gluster";
   /** How the storage knows the mount that `path` is on. Throws `Unfenceable`, or what a mount that has failed says. */
   identify(path: string, mount: Mount | null): Promise<string>;
-  /** Whether this host could evict a mount; tried, without harm, on its own. */
-  check(identity: string): Promise<void>;
-  /** Resolves with what it did, once these mounts can write no more and hold no locks. */
+  /**
+   * Whether this host could evict a mount; tried, without harm, on its own. Resolves with warnings: the fence works, but
+   * slowly or not for good. `hosts` are the addresses or names of the cluster's hosts.
+   */
+  check(identity: string, hosts?: readonly string[]): Promise<string[]>;
+  /** Resolves with what it did, once the storage shows that these mounts can write no more. */
   evict(identities: readonly string[]): Promise<string>;
   /** For a fence that would keep the host's next mount out as well. */
   readonly readmit?: (identities: readonly string[]) => Promise<void>;
@@ -20,6 +23,9 @@ export class Unfenceable extends Error {}
 /** Runs the storage's command line tool, and resolves with what it printed. */
 export type Tool = (...words: string[]) => Promise<string>;
 
+/** The tool is missing, or may not do this. */
+const DENIED = /ENOENT|EACCES|EPERM|denied|not permitted|keyring|ObjectNotFound|RADOS|Connection failed/i;
+
 /** `advice` says what an operator has to grant. */
 export function tool(run: Run, command: readonly string[], timeoutMs: number, advice: string): Tool {
   return async (...words) => {
@@ -30,6 +36,10 @@ export function tool(run: Run, command: readonly string[], timeoutMs: number, ad
     const why = [outcome.failure, said({ ...outcome, stderr: last })]
       .filter((text) => text !== "")
       .join(": ");
-    throw new Error(`${command[0]} ${words.join(" ")}: ${why}; ${advice}`);
+    throw new Error(`${command[0]} ${words.join(" ")}: ${why}${DENIED.test(why) ? `; ${advice}` : ""}`);
   };
+}
+
+export function notUnderstood(program: string, output: string): Error {
+  return new Error(`unexpected output from ${program}: ${JSON.stringify(output.slice(0, 80))}`);
 }
