@@ -1,12 +1,31 @@
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
+import { CEPH_CAPS, CEPH_CAPS_QUOTED } from "../../node/fence/ceph-cli.js";
+import { mountOf } from "../../node/fence/check.js";
+import { usesLocalGlusterd } from "../../node/fence/gluster.js";
+import { GLUSTERD_SOCKET } from "../../node/fence/glusterd.js";
+import { glusterCaches } from "../../node/preflight/gluster-caches.js";
 import { FENCE_KEYRING } from "./bundle.js";
-import { type Account, type Change, put } from "./changes.js";
+import { type Account, type Change, file, put, systemctl } from "./changes.js";
+import type { Site } from "./plan.js";
 import { attempt, run, unfit } from "./this-host.js";
 
-/** The key with which the fence evicts, unless the bundle or the host has it. The caps are those of docs/fencing.md. */
-export function fenceSetup(path: string, config: NodeConfig, account: Account): Change[] {
+const GLUSTERD_DROP_IN = "/etc/systemd/system/glusterd.service.d/holdfast-socket.conf";
+
+interface Bundle {
+  readonly path: string;
+  readonly config: NodeConfig;
+  readonly site: Site;
+}
+
+/** What lets the node's user run its built-in fence. Throws if the storage is not ready for that. */
+export async function fenceSetup(bundle: Bundle, account: Account): Promise<Change[]> {
+  return [...cephKey(bundle, account), ...(await glusterdAccess(bundle, account))];
+}
+
+/** The key with which the fence evicts, unless the bundle or the host has it. */
+function cephKey({ path, config }: Bundle, account: Account): Change[] {
   const { user, keyring, conf } = config.fence.ceph ?? {};
   if (keyring === undefined || existsSync(keyring) || existsSync(join(path, FENCE_KEYRING))) return [];
   const ceph = ["ceph", "--connect-timeout=60", ...(conf === undefined ? [] : [`--conf=${conf}`])];
@@ -16,13 +35,42 @@ export function fenceSetup(path: string, config: NodeConfig, account: Account): 
   if (!ok)
     throw unfit(
       `the fence needs a Ceph key, and this host cannot create one (${why})`,
-      `install ceph-common here; if this host has no admin key, put the output of "ceph auth get-or-create client.${user} mon 'allow r' mds 'allow *'" into the bundle as ${FENCE_KEYRING}`,
+      `install ceph-common here; if this host has no admin key, put the output of ceph auth get-or-create client.${user} ${CEPH_CAPS_QUOTED} into the bundle as ${FENCE_KEYRING}`,
     );
-  const command = [...ceph, "auth", "get-or-create", `client.${user}`, "mon", "allow r", "mds", "allow *"];
-  return [
-    {
-      text: `get or create the Ceph key client.${user}, as ${keyring}`,
-      apply: () => put(keyring, run(command), 0o600, account),
-    },
+  const apply = () => {
+    // get-or-create fails for a key with other caps, such as one of an earlier release.
+    const present = attempt([...ceph, "auth", "get", `client.${user}`]);
+    const key = present.ok
+      ? present.stdout
+      : run([...ceph, "auth", "get-or-create", `client.${user}`, ...CEPH_CAPS]);
+    put(keyring, key, 0o600, account);
+  };
+  return [{ text: `get or create the Ceph key client.${user}, as ${keyring}`, apply }];
+}
+
+/** glusterd is not restarted: that would restart the host's bricks too. */
+async function glusterdAccess({ config, site }: Bundle, { name, gid }: Account): Promise<Change[]> {
+  const { gluster } = config.fence;
+  if (gluster === undefined || !usesLocalGlusterd(gluster)) return [];
+  const { ok, why } = attempt([...gluster.command, "--mode=script", "volume", "info", gluster.volume]);
+  if (!ok)
+    throw unfit(
+      `the fence needs glusterd on this host, as a peer of the pool that has volume ${gluster.volume} (${why})`,
+      "follow docs/glusterfs.md",
+    );
+  const isShared =
+    config.cluster.members.length > 1 && config.shares.some((share) => !share.acceptIncoherent);
+  const caches = isShared ? await glusterCaches(await mountOf(site.mount)) : "";
+  if (caches !== "") throw unfit(caches, "follow docs/glusterfs.md");
+  const commands = [
+    ["/bin/chgrp", String(gid), GLUSTERD_SOCKET],
+    ["/bin/chmod", "g+w", GLUSTERD_SOCKET],
   ];
+  const lines = commands.map((command) => `ExecStartPost=${command.join(" ")}\n`);
+  const content = `# Written by holdfast install.\n[Service]\n${lines.join("")}`;
+  const dropIn = file({ path: GLUSTERD_DROP_IN, content, mode: 0o644 });
+  const socket = statSync(GLUSTERD_SOCKET, { throwIfNoEntry: false });
+  const isOpen = socket?.gid === gid && (socket.mode & 0o020) !== 0;
+  const open = { text: `let ${name} use ${GLUSTERD_SOCKET}`, apply: () => commands.forEach(run) };
+  return [...dropIn, ...(dropIn.length > 0 ? [systemctl("daemon-reload")] : []), ...(isOpen ? [] : [open])];
 }

@@ -81,7 +81,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...directory(config.data, 0o750, account),
     ...ofShares,
     ...files.changes,
-    ...fenceSetup(bundle.path, config, account),
+    ...(await fenceSetup(bundle, account)),
     ...(writes(...UNITS.map(unitFile)) ? [systemctl("daemon-reload")] : []),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),

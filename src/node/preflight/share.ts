@@ -9,6 +9,7 @@ import { tryStorage } from "../../vfs/shares/trial.js";
 import { PosixVfs } from "../../vfs/posix-vfs.js";
 import { liveScheduler } from "../../runtime/live-scheduler.js";
 import type { NodeConfig } from "../config.js";
+import { glusterCaches } from "./gluster-caches.js";
 import { checkContent } from "./share-content.js";
 
 /** The result of one check. `warn`: it works, but needs attention. */
@@ -73,7 +74,7 @@ async function coherence(
 ): Promise<[Finding["result"], string]> {
   const others = cluster.members.map((member) => member.name).filter((each) => each !== name);
   const bad = share.acceptIncoherent || others.length === 0 ? "warn" : "fail";
-  const caches = mount === null ? "" : mountProblem(mount);
+  const caches = mount === null ? "" : mountProblem(mount) || (await glusterCaches(mount));
   if (caches !== "") return [bad, caches];
   const { timely, late } = await watchTwice(vfs, mount !== null && mayCache(mount) ? others : []);
   if (late.length > 0)
