@@ -7,6 +7,8 @@ export const ADDRESSES = {
   client: "10.77.0.9",
   storage: "10.77.0.20",
 } as const;
+/** The further hosts of a storage that runs on three. */
+export const MORE_STORAGE = { storage2: "10.77.0.21", storage3: "10.77.0.22" } as const;
 export const VIRTUAL_IP = "10.77.0.10";
 /** Resolves to the virtual IP on every host. */
 export const CLUSTER_NAME = "holdfast";

@@ -8,7 +8,11 @@ import { outputOf, type Result, WITHIN_MS } from "./processes.js";
 /** All that an installation may touch becomes the host's own, in memory. The last lines fail unless that has worked. */
 const PRIVATE = `cp -a /etc /run/etc
 mount --bind /run/etc /etc
+mkdir /run/glusterd-files
+cp -a /var/lib/glusterd/{hooks,groups} /run/glusterd-files 2>/dev/null || true
 for directory in /root /srv /var/lib /var/log; do mount -t tmpfs -o mode=755 tmpfs $directory; done
+mv /run/glusterd-files /var/lib/glusterd
+mkdir /var/log/glusterfs
 mkdir -p /run/systemd/system
 mount --bind /usr/local/bin/systemctl /usr/bin/systemctl
 [ "$(stat -f -c %T /etc /var/lib | sort -u)" = tmpfs ]

@@ -8,18 +8,25 @@ import { WITHIN_MS } from "./processes.js";
 import type { Storage } from "./storage.js";
 
 export const CEPH_FS = "lab";
-const MONITOR = `[v2:${ADDRESSES.storage}:3300,v1:${ADDRESSES.storage}:6789]`;
+/** Of the monitor and the MDS on each server. */
+const IDS = ["a", "b", "c"];
+const monitorAt = (address: string) => `[v2:${address}:3300,v1:${address}:6789]`;
 const OSD_MEMORY_BYTES = 4 * 2 ** 30;
 
 /** What `ceph fs authorize lab client.NAME / rwp` grants. */
 const MOUNT_CAPS = { mon: "allow r", mds: "allow rwps", osd: `allow rw tag cephfs data=${CEPH_FS}` };
-const CAPS: Record<string, Record<string, string>> = {
-  "mon.": { mon: "allow *" },
-  "client.admin": { mon: "allow *", mds: "allow *", osd: "allow *", mgr: "allow *" },
-  "osd.0": { mon: "allow profile osd", osd: "allow *", mgr: "allow profile osd" },
-  "mds.a": { mon: "allow profile mds", osd: "allow rwx", mds: "allow", mgr: "allow profile mds" },
-  ...Object.fromEntries(NODE_NAMES.map((name) => [`client.${name}`, MOUNT_CAPS])),
-};
+const OSD_CAPS = { mon: "allow profile osd", osd: "allow *", mgr: "allow profile osd" };
+const MDS_CAPS = { mon: "allow profile mds", osd: "allow rwx", mds: "allow", mgr: "allow profile mds" };
+
+function capsFor(ids: readonly string[]): [entity: string, caps: Record<string, string>][] {
+  return Object.entries({
+    "mon.": { mon: "allow *" },
+    "client.admin": { mon: "allow *", mds: "allow *", osd: "allow *", mgr: "allow *" },
+    ...Object.fromEntries(ids.map((_, i) => [`osd.${i}`, OSD_CAPS])),
+    ...Object.fromEntries(ids.map((id) => [`mds.${id}`, MDS_CAPS])),
+    ...Object.fromEntries(NODE_NAMES.map((name) => [`client.${name}`, MOUNT_CAPS])),
+  });
+}
 
 /** A cephx secret as Ceph encodes it: type 1 (AES), a creation time of zero, the length, the key. */
 function secret(): string {
@@ -30,8 +37,8 @@ function secret(): string {
 }
 
 /** Writes a keyring for each entity where Ceph looks for it, readable by root alone. Returns them as one. */
-function writeKeyrings(etc: string): string {
-  return Object.entries(CAPS)
+function writeKeyrings(etc: string, ids: readonly string[]): string {
+  return capsFor(ids)
     .map(([entity, caps]) => {
       const lines = Object.entries(caps).map(([service, cap]) => `caps ${service} = "${cap}"\n`);
       const text = `[${entity}]\nkey = ${secret()}\n${lines.join("")}`;
@@ -41,10 +48,10 @@ function writeKeyrings(etc: string): string {
     .join("");
 }
 
-function configuration(home: string, fsid: string): string {
+function configuration(home: string, fsid: string, servers: readonly string[]): string {
   return `[global]
 fsid = ${fsid}
-mon host = ${MONITOR}
+mon host = ${servers.map(monitorAt).join(",")}
 public network = 10.77.0.0/24
 keyring = /etc/ceph/ceph.$name.keyring
 auth allow insecure global id reclaim = false
@@ -52,17 +59,17 @@ run dir = /run
 crash dir = /run
 log file =
 mon cluster log file = ${home}/cluster.log
-osd pool default size = 1
+osd pool default size = ${servers.length}
 osd pool default pg autoscale mode = off
 osd crush chooseleaf type = 0
 # A placement group without replicas whose read lease has expired, as in a hang, may stay "laggy" for good (Ceph 16).
 osd pool default read lease ratio = 100
 [mon]
-mon data = ${home}/mon
+mon data = ${home}/mon-$id
 mon data avail crit = 1
-keyring = ${home}/mon/keyring
+keyring = ${home}/mon-$id/keyring
 [osd]
-osd data = ${home}/osd
+osd data = ${home}/osd-$id
 osd objectstore = memstore
 memstore device bytes = ${OSD_MEMORY_BYTES}
 [mds]
@@ -71,40 +78,52 @@ mds data = ${home}/mds
 }
 
 /**
- * CephFS with cephx: a monitor, an OSD in memory and an MDS, with Ceph's default timeouts. Each host mounts with ceph-fuse
- * as `client.NAME`. /etc/ceph is the lab's on every host, so `ceph` works there as root without options.
+ * CephFS with cephx and Ceph's default timeouts: a monitor, an OSD in memory and an MDS at each of `addresses`. Each host mounts
+ * with ceph-fuse as `client.NAME`. /etc/ceph is the lab's on every host, so `ceph` works there as root without options.
  */
-export function cephStorage(network: Network, mountOptions: readonly string[] = []): Storage {
+export function cephStorage(
+  network: Network,
+  mountOptions: readonly string[] = [],
+  addresses: readonly string[] = [ADDRESSES.storage],
+): Storage {
   const home = join(network.directory, "ceph");
   const etc = join(home, "etc");
   const fsid = randomUUID();
-  for (const name of ["etc", "mon", "osd", "mds"]) mkdirSync(join(home, name), { recursive: true });
-  writeFileSync(join(etc, "ceph.conf"), configuration(home, fsid));
-  writeFileSync(join(home, "keyring"), writeKeyrings(etc), { mode: 0o600 });
+  const ids = IDS.slice(0, addresses.length);
+  for (const name of ["etc", "mds", ...ids.flatMap((id, i) => [`mon-${id}`, `osd-${i}`])])
+    mkdirSync(join(home, name), { recursive: true });
+  writeFileSync(join(etc, "ceph.conf"), configuration(home, fsid, addresses));
+  writeFileSync(join(home, "keyring"), writeKeyrings(etc, ids), { mode: 0o600 });
   network.binds.push([etc, "/etc/ceph"]);
   return {
-    async start(server) {
+    async start(...servers) {
+      const ceph = (...words: string[]) => servers[0].must(["ceph", ...words]);
+      const daemons = servers.map((server, i) => ({ server, id: ids[i] ?? "", osd: String(i) }));
       const monmap = join(home, "monmap");
-      await server.must(["monmaptool", "--create", "--fsid", fsid, "--addv", "a", MONITOR, monmap]);
-      await server.must([
-        "ceph-mon",
-        "--mkfs",
-        "-i",
-        "a",
-        "--monmap",
-        monmap,
-        "--keyring",
-        `${home}/keyring`,
-      ]);
-      server.daemon("mon", ["ceph-mon", "-d", "-i", "a"]);
-      const osd = randomUUID();
-      const ceph = (...words: string[]) => server.must(["ceph", ...words]);
-      await Promise.all([
-        ceph("osd", "new", osd),
-        server.must(["ceph-osd", "-i", "0", "--mkfs", "--osd-uuid", osd, "--no-mon-config"]),
-      ]);
-      server.daemon("osd", ["ceph-osd", "-d", "-i", "0"]);
-      server.daemon("mds", ["ceph-mds", "-d", "-i", "a"]);
+      const monitors = daemons.flatMap(({ server, id }) => ["--addv", id, monitorAt(server.address)]);
+      await servers[0].must(["monmaptool", "--create", "--fsid", fsid, ...monitors, monmap]);
+      for (const { server, id } of daemons) {
+        await server.must([
+          "ceph-mon",
+          "--mkfs",
+          "-i",
+          id,
+          "--monmap",
+          monmap,
+          "--keyring",
+          `${home}/keyring`,
+        ]);
+        server.daemon("mon", ["ceph-mon", "-d", "-i", id]);
+      }
+      for (const { server, id, osd } of daemons) {
+        const uuid = randomUUID();
+        await Promise.all([
+          ceph("osd", "new", uuid),
+          server.must(["ceph-osd", "-i", osd, "--mkfs", "--osd-uuid", uuid, "--no-mon-config"]),
+        ]);
+        server.daemon("osd", ["ceph-osd", "-d", "-i", osd]);
+        server.daemon("mds", ["ceph-mds", "-d", "-i", id]);
+      }
       await Promise.all(["metadata", "data"].map((pool) => ceph("osd", "pool", "create", pool, "4")));
       await ceph("fs", "new", CEPH_FS, "metadata", "data");
       await until("the MDS is active", WITHIN_MS, async () =>

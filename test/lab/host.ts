@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn, type StdioOptions } from "node:child_process";
-import { closeSync, mkdirSync, openSync, readdirSync, readlinkSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
@@ -106,6 +106,12 @@ export class Host {
     signalAll(this.#namespace(), "SIGCONT");
   }
 
+  /** Signals the host's processes whose command line matches. Throws if there is none. */
+  signal(command: RegExp, signal: NodeJS.Signals): void {
+    if (signalAll(this.#namespace(), signal, command) === 0)
+      throw new Error(`${this.name} runs no ${command}`);
+  }
+
   /** Pulls the host's cable out of the switch, or plugs it in. */
   cable(state: "up" | "down"): Promise<void> {
     return this.site.onSwitch(`link set to-${this.name} ${state}`);
@@ -166,11 +172,13 @@ export class Host {
 }
 
 /** Signals every process in a mount namespace; returns how many there are. */
-function signalAll(namespace: string, signal: NodeJS.Signals): number {
+function signalAll(namespace: string, signal: NodeJS.Signals, command?: RegExp): number {
   let count = 0;
   for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
     try {
       if (readlinkSync(`/proc/${pid}/ns/mnt`) !== namespace) continue;
+      if (command?.test(readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ")) === false)
+        continue;
       process.kill(Number(pid), signal);
       count++;
     } catch {

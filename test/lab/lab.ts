@@ -4,10 +4,12 @@ import { join } from "node:path";
 import { stringify } from "yaml";
 import { hashPassword, ntHash } from "../../src/auth/users/passwords.js";
 import { withAccount } from "../../src/auth/users/users-file.js";
+import { configOf } from "../../src/cli/deploy/bundle.js";
+import type { PlannedHost } from "../../src/cli/deploy/plan.js";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-import { ADDRESSES, NODE_NAMES, PORTS } from "./addresses.js";
+import { ADDRESSES, MORE_STORAGE, NODE_NAMES, PORTS } from "./addresses.js";
 import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
@@ -17,8 +19,9 @@ import { missingPrograms, STORAGE_PROGRAMS, type StorageKind, VIRTUAL_IP_PROGRAM
 import { Network } from "./network.js";
 import { nfsStorage } from "./nfs.js";
 import { LabNode } from "./node.js";
+import { labPlan } from "./plan.js";
 import { IN_GUEST, type Result, WITHIN_MS } from "./processes.js";
-import { localStorage, type Storage } from "./storage.js";
+import { localStorage, type Servers, type Storage } from "./storage.js";
 
 export { PASSWORD };
 export const USERS = ["anna", "ben"] as const;
@@ -75,6 +78,8 @@ function storageOf(network: Network, { storage, mountOptions, volumeOptions }: L
   return localStorage(network.directory);
 }
 
+const moreStorage = ({ storage }: LabOptions) => (storage === "gluster" ? MORE_STORAGE : {});
+
 /**
  * Three hosts with a mount and a node each, a storage host and a client host. This process joins the client host's network,
  * so clients in it reach the nodes directly; with several labs in one process, it is in that of the latest.
@@ -86,6 +91,8 @@ export class Lab {
   readonly nodes: readonly [LabNode, LabNode, LabNode];
   readonly client: Host;
   readonly storageHost: Host;
+  /** That one and, for GlusterFS, two more. */
+  readonly storageHosts: Servers;
 
   private constructor(
     readonly network: Network,
@@ -96,6 +103,8 @@ export class Lab {
     this.mountPoint = join(network.directory, "mnt");
     this.client = network.host("client");
     this.storageHost = network.host("storage");
+    const more = Object.keys(moreStorage(options)).map((name) => network.host(name));
+    this.storageHosts = [this.storageHost, ...more];
     const node = (name: string) =>
       new LabNode(network, network.host(name), {
         storage,
@@ -127,7 +136,8 @@ export class Lab {
     const network = await Network.create();
     try {
       const storage = storageOf(network, options);
-      await Promise.all(Object.entries(ADDRESSES).map(([name, address]) => network.add(name, address)));
+      const addresses = Object.entries({ ...ADDRESSES, ...moreStorage(options) });
+      await Promise.all(addresses.map(([name, address]) => network.add(name, address)));
       const lab = new Lab(network, storage, options);
       joinNetwork(lab.client.pid);
       await lab.#setUp();
@@ -140,7 +150,7 @@ export class Lab {
 
   async #setUp(): Promise<void> {
     mkdirSync(this.mountPoint);
-    await this.storage.start(this.storageHost);
+    await this.storage.start(...this.storageHosts);
     await Promise.all(this.nodes.map((node) => node.mount()));
     const directories = [...this.#shares().map(({ path }) => path), ...this.nodes.map(({ data }) => data)];
     await this.nodes[0].host.must(["install", "-d", `-o${SERVICE_ID}`, `-g${SERVICE_ID}`, ...directories]);
@@ -171,18 +181,20 @@ export class Lab {
     return node;
   }
 
-  /** Writes a node's configuration for its next start, with the top-level keys of `more` last. */
+  /** Writes a node's configuration for its next start: what `init` writes, but without TLS. The top-level keys of `more` come last. */
   configure(node: LabNode, more: object = {}): void {
-    const members = this.nodes.map(({ name, grpc, http }, i) => ({ name, raftId: i + 1, grpc, http }));
+    const plan = labPlan({
+      hasVirtualIp: this.options.virtualIp === true,
+      mount: this.mountPoint,
+      settings: {
+        ...{ shares: this.#shares(), users: this.usersFile, insecure: true, tls: null, console: null },
+        // Tests give hosts further addresses.
+        smb: { listen: `0.0.0.0:${PORTS.smb}` },
+        dav: { listen: `0.0.0.0:${PORTS.dav}`, certificate: undefined, key: undefined },
+      },
+    });
     const config = {
-      name: node.name,
-      cluster: { id: "lab", members },
-      data: node.data,
-      shares: this.#shares(),
-      insecure: true,
-      users: this.usersFile,
-      smb: { listen: `0.0.0.0:${PORTS.smb}` },
-      dav: { listen: `0.0.0.0:${PORTS.dav}` },
+      ...configOf(plan, plan.hosts[this.nodes.indexOf(node)] as PlannedHost, node.data),
       ...(IN_GUEST ? { options: GUEST_TIMING } : {}),
       ...this.options.config?.(node, this),
       ...more,
@@ -211,11 +223,11 @@ export class Lab {
     const { storage } = this.options;
     if (storage === "local" || storage === "nfs")
       throw new Error(`${storage} storage has no server process to stop`);
-    this.storageHost.freeze();
+    for (const host of this.storageHosts) host.freeze();
   }
 
   resumeStorage(): void {
-    this.storageHost.thaw();
+    for (const host of this.storageHosts) host.thaw();
   }
 
   /** The words that run `holdfast` on any host. */

@@ -2,6 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { ADDRESSES, CLUSTER_NAME, NODE_NAMES, PORTS, VIRTUAL_IP } from "./addresses.js";
 import { publishHost, serveControl, writeControlScript } from "./control.js";
+import { fenced } from "./fences.js";
 import { guestPrograms } from "./guest/guest.js";
 import { runInside, startGuestSite } from "./guest/inside.js";
 import { Lab, PASSWORD, USERS } from "./lab.js";
@@ -29,6 +30,7 @@ function instructions(storage: StorageKind, script: string): string {
     ["$lab start n1", "starts it again"],
     ["$lab die n2", "a host dies: its processes stop, its cable is pulled"],
     ["$lab thaw n2", "it goes on where it was"],
+    ...(hangs ? [["$lab remount n2", "mounts again, as the fence has evicted it"]] : []),
     ...(hangs ? [["$lab hang", "the storage servers stop"]] : []),
     ...(hangs ? [["$lab resume", "they go on"]] : []),
     ["$lab holdfast failovers", "what clients waited"],
@@ -44,7 +46,8 @@ More in docs/lab.md. Ctrl-C ends the lab and deletes its files.`;
 }
 
 async function startHere(storage: StorageKind): Promise<void> {
-  const lab = await Lab.start({ storage, virtualIp: true });
+  const options = storage === "ceph" || storage === "gluster" ? fenced(storage) : { storage };
+  const lab = await Lab.start({ ...options, virtualIp: true });
   for (const name of Object.keys(ADDRESSES)) publishHost(lab.network, name, lab.network.host(name));
   if (IN_GUEST) await lab.network.plugIntoGuest();
   await serveControl(lab);

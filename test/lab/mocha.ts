@@ -1,3 +1,6 @@
+import assert from "node:assert/strict";
+import { needRegistry } from "../package/npm.js";
+import { Deployment, type DeploymentOptions } from "./deployment.js";
 import { Lab, type LabOptions, missing } from "./lab.js";
 import { WITHIN_MS } from "./processes.js";
 
@@ -31,4 +34,34 @@ export function useLab(options: LabOptions, programs: Record<string, string> = {
     if (lab === undefined) throw new Error("the lab has not started");
     return lab;
   };
+}
+
+/** The same for a deployment, on which nothing is mounted yet. Its tests are steps: after one has failed, the rest fail at once. */
+export function useDeployment(
+  options: DeploymentOptions,
+  programs: Record<string, string> = {},
+): () => Deployment {
+  let site: Deployment | undefined;
+  let hasFailed = false;
+  before(async function () {
+    const why = missing({ storage: options.storage, virtualIp: true }, { systemctl: "systemd", ...programs });
+    if (why !== null) {
+      console.log(`      SKIPPED: ${why}`);
+      this.skip();
+    }
+    this.timeout(START_WITHIN_MS);
+    await needRegistry(this);
+    site = await Deployment.create(options);
+  });
+  beforeEach(() => assert.ok(!hasFailed, "an earlier step has failed"));
+  afterEach(async function () {
+    if (this.currentTest?.state !== "failed") return;
+    hasFailed = true;
+    await site?.printLogs();
+  });
+  after(async function () {
+    this.timeout(START_WITHIN_MS);
+    await site?.close();
+  });
+  return () => site ?? assert.fail("the deployment has not started");
 }

@@ -39,6 +39,8 @@ export class LabNode {
   companion: ChildProcess | undefined;
   /** ceph-fuse or glusterfs. */
   mountProcess: ChildProcess | undefined;
+  /** Starts the host's other services. */
+  atBoot = async (): Promise<void> => {};
 
   constructor(
     private readonly network: Network,
@@ -122,6 +124,7 @@ export class LabNode {
     await Promise.all([this.process, this.companion, this.mountProcess].map((each) => end(each, "SIGKILL")));
     await this.host.boot();
     this.isDead = false;
+    await this.atBoot();
     await this.mount();
     this.startServices();
   }

@@ -3,10 +3,12 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Host } from "./host.js";
 
-/** A file system that the storage host serves and each node's host mounts. */
+export type Servers = readonly [Host, ...Host[]];
+
+/** A file system that the storage hosts serve and each node's host mounts. */
 export interface Storage {
   /** Starts the servers and returns when hosts can mount. */
-  start(server: Host): Promise<void>;
+  start(...servers: Servers): Promise<void>;
   /** Begins to mount at `path`. Returns the process that serves the mount, if there is one. */
   mount(host: Host, path: string): Promise<ChildProcess | undefined>;
 }

@@ -13,7 +13,9 @@ stop() {
 }
 start() {
   local command="keepalived --dont-fork --log-console --vrrp" capabilities=-all
-  if [ "$unit" != keepalived ]; then
+  if [ "$unit" = glusterd ]; then
+    command="glusterd --no-daemon"
+  elif [ "$unit" != keepalived ]; then
     [ "$(setting AmbientCapabilities)" = CAP_NET_BIND_SERVICE ] && capabilities+=,+net_bind_service
     command="setpriv --reuid=$(setting User) --regid=$(setting Group) --init-groups --no-new-privs"
     command+=" --inh-caps=$capabilities --ambient-caps=$capabilities --bounding-set=$capabilities $(setting ExecStart)"

@@ -3,14 +3,20 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type Session } from "../../src/client/index.js";
 import type { Lab } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
+import { WITHIN_MS } from "../lab/processes.js";
+import { repeats } from "../soak.js";
+import { until } from "../until.js";
+import { cephFenceCases } from "./ceph-fence.js";
 import { fenced, mountAgain } from "./fences.js";
 import { CALL_MS, Job } from "./main-job/job.js";
 import { libraryClient } from "./main-job/library.js";
 import { Route } from "./main-job/route.js";
 import { smbClient } from "./main-job/smb.js";
 import { webdavClient } from "./main-job/webdav.js";
+import { allWrite, assertStands, libraryClient as fileClient, Writer } from "./writers.js";
 
-const HANG_MS = 30_000;
+/** Longer than a lease and the 7 s after which a mount that hangs alone is fenced. */
+const HANG_MS = repeats(12_000, 30_000);
 /** Of any step of a client, beyond a hang: less than the storage would take to give up on a host by itself. */
 const STEP_MS_MAX = 40_000;
 
@@ -66,10 +72,30 @@ async function through(
   });
 }
 
+/** The nodes that the fence has evicted, in order. */
+async function evicted(lab: Lab): Promise<string[]> {
+  const failovers = await lab.items<{ id: string; from: string; reason: string }>("failovers");
+  const evictions = failovers.filter(({ reason }) => reason.startsWith("evicted"));
+  return evictions.sort((a, b) => Number(a.id) - Number(b.id)).map(({ from }) => from);
+}
+
 for (const storage of ["ceph", "gluster"] as const)
   describe(`the main job on ${storage}: nothing acknowledged is lost, no lock is held twice`, function () {
     this.timeout(4 * CALL_MS);
     const lab = useLab(fenced(storage));
+
+    it("has a fence that is checked at the start and by check host, as the service user", async () => {
+      for (const node of lab().nodes)
+        await until(`${node.name} has checked it`, WITHIN_MS, () =>
+          node.log(1_000).includes("the fence works"),
+        );
+      const { host, configFile } = lab().nodes[0];
+      const command = [...lab().holdfast, "check", "host", "--config", configFile, "-o", "json"];
+      const { stdout } = await host.run(command, { unprivileged: true });
+      const { items } = JSON.parse(stdout) as { items: { check: string; result: string }[] };
+      const results = items.filter(({ check }) => check === `fence.${storage}`).map(({ result }) => result);
+      assert.deepEqual(results, ["ok"], stdout);
+    });
 
     it("while a node is killed", async () => {
       const node = await lab().leader();
@@ -94,9 +120,10 @@ for (const storage of ["ceph", "gluster"] as const)
       );
     });
 
-    it("while the storage hangs for 30 s, which costs no node its lease", async () => {
+    it("while the storage hangs for all, which costs no node its lease", async () => {
       const incarnations = async () =>
         (await lab().items("nodes")).map(({ incarnation }) => Number(incarnation));
+      const evictedBefore = await evicted(lab());
       await through(lab(), "hang", async () => {
         const before = await incarnations();
         lab().hangStorage();
@@ -105,6 +132,25 @@ for (const storage of ["ceph", "gluster"] as const)
         assert.ok(before.every((incarnation) => incarnation > 0));
         assert.deepEqual(after, before);
       });
+      assert.deepEqual(await evicted(lab()), evictedBefore);
+    });
+
+    it("while a mount alone hangs with a write in the kernel, for which its host is evicted", async () => {
+      await lab().untilReady();
+      const [other, victim] = lab().nodes;
+      const before = await evicted(lab());
+      const writer = new Writer(await fileClient("hung", victim.grpc));
+      await allWrite([writer]);
+      victim.mountProcess?.kill("SIGSTOP");
+      await allWrite([writer]);
+      await writer.stop();
+      console.log(`      hung mount: library ${Math.round(writer.longestMs)} ms`);
+      await writer.overwrite();
+      victim.mountProcess?.kill("SIGCONT");
+      await mountAgain(victim);
+      await assertStands([writer], other.grpc, "a late write has landed");
+      await writer.client.close();
+      assert.deepEqual(await evicted(lab()), [...before, victim.name]);
     });
 
     it("while a mount is replaced", () => through(lab(), "remount", () => lab().node("n3").remount("clean")));
@@ -118,4 +164,6 @@ for (const storage of ["ceph", "gluster"] as const)
         () => mountAgain(node),
       );
     });
+
+    if (storage === "ceph") cephFenceCases(lab);
   });

@@ -1,15 +1,18 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { Agent, request } from "node:http";
+import { Agent, request } from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../src/client/index.js";
+import type { ClientTls } from "../../src/client/options.js";
 import { type Command, SMB2_CLOSE, SMB2_LOGOFF, SMB2_WRITE } from "../../src/protocols/smb/wire/header.js";
 import { STATUS_OBJECT_NAME_NOT_FOUND } from "../../src/protocols/smb/wire/status.js";
 import { context, fixed } from "../../src/testing/smb/talker.js";
-import { PORTS, VIRTUAL_IP } from "../lab/addresses.js";
+import { VIRTUAL_IP } from "../lab/addresses.js";
 import { PASSWORD } from "../lab/lab.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { TcpSmbClient } from "../lab/smb.js";
+import { until } from "../until.js";
+import { contentOf } from "./coherence.js";
 
 export const BLOCK = 512;
 const PACE_MS = 20;
@@ -31,8 +34,8 @@ export interface Client {
 }
 
 /** A library client whose session begins at the first of `nodes`, with a persistent handle and a lock. */
-export async function libraryClient(name: string, node: string): Promise<Client> {
-  const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS });
+export async function libraryClient(name: string, node: string, tls?: ClientTls): Promise<Client> {
+  const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS, ...(tls && { tls }) });
   const handle = await session.open(`demo:/${name}`, { disposition: "create" });
   await handle.lock({ offset: 2 ** 30, length: 1 });
   return {
@@ -105,12 +108,12 @@ export async function smbClient(name: string): Promise<Client> {
 }
 
 /** A WebDAV client at the virtual IP. It puts the whole file each time, and again after a reset or a 503. */
-export function davClient(name: string): Client {
-  const agent = new Agent({ keepAlive: true });
+export function davClient(name: string, ca: string): Client {
+  const agent = new Agent({ keepAlive: true, ca });
   let content = Buffer.alloc(0);
   const put = () =>
     new Promise<number>((resolve) => {
-      const target = { host: VIRTUAL_IP, port: PORTS.dav, path: `/demo/${name}` };
+      const target = { host: VIRTUAL_IP, path: `/demo/${name}` };
       request({ ...target, method: "PUT", auth: `anna:${PASSWORD}`, agent }, (response) =>
         resolve(response.resume().statusCode ?? 0),
       )
@@ -135,6 +138,31 @@ export function davClient(name: string): Client {
     },
     close: async () => agent.destroy(),
   };
+}
+
+/** Until each has had a write acknowledged that began after this call. */
+export async function allWrite(writers: readonly Writer[]): Promise<void> {
+  const sinceMs = performance.now();
+  await until("all clients write", WITHIN_MS, () => {
+    for (const writer of writers) assert.ok(writer.wroteSince(sinceMs), `${writer.client.name} waits`);
+    return true;
+  });
+}
+
+/** Each file, read at `node`, is what was acknowledged. */
+export async function assertStands(
+  writers: readonly Writer[],
+  node: string,
+  why: string,
+  tls?: ClientTls,
+): Promise<void> {
+  const session = await connect({ nodes: [node], deadlineMs: WITHIN_MS, ...(tls && { tls }) });
+  for (const { client, content } of writers)
+    assert.ok(
+      content.equals(await contentOf(session, `demo:/${client.name}`)),
+      `${client.name}, read at ${node}: ${why}`,
+    );
+  await session.close();
 }
 
 /** Writes block after block, and measures the time between acknowledgements. */

@@ -7,7 +7,7 @@ import { contentOf } from "../coherence.js";
 /** Between two rounds of a client, and two tries of a call: bounds the load. */
 export const PACE_MS = 200;
 export const COUNTER_BYTES = 8;
-/** No call of a client may take longer; the storage hangs for 30 s. */
+/** No call of a client may take longer; the storage hangs for up to 30 s. */
 export const CALL_MS = 120_000;
 const BLOCK = 700;
 

@@ -1,0 +1,176 @@
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { ClientTls } from "../../src/client/options.js";
+import { succeed } from "../package/npm.js";
+import { until } from "../until.js";
+import { ADDRESSES, MORE_STORAGE, NODE_NAMES } from "./addresses.js";
+import { BareHosts, must, shell } from "./bare-hosts.js";
+import { cephStorage } from "./ceph.js";
+import { createVolume, joinPool, startPool, untilPoolIsWhole } from "./gluster.js";
+import type { Host } from "./host.js";
+import { hasVirtualIp } from "./keepalived.js";
+import { PASSWORD } from "./lab.js";
+import { commandsOf } from "./manual.js";
+import { joinNetwork } from "./namespaces.js";
+import { CHECKOUT, Network } from "./network.js";
+import { WITHIN_MS } from "./processes.js";
+import type { Servers } from "./storage.js";
+
+export const MOUNT = "/srv/holdfast";
+const STORAGE_HOSTS = Object.entries({ storage: ADDRESSES.storage, ...MORE_STORAGE });
+
+export interface DeploymentOptions {
+  readonly storage: "ceph" | "gluster";
+  /** The storage's servers run on the nodes' hosts. */
+  readonly isColocated?: boolean;
+}
+
+/** The first block of commands below a heading of docs/setting-up.md. */
+export const step = (heading: string): string => commandsOf("setting-up", heading)[0];
+const glusterStep = (heading: string): string => commandsOf("glusterfs", heading)[0];
+
+/** Hosts on which Holdfast is installed from the packed tarball, by the manual's commands. This process joins the operator's network. */
+export class Deployment {
+  private constructor(
+    readonly options: DeploymentOptions,
+    private readonly work: string,
+    readonly network: Network,
+    readonly bare: BareHosts,
+    readonly operator: Host,
+    /** A test that replaces a host changes this. */
+    public hosts: Host[],
+    private readonly servers: Servers,
+  ) {}
+
+  /** The storage runs, and the program is installed. Nothing is mounted. */
+  static async create(options: DeploymentOptions): Promise<Deployment> {
+    const work = mkdtempSync("/var/tmp/holdfast-deployment-");
+    const network = await Network.create();
+    try {
+      const bare = new BareHosts(network, await installProgram(work));
+      const { storage, isColocated } = options;
+      const places = isColocated
+        ? NODE_NAMES.map((name) => [name, ADDRESSES[name]] as const)
+        : STORAGE_HOSTS.slice(0, storage === "ceph" ? 1 : undefined);
+      const addresses = places.map(([, address]) => address);
+      const ceph = storage === "ceph" ? cephStorage(network, [], addresses) : null;
+      const operator = await bare.add("client", ADDRESSES.client);
+      const hosts = await Promise.all(NODE_NAMES.map((name) => bare.add(name, ADDRESSES[name])));
+      const servers = (isColocated
+        ? [...hosts]
+        : await Promise.all(
+            places.map(([name, address]) => network.add(name, address)),
+          )) as unknown as Servers;
+      joinNetwork(operator.pid);
+      if (ceph !== null) await ceph.start(...servers);
+      else {
+        if (!isColocated) await startPool(network, ...servers);
+        else {
+          for (const host of hosts) await must(host, glusterStep("The pool"));
+          await joinPool(servers[0], servers.slice(1));
+        }
+        await createVolume(network, servers, "shares");
+      }
+      return new Deployment(options, work, network, bare, operator, hosts, servers);
+    } catch (error) {
+      await network.close();
+      rmSync(work, { recursive: true, force: true });
+      throw error;
+    }
+  }
+
+  /** Step 1 on CephFS, with the entry in /etc/fstab that it asks for. */
+  async mountCeph(host: Host): Promise<void> {
+    await this.quietly(host, step("1.").split("\n").slice(1).join("\n"));
+    appendFileSync(host.path("/etc/fstab"), `none ${MOUNT} fuse.ceph ceph.id=${host.name},_netdev 0 0\n`);
+  }
+
+  /** Step 1 on GlusterFS, but for the mount. */
+  async joinGlusterPool(): Promise<void> {
+    if (!this.options.isColocated)
+      for (const host of this.hosts) {
+        await must(host, glusterStep("The pool"));
+        await until("glusterd responds", WITHIN_MS, () => must(host, "gluster pool list"));
+      }
+    await this.servers[0].must(["bash", "-ec", glusterStep("The volume")]);
+    await untilPoolIsWhole(...this.servers, ...this.hosts);
+  }
+
+  mountGluster(host: Host): Promise<void> {
+    const own = (address: string) => this.servers[Number(address.at(-1))]?.address ?? address;
+    return this.quietly(host, glusterStep("The mount").replaceAll(/10\.77\.0\.2\d/g, own));
+  }
+
+  /** Step 2. */
+  async init(): Promise<void> {
+    await must(this.operator, this.options.storage === "ceph" ? step("2.") : glusterStep("The cluster"));
+  }
+
+  /** Steps 3 and 4. */
+  async install(): Promise<void> {
+    await must(this.operator, step("3."));
+    await this.untilHealthy();
+    await until("step 4", WITHIN_MS, () => must(this.operator, step("4."), `${PASSWORD}\n`));
+  }
+
+  /** Steps 1 to 4. */
+  async setUp(): Promise<void> {
+    const isCeph = this.options.storage === "ceph";
+    if (!isCeph) await this.joinGlusterPool();
+    await Promise.all(this.hosts.map((host) => (isCeph ? this.mountCeph(host) : this.mountGluster(host))));
+    await this.init();
+    await this.install();
+  }
+
+  /** For commands that leave a mount's process behind, which must not keep the shell's output open. */
+  async quietly(host: Host, commands: string): Promise<void> {
+    await must(host, `{ ${commands}\n} >>/var/log/mount.log 2>&1`);
+  }
+
+  async untilHealthy(): Promise<void> {
+    await until("status is ok", 2 * WITHIN_MS, () =>
+      must(this.operator, "holdfast status >&2 || { sleep 1; false; }; echo ok"),
+    );
+  }
+
+  /** The items of a command that lists, whatever its exit code. */
+  async items<Item>(command: string): Promise<Item[]> {
+    const { stdout, stderr } = await shell(this.operator, `holdfast ${command} -o json`);
+    if (stdout === "") throw new Error(`holdfast ${command}: ${stderr}`);
+    return (JSON.parse(stdout) as { items: Item[] }).items;
+  }
+
+  virtualIpOwner(): Promise<Host> {
+    return until("one host has the virtual IP", WITHIN_MS, async () => {
+      const has = await Promise.all(this.hosts.map(hasVirtualIp));
+      return has.filter(Boolean).length === 1 ? this.hosts[has.indexOf(true)] : undefined;
+    });
+  }
+
+  /** The operator's certificate. */
+  get tls(): Required<ClientTls> {
+    const read = (name: string) =>
+      readFileSync(this.operator.path(`/root/holdfast-cluster/certs/${name}`), "utf8");
+    return { ca: read("ca.crt"), cert: read("admin.crt"), key: read("admin.key") };
+  }
+
+  async printLogs(): Promise<void> {
+    const command = "tail -n 15 /var/log/*.log; tail -n 40 /var/lib/holdfast/log";
+    for (const host of this.hosts) console.log(`--- ${host.name}\n${(await shell(host, command)).stdout}`);
+  }
+
+  async close(): Promise<void> {
+    await this.network.close();
+    rmSync(this.work, { recursive: true, force: true });
+  }
+}
+
+/** The lab has no route to the registry, so the manual's first command runs once, for the /usr/local of all hosts. */
+async function installProgram(work: string): Promise<string> {
+  const prefix = join(work, "prefix");
+  const [installing] = step("1.").split("\n");
+  await succeed(CHECKOUT, "npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", work);
+  const flags = `--prefix ${prefix} --prefer-offline --no-audit --no-fund`;
+  await succeed(work, "sh", "-c", `umask 022; ${installing} ${flags}`);
+  return prefix;
+}

@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { chownSync, mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { cephFence } from "../../src/node/fence/ceph.js";
+import type { Run } from "../../src/node/fence/program.js";
+import { CEPH_FS } from "../lab/ceph.js";
+import type { Lab } from "../lab/lab.js";
+import { WITHIN_MS } from "../lab/processes.js";
+import { SERVICE_ID } from "../service-user.js";
+import { until } from "../until.js";
+
+const EARLIER_KEY = "earlier";
+
+/** The fence against a real Ceph that is not as by default. Its victims are further mounts, so the nodes go on. They change Ceph for good. */
+export function cephFenceCases(lab: () => Lab): void {
+  const ceph = (...words: string[]) => lab().storageHost.must(["ceph", ...words]);
+  const run: Run = async (command) => {
+    const { code, stdout, stderr } = await lab().client.run(command, { unprivileged: true });
+    return { failure: code === 0 ? "" : `ended with exit code ${code}`, stdout, stderr };
+  };
+  const read = (path: string, name: string) =>
+    lab().client.must(["getfattr", "--only-values", "-n", name, path]);
+  const fenceOf = (user = "holdfast-fence") => cephFence({ user }, run, WITHIN_MS, read);
+
+  async function mount(name: string, ...options: string[]) {
+    const { client, directory } = lab();
+    const path = join(directory, name);
+    mkdirSync(path);
+    client.daemon(name, ["ceph-fuse", "-f", "--id", "n1", `--client_fs=${CEPH_FS}`, ...options, path]);
+    const write = () => client.run(["dd", "if=/dev/zero", `of=${path}/${name}`, "count=1", "conv=fsync"]);
+    await until("it is mounted", WITHIN_MS, () => read(path, "ceph.client_id"));
+    assert.equal((await write()).code, 0);
+    const identity = await fenceOf().identify(path, null);
+    const [, , , ...address] = identity.split("/");
+    /** For how many years the blocklist keeps it out. */
+    const years = async () => {
+      const line = (await ceph("osd", "blocklist", "ls"))
+        .split("\n")
+        .find((each) => each.includes(address.join("/")));
+      return Math.round((Date.parse(line?.split(" ")[1] ?? "") - Date.now()) / (365 * 86_400_000));
+    };
+    return { identity, write, years };
+  }
+
+  describe("the fence", () => {
+    it("makes the hour for which the MDS has evicted a client last", async () => {
+      const { identity, years } = await mount("evicted");
+      await ceph("tell", `mds.${CEPH_FS}:0`, "client", "evict", `id=${identity.split("/")[1]}`);
+      assert.equal(await years(), 0);
+      await fenceOf().evict([identity]);
+      assert.equal(await years(), 10);
+    });
+
+    it("works with a key of an earlier release, and warns with a command that ends the warning", async () => {
+      const keyring = `/etc/ceph/ceph.client.${EARLIER_KEY}.keyring`;
+      await ceph(
+        "auth",
+        "get-or-create",
+        `client.${EARLIER_KEY}`,
+        "mon",
+        "allow r",
+        "mds",
+        "allow *",
+        "-o",
+        keyring,
+      );
+      chownSync(lab().client.path(keyring), SERVICE_ID, SERVICE_ID);
+      const [first, second] = [await mount("earlier"), await mount("unlisted")];
+      const fence = fenceOf(EARLIER_KEY);
+      const [warning = ""] = await fence.check(first.identity);
+      await fence.evict([first.identity]);
+      assert.notEqual((await first.write()).code, 0);
+
+      await ceph("tell", `mds.${CEPH_FS}:0`, "config", "set", "mds_session_blocklist_on_evict", "false");
+      for (const attempt of [() => fence.check(second.identity), () => fence.evict([second.identity])])
+        await assert.rejects(attempt, /mds_session_blocklist_on_evict is off/);
+
+      await lab().storageHost.must([
+        "sh",
+        "-c",
+        /ceph auth caps .*/.exec(warning)?.[0] ?? assert.fail(warning),
+      ]);
+      assert.deepEqual(await fence.check(second.identity), []);
+      await fence.evict([second.identity]);
+      assert.equal(await second.years(), 10);
+    });
+
+    it("needs nothing of another file system that has no MDS, and keeps out a client that reconnects", async () => {
+      const { identity, write, years } = await mount("reconnects", "--client_reconnect_stale=true");
+      await Promise.all(
+        ["other-metadata", "other-data"].map((pool) => ceph("osd", "pool", "create", pool, "1")),
+      );
+      await ceph("fs", "new", "other", "other-metadata", "other-data");
+      // As a node of an earlier release registers it.
+      await fenceOf().evict([identity.split("/", 2).join("/")]);
+      assert.equal(await years(), 10);
+      for (let i = 0; i < 3; i++) assert.notEqual((await write()).code, 0);
+    });
+  });
+}
