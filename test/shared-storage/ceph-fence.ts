@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { chownSync, mkdirSync } from "node:fs";
+import { chownSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { parse, stringify } from "yaml";
 import { cephFence } from "../../src/node/fence/ceph.js";
 import type { Run } from "../../src/node/fence/program.js";
 import { CEPH_FS } from "../lab/ceph.js";
@@ -30,6 +31,7 @@ export function cephFenceCases(lab: () => Lab): void {
     const write = () => client.run(["dd", "if=/dev/zero", `of=${path}/${name}`, "count=1", "conv=fsync"]);
     await until("it is mounted", WITHIN_MS, () => read(path, "ceph.client_id"));
     assert.equal((await write()).code, 0);
+    // The lab's process ids are not this process's, so the fence here does not see the mount's command line.
     const identity = await fenceOf().identify(path, null);
     const [, , , ...address] = identity.split("/");
     /** For how many years the blocklist keeps it out. */
@@ -39,7 +41,7 @@ export function cephFenceCases(lab: () => Lab): void {
         .find((each) => each.includes(address.join("/")));
       return Math.round((Date.parse(line?.split(" ")[1] ?? "") - Date.now()) / (365 * 86_400_000));
     };
-    return { identity, write, years };
+    return { path, identity, write, years };
   }
 
   describe("the fence", () => {
@@ -85,8 +87,31 @@ export function cephFenceCases(lab: () => Lab): void {
       assert.equal(await second.years(), 10);
     });
 
-    it("needs nothing of another file system that has no MDS, and keeps out a client that reconnects", async () => {
-      const { identity, write, years } = await mount("reconnects", "--client_reconnect_stale=true");
+    it("rejects a ceph-fuse that would reconnect after its eviction, wherever that is set", async () => {
+      const { path, identity, write } = await mount("reconnects", "--client_reconnect_stale=true");
+      const config = join(lab().directory, "reconnects.yaml");
+      const own = parse(readFileSync(lab().nodes[0].configFile, "utf8")) as object;
+      writeFileSync(config, stringify({ ...own, shares: [{ name: "demo", path: `${path}/demo` }] }));
+      const command = [...lab().holdfast, "check", "host", "--config", config, "-o", "json"];
+      const { stdout } = await lab().client.run(command, { unprivileged: true });
+      assert.match(stdout, /"fail",\s*"text": ?"with client_reconnect_stale an evicted mount/);
+
+      const rejected = () => assert.rejects(fenceOf().identify(path, null), /with client_reconnect_stale/);
+      await ceph("config", "set", "client.n1", "client_reconnect_stale", "true");
+      await rejected();
+      await ceph("config", "rm", "client.n1", "client_reconnect_stale");
+      const conf = lab().client.path("/etc/ceph/ceph.conf");
+      const before = readFileSync(conf, "utf8");
+      writeFileSync(conf, `${before}[client]\nclient reconnect stale = true\n`);
+      await rejected();
+      writeFileSync(conf, before);
+
+      await ceph("osd", "blocklist", "add", identity.split("/").slice(3).join("/"));
+      await until("the reason holds: it writes again", WITHIN_MS, async () => (await write()).code === 0);
+    });
+
+    it("needs nothing of another file system that has no MDS", async () => {
+      const { identity, write, years } = await mount("beside");
       await Promise.all(
         ["other-metadata", "other-data"].map((pool) => ceph("osd", "pool", "create", pool, "1")),
       );
@@ -94,7 +119,7 @@ export function cephFenceCases(lab: () => Lab): void {
       // As a node of an earlier release registers it.
       await fenceOf().evict([identity.split("/", 2).join("/")]);
       assert.equal(await years(), 10);
-      for (let i = 0; i < 3; i++) assert.notEqual((await write()).code, 0);
+      assert.notEqual((await write()).code, 0);
     });
   });
 }

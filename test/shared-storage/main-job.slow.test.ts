@@ -4,7 +4,7 @@ import { connect, type Session } from "../../src/client/index.js";
 import type { Lab } from "../lab/lab.js";
 import { useLab } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
-import { repeats } from "../soak.js";
+import { repeats, SOAK } from "../soak.js";
 import { until } from "../until.js";
 import { cephFenceCases } from "./ceph-fence.js";
 import { fenced, mountAgain } from "./fences.js";
@@ -83,6 +83,8 @@ for (const storage of ["ceph", "gluster"] as const)
   describe(`the main job on ${storage}: nothing acknowledged is lost, no lock is held twice`, function () {
     this.timeout(4 * CALL_MS);
     const lab = useLab(fenced(storage));
+    /** For failures that a node meets in the same way on any storage. CI tries them on CephFS. */
+    const itOnAny = storage === "ceph" || SOAK ? it : () => {};
 
     it("has a fence that is checked at the start and by check host, as the service user", async () => {
       for (const node of lab().nodes)
@@ -97,7 +99,7 @@ for (const storage of ["ceph", "gluster"] as const)
       assert.deepEqual(results, ["ok"], stdout);
     });
 
-    it("while a node is killed", async () => {
+    itOnAny("while a node is killed", async () => {
       const node = await lab().leader();
       await through(
         lab(),
@@ -120,7 +122,7 @@ for (const storage of ["ceph", "gluster"] as const)
       );
     });
 
-    it("while the storage hangs for all, which costs no node its lease", async () => {
+    itOnAny("while the storage hangs for all, which costs no node its lease", async () => {
       const incarnations = async () =>
         (await lab().items("nodes")).map(({ incarnation }) => Number(incarnation));
       const evictedBefore = await evicted(lab());
@@ -153,7 +155,9 @@ for (const storage of ["ceph", "gluster"] as const)
       assert.deepEqual(await evicted(lab()), [...before, victim.name]);
     });
 
-    it("while a mount is replaced", () => through(lab(), "remount", () => lab().node("n3").remount("clean")));
+    itOnAny("while a mount is replaced", () =>
+      through(lab(), "remount", () => lab().node("n3").remount("clean")),
+    );
 
     it("while a mount's process crashes, and the mount stays broken", async () => {
       const node = lab().node("n1");

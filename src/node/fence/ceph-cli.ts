@@ -1,3 +1,4 @@
+import { readFile } from "node:fs/promises";
 import { z } from "zod";
 import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
@@ -18,6 +19,16 @@ export interface Rank {
   readonly fileSystem: number;
 }
 
+/** A client as an MDS knows it. */
+export interface Session {
+  /** With its nonce. */
+  readonly address: string;
+  /** The cephx user, without `client.`. */
+  readonly user: string;
+  /** Of ceph-fuse on its host; empty for the kernel's client. */
+  readonly pid: string;
+}
+
 const FS_DUMP = z.object({
   standbys: z.array(z.object({ addr: z.string() })),
   filesystems: z.array(
@@ -33,25 +44,24 @@ const FS_DUMP = z.object({
 });
 const MON_DUMP = z.object({ mons: z.array(z.object({ addr: z.string() })) });
 const OSD_DUMP = z.object({ osds: z.array(z.object({ public_addr: z.string() })) });
-const SESSIONS = z.array(z.object({ state: z.string(), inst: z.string() }));
+const METADATA = z.object({ entity_id: z.string().default(""), pid: z.string().default("") });
+const SESSIONS = z.array(
+  z.object({ state: z.string(), inst: z.string(), client_metadata: METADATA.optional() }),
+);
 /** The MDS takes no request from a session in these states. */
 const ENDED = ["closing", "killing", "closed"];
 
 /** The commands of `ceph` that the fence uses. */
 export class CephCli {
   private readonly ceph: Tool;
+  private readonly cephConf: Tool;
 
   constructor({ user, conf, keyring }: CephSettings, run: Run, timeoutMs: number) {
-    this.ceph = tool(
-      run,
-      [
-        ...["ceph", `--id=${user}`, "--format=json", "--admin-socket=", "--log-file="],
-        ...(conf === undefined ? [] : [`--conf=${conf}`]),
-        ...(keyring === undefined ? [] : [`--keyring=${keyring}`]),
-      ],
-      timeoutMs,
-      `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/fencing.md`,
-    );
+    const common = ["--admin-socket=", "--log-file=", ...(conf === undefined ? [] : [`--conf=${conf}`])];
+    const key = [`--id=${user}`, ...(keyring === undefined ? [] : [`--keyring=${keyring}`])];
+    const advice = `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/fencing.md`;
+    this.ceph = tool(run, ["ceph", ...key, "--format=json", ...common], timeoutMs, advice);
+    this.cephConf = tool(run, ["ceph-conf", ...common], timeoutMs, advice);
   }
 
   async fsid(): Promise<string> {
@@ -83,11 +93,28 @@ export class CephCli {
     );
   }
 
-  /** The address of a client, with its nonce; null if it has no session at this rank. */
-  async sessionAt(rank: Rank, id: string): Promise<string | null> {
+  /** Null if the client has none at this rank. */
+  async sessionAt(rank: Rank, id: string): Promise<Session | null> {
     const sessions = await this.json(SESSIONS, "tell", rank.name, "client", "ls", `id=${id}`);
-    const inst = sessions.find(({ state }) => !ENDED.includes(state))?.inst;
-    return inst === undefined ? null : untyped(inst.split(" ").at(-1) ?? "");
+    const session = sessions.find(({ state }) => !ENDED.includes(state));
+    if (session === undefined) return null;
+    const { entity_id: user = "", pid = "" } = session.client_metadata ?? {};
+    return { address: untyped(session.inst.split(" ").at(-1) ?? ""), user, pid };
+  }
+
+  /** Whether a ceph-fuse of this host has `client_reconnect_stale`: on its command line, in ceph.conf or from the monitors. */
+  async reconnects({ user, pid }: Session): Promise<boolean> {
+    if (!/^\d+$/.test(pid)) return false;
+    const [name, option] = [`client.${user}`, "client_reconnect_stale"];
+    const [command = "", ...values] = await Promise.all(
+      [
+        readFile(`/proc/${pid}/cmdline`, "utf8"),
+        this.cephConf(`--name=${name}`, "--show-config-value", option),
+        this.ceph("config", "get", name, option),
+      ].map((source) => source.catch(() => "")),
+    );
+    const isOption = /--client[-_]reconnect[-_]stale(?![=\0](false|0)\b)/.test(command);
+    return isOption || values.some((value) => /\btrue\b/.test(value));
   }
 
   async evictAt(rank: Rank, id: string): Promise<void> {

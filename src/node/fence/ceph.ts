@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { callLater } from "../../vfs/system-call.js";
-import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank } from "./ceph-cli.js";
+import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank, type Session } from "./ceph-cli.js";
 import { colocated } from "./colocation.js";
 import type { Run } from "./program.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
@@ -41,7 +41,9 @@ class CephFence implements StorageFence {
   readonly kind = "ceph";
   private fsid = "";
   /** By client id. The MDS forgets a client that is evicted, and a second attempt still needs its address. */
-  private readonly locations = new Map<string, Location>();
+  private readonly locations = new Map<string, Location & Session>();
+  /** By client id, for this host's mounts: each share of a mount asks. */
+  private readonly reconnects = new Map<string, boolean>();
 
   constructor(
     private readonly ceph: CephCli,
@@ -53,10 +55,11 @@ class CephFence implements StorageFence {
   readonly identify: StorageFence["identify"] = async (path, mount) => {
     if (mount !== null && !mount.type.includes("ceph"))
       throw new Unfenceable(`${path} is on ${mount.type}, not on CephFS`);
-    if (mount?.options.includes("recover_session=clean"))
-      throw new Unfenceable(
-        `with recover_session=clean an evicted mount reconnects and sends its old requests; mount ${mount.point} without it`,
+    const undoesEviction = (option: string) =>
+      new Unfenceable(
+        `with ${option} an evicted mount reconnects and writes again; mount ${mount?.point ?? path} without it`,
       );
+    if (mount?.options.includes("recover_session=clean")) throw undoesEviction("recover_session=clean");
     const [cluster, client] = [
       await this.read(path, "ceph.cluster_fsid"),
       await this.read(path, "ceph.client_id"),
@@ -67,8 +70,12 @@ class CephFence implements StorageFence {
         `${path} does not report its ceph.client_id: the mount has failed, or its Ceph client is too old`,
       );
     // `check` reports why this fails. The leader's key may work all the same.
-    const { location } = await this.client(`${cluster}/${id}`).catch(() => ({ location: null }));
-    return `${cluster}/${id}${location === null ? "" : `/${location.fileSystem}/${location.address}`}`;
+    await this.client(`${cluster}/${id}`).catch(() => undefined);
+    const session = this.locations.get(id);
+    if (session === undefined) return `${cluster}/${id}`;
+    if (!this.reconnects.has(id)) this.reconnects.set(id, await this.ceph.reconnects(session));
+    if (this.reconnects.get(id)) throw undoesEviction("client_reconnect_stale");
+    return `${cluster}/${id}/${session.fileSystem}/${session.address}`;
   };
 
   async check(identity: string, hosts: readonly string[] = []): Promise<string[]> {
@@ -177,9 +184,9 @@ class CephFence implements StorageFence {
     if (ranks.length === 0) throw new Error("Ceph has no active MDS");
     return new Promise((resolve, reject) => {
       const asked = ranks.map(async (rank) => {
-        const address = await this.ceph.sessionAt(rank, id);
-        if (address === null) return;
-        const location = { fileSystem: rank.fileSystem, address };
+        const session = await this.ceph.sessionAt(rank, id);
+        if (session === null) return;
+        const location = { fileSystem: rank.fileSystem, ...session };
         this.locations.set(id, location);
         resolve(location);
       });
