@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { connect, type Handle, type Session } from "../../src/client/index.js";
 import { askInTurn, REPEAT_AFTER_MS } from "../../src/admin/ask.js";
 import { TestCluster, until } from "./cluster.js";
+import { repeats } from "../soak.js";
 
 /** A failover as `holdfast failovers -o json` shows it. */
 interface Row {
@@ -24,7 +25,7 @@ interface Row {
   readonly measured: number;
 }
 
-const MOVES = 5;
+const MOVES = repeats(2, 5);
 /**
  * A client's own figure comes a moment after its first answer, or is left out: of a machine that is busy with other things it may
  * come too late. What never agrees fails.

@@ -4,6 +4,7 @@ import { Guest } from "../lab/guest/guest.js";
 import { useLab } from "../lab/mocha.js";
 import type { LabNode } from "../lab/node.js";
 import { WITHIN_MS } from "../lab/processes.js";
+import { repeats } from "../soak.js";
 import { until } from "../until.js";
 import { describeBasics } from "./basics.js";
 import { onStorage, PACKAGES } from "./client.js";
@@ -14,7 +15,7 @@ import { withSlowCommits } from "./slow-commits.js";
 import { Workload } from "./workload.js";
 import { Writer } from "./writer.js";
 
-const KILLS = 10;
+const KILLS = repeats(3, 10);
 const KILL_STALL_MS = 5_000;
 const STALL_MS = 15_000;
 

@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { SOAK } from "../soak.js";
 import { freeBasePort, freshClone, needRegistry, newFolder, root, runIn, succeed, Up } from "./npm.js";
 import { firstProgram } from "./readme.js";
 
@@ -132,6 +133,8 @@ describe("an installation in an empty project", function () {
     await serve(project);
   });
 
+  // npm installs all tools and builds once more, with the same script that packing has run.
+  if (SOAK)
   it("from the repository's URL: the very same files", async () => {
     const project = await install("url", "--allow-git=root", `git+file://${clone}`);
     const installed = (name: string) => contentOf(join(folder, name, "node_modules", "holdfast"));

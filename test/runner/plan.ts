@@ -59,6 +59,8 @@ const ALONE = [
   "kernel/failover.slow",
   "integration/flight-recorder",
 ];
+/** These are in one process and in virtual time, like the simulations. */
+const VIRTUAL = ["torture/torture.slow", "filenode/effects/every-change-in-realms.slow"];
 const PRODUCT_SIMULATION = "simulation/cluster";
 const NAMED = [
   ...REFERENCES,
@@ -68,14 +70,15 @@ const NAMED = [
   ...AS_CALLER,
   ...PAIRED,
   ...ALONE,
+  ...VIRTUAL,
   PRODUCT_SIMULATION,
 ];
 
 /** The longest first, so that both lanes end together; those that compute alternate with those that start clusters. */
 const FIRST = [
   ...["filenode", "node", "lint", "storage", "protocols", "torture", "state", "replica", "smoke"],
-  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package", "torture/torture"],
-  ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted"],
+  ...["filenode/crash", "integration/lifecycle", "integration/failover", "package"],
+  ...["integration/cli", "integration/disks", PRODUCT_SIMULATION, "mutants/planted", "torture/torture"],
   ...["shared-storage/deployment", "kernel/systemd"],
 ];
 /** Its many processes disturb the fewest others at the end. */
@@ -131,7 +134,7 @@ function placeOf(file: string): Omit<Job, "files"> {
   if (ALONE.includes(file) || (slow.tier === "soak" && HOSTS.test(file))) return { ...slow, stage: "alone" };
   if (HOSTS.test(file) || ["chaos", "moving-address"].includes(slow.area))
     return { ...slow, stage: "serial" };
-  if (["simulation", "explore"].includes(area)) return { ...slow, stage: "virtual" };
+  if (["simulation", "explore"].includes(area) || VIRTUAL.includes(file)) return { ...slow, stage: "virtual" };
   if (DISKS.includes(file)) return { ...slow, name: "integration/disks", asCaller: true };
   if (FULL_STORES.includes(file)) return { ...slow, name: "storage/full", asCaller: true };
   if (area === "package") return { ...slow, name: area, asCaller: true };

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { seedOr, SOAK } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
 import { clusterWorld, sceneWorld } from "./worlds.js";
 
@@ -16,14 +17,14 @@ const REGRESSIONS: readonly (readonly [seed: number, found: string])[] = [
 ];
 
 const FIXED_SEEDS = 6;
-const FURTHER_SEEDS = 3;
+const FURTHER_SEEDS = 30;
 const SCENE_SEEDS = 8;
 /** A change of the product moves what a seed does: more are run while something is not reached. */
 const SCENE_SEEDS_MAX = 20;
 
 describe("simulation of the whole product", function () {
   // Only against one that never ends: what runs beside it may take all but its leavings of the processor.
-  this.timeout(900_000);
+  this.timeout(SOAK ? 3_600_000 : 900_000);
   const all = new Campaign(clusterWorld);
 
   for (const [seed, found] of REGRESSIONS) {
@@ -61,8 +62,9 @@ describe("simulation of the whole product", function () {
     assert.deepEqual(missing(), []);
   });
 
-  // New seeds are hunted for by `make sim`: what it finds becomes a seed above. A change is judged by seeds that are known.
-  const first = Number(process.env.SEED || 2_000_001);
+  // What new seeds find becomes a seed above. A change is judged by seeds that are known.
+  if (!SOAK && !process.env.SEED) return;
+  const first = seedOr(0);
   const last = first + (process.env.SEED ? 0 : FURTHER_SEEDS - 1);
   it(`further seeds ${first} to ${last}`, async () => {
     const campaign = new Campaign(clusterWorld);

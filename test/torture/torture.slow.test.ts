@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { SOAK } from "../soak.js";
 import { SITUATIONS } from "./failover.js";
 import { GROUPS } from "./groups.js";
 import { runCases } from "./run-cases.js";
@@ -6,10 +7,10 @@ import { runCases } from "./run-cases.js";
 const SEED = Number(process.env["SEED"] ?? 1);
 
 describe("the whole stack, case by case", function () {
-  // Virtual time: four seconds of an idle core each, a minute and more of one that others keep busy.
-  this.timeout(300_000);
+  // Only against one that never ends: it runs at idle priority.
+  this.timeout(900_000);
   for (const situation of SITUATIONS) {
-    for (const failovers of [1, 2, 3]) {
+    for (const failovers of SOAK ? [1, 2, 3] : [1, 3]) {
       describe(`${situation}, failover ${failovers} in a row`, () => {
         let results: Map<string, unknown>;
         before(async () => {

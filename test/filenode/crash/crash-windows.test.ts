@@ -8,6 +8,7 @@ import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
 import { planted } from "../../mutants/planted.js";
+import { SOAK } from "../../soak.js";
 import type * as Worlds from "../world.js";
 import { quiet, TestClient, type TestNode, World } from "../world.js";
 import { FileJournal } from "./journal.js";
@@ -157,6 +158,7 @@ async function checkState(world: World, node: TestNode, scenario: Scenario): Pro
 describe("an owner that dies at any step of any operation", function () {
   this.timeout(120_000);
   const only = process.env["SCENARIO"];
+  const killedAt = new Set<string>();
   const passed = new Map<string, number>();
 
   for (const [number, scenario] of scenarios.entries()) {
@@ -169,7 +171,10 @@ describe("an owner that dies at any step of any operation", function () {
         assert.deepEqual(await readTree(join(folder, "share")), scenario.after, "undisturbed");
         return ended?.points ?? [];
       });
-      const points = [...new Set(traced)];
+      const all = [...new Set(traced)];
+      // Each kill costs a process. CI kills at each point once, and each operation at one more.
+      const points = all.filter((point, i) => SOAK || only || !killedAt.has(point) || i === number % all.length);
+      for (const point of points) killedAt.add(point);
       passed.set(scenario.name, points.length);
       for (const point of points) {
         await withFolder(scenario, async (folder) => {

@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
+import { SOAK } from "../../soak.js";
 import { type Loss, missing, MovingAddress } from "./hosts.js";
 import { round } from "./round.js";
 
 /** Far from what it takes: a busy machine is no fault of the product's. `make bench-failover ONLY=smb` measures. */
 const PAUSE_MS_MAX = 20_000;
 const WITHIN_MS = 240_000;
+/** In CI, kernel/failover kills the node with the virtual IP and silences its host. Only this test stops that node. */
+const LOSSES: readonly Loss[] = SOAK ? ["kill -9", "SIGSTOP", "cable pulled"] : ["SIGSTOP"];
 
 describe("SMB clients at an address that moves", function () {
   this.timeout(WITHIN_MS);
@@ -20,7 +23,7 @@ describe("SMB clients at an address that moves", function () {
   });
   after(() => hosts?.close());
 
-  for (const how of ["kill -9", "SIGSTOP", "cable pulled"] as const satisfies readonly Loss[])
+  for (const how of LOSSES)
     it(`go on with their files, locks and data after this: ${how}`, async () => {
       const pause = await round(hosts as MovingAddress, how, how.replace(/\W+/g, "-"));
       assert.ok(pause < PAUSE_MS_MAX, `${Math.round(pause)} ms`);
