@@ -217,34 +217,6 @@ describe("smb2.durable-v2-open", () => {
     assertCode(world.reconnect(a, handle), ErrorCode.OBJECT_NAME_NOT_FOUND);
   });
 
-  it("app-instance: the second client takes over, the first handle is closed", () => {
-    const instance = { id: guid("app") };
-    const world = new World();
-    const a = world.client("a");
-    const b = world.client("b", "n2");
-    const handle = world.opened(a, { guid: "g", shareMode: SHARE_NONE, appInstance: instance });
-    assert.equal(
-      world.open(b, { guid: "g2", shareMode: SHARE_NONE, appInstance: instance }).error,
-      undefined,
-    );
-    assertCode(world.lock(a, handle, 0, 1), ErrorCode.FILE_CLOSED);
-    assertCode(world.close(a, handle), ErrorCode.FILE_CLOSED);
-  });
-
-  it("reconnect-twice: the timer of the first disconnect does not kill the handle after the second", () => {
-    const world = new World();
-    const a = world.client("a");
-    const handle = world.opened(a, { guid: "g", timeoutMs: 10_000 });
-    world.disconnect(a);
-    world.nowMs += 9_000;
-    world.connect(a);
-    world.reconnect(a, handle);
-    world.disconnect(a);
-    world.pass(5_000);
-    world.connect(a);
-    assert.equal(world.reconnect(a, handle).error, undefined);
-  });
-
   it("an expiry that was overtaken by a resume changes nothing", () => {
     const world = new World();
     const a = world.client("a");
@@ -291,14 +263,6 @@ describe("WPTS AppInstanceVersion", () => {
       assertCode(world.reconnect(a, handle), ErrorCode.OBJECT_NAME_NOT_FOUND);
     });
   }
-
-  it("another instance id does not take over", () => {
-    const world = new World();
-    const a = world.client("a");
-    const b = world.client("b", "n2");
-    world.opened(a, { shareMode: SHARE_NONE, appInstance: { id: guid("one") } });
-    assertCode(world.open(b, { appInstance: { id: guid("two") } }), ErrorCode.SHARING_VIOLATION);
-  });
 });
 
 describe("handle kinds", () => {

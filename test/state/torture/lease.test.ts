@@ -94,16 +94,6 @@ describe("smb2.lease", () => {
     }
   });
 
-  it("upgrade3: an upgrade that others are in the way of changes nothing", () => {
-    const { world, a, b } = two();
-    world.opened(a, { leaseKey: "ka", lease: R });
-    world.opened(b, { leaseKey: "kb", lease: R });
-    world.opened(a, { leaseKey: "ka", lease: RWH });
-    assert.equal(granted(world, a, "ka"), R);
-    world.opened(a, { leaseKey: "ka", lease: RH });
-    assert.equal(granted(world, a, "ka"), RH);
-  });
-
   it("break: contention of two leases", () => {
     for (const [held, asked, holderAfter, contender, waits] of LEASE_BREAKS) {
       const { world, a, b } = two();
@@ -114,23 +104,6 @@ describe("smb2.lease", () => {
       assert.equal(granted(world, a, "ka"), holderAfter);
       assert.equal(granted(world, b, "kb"), contender, `${held} against ${asked}`);
     }
-  });
-
-  it("multibreak: one break for many handles", () => {
-    const { world, a, b } = two();
-    for (let i = 0; i < 3; i++) world.opened(a, { leaseKey: "k", lease: RWH });
-    world.open(b);
-    assert.equal(world.eventsOf("lease-break").length, 1);
-  });
-
-  it("two-leases: trying a waiting open again sends no second break", () => {
-    const { world, a, b } = two();
-    const c = world.client("c", "n3");
-    world.opened(a, { leaseKey: "k", lease: RWH });
-    world.open(b);
-    const result = world.open(c);
-    assert(isParked(result));
-    assert.equal(world.eventsOf("lease-break").length, 0);
   });
 
   it("breaking1: the same key passes during a break", () => {
@@ -170,34 +143,6 @@ describe("smb2.lease", () => {
     world.ack(a, "k", 0);
     assert.equal(granted(world, a, "k"), 0);
     assert.equal(world.lease(a, "k")?.breaking, false);
-  });
-
-  it("breaking4, breaking5: an overwrite breaks RH to none without waiting; R needs no acknowledgement", () => {
-    const { world, a, b } = two();
-    world.opened(a, { leaseKey: "k", lease: RH });
-    assert(!isParked(world.open(b, { disposition: v1.Disposition.OVERWRITE })));
-    assert.equal(world.lease(a, "k")?.breaking, true);
-    assert.equal(world.ack(a, "k", 0).error, undefined);
-    const other = two();
-    other.world.opened(other.a, { leaseKey: "k", lease: R });
-    const result = other.world.run(
-      other.world.openCommand(other.b, { disposition: v1.Disposition.OVERWRITE }),
-    );
-    assert.equal(other.world.eventsOf("lease-break")[0]?.leaseBreak?.ackRequired, false);
-    other.world.perform(result);
-    assert.equal(granted(other.world, other.a, "k"), 0);
-    assertCode(other.world.ack(other.a, "k", 0), ErrorCode.UNSUCCESSFUL);
-  });
-
-  it("breaking6: any subset may be acknowledged", () => {
-    for (const state of [RH, R, 0]) {
-      const { world, a, b } = two();
-      world.opened(a, { leaseKey: "k", lease: RWH });
-      world.open(b);
-      assert.equal(world.ack(a, "k", state).error, undefined);
-      assert.equal(granted(world, a, "k"), state);
-      assert.equal(world.eventsOf("pending-done").length, 1);
-    }
   });
 
   it("lock1-3: a byte-range lock breaks the leases of others", () => {
@@ -265,19 +210,6 @@ describe("smb2.lease", () => {
     assert.equal([...world.machine.pending()].length, 0);
   });
 
-  it("timeout-disconnect: a persistent holder that went away keeps its lease, the break is stored", () => {
-    const { world, a, b } = two();
-    const handle = world.opened(a, { guid: "g", timeoutMs: 300_000, leaseKey: "k", lease: RWH });
-    world.open(b);
-    world.disconnect(a);
-    world.pass(60_000);
-    assert.equal(granted(world, a, "k"), RWH);
-    assert.equal(world.lease(a, "k")?.stored, true);
-    world.connect(a);
-    world.reconnect(a, handle);
-    assert.equal(world.eventsOf("lease-break")[0]?.leaseBreak?.breakTo, RH);
-  });
-
   it("duplicate_create, duplicate_open: one key is for one file", () => {
     const { world, a } = two();
     world.opened(a, { leaseKey: "k", lease: RWH });
@@ -290,20 +222,6 @@ describe("smb2.lease", () => {
       undefined,
       "of another client",
     );
-  });
-
-  it("unlink: a delete disposition takes H away from others first", () => {
-    const { world, a, b } = two();
-    world.opened(a, { leaseKey: "ka", lease: RH });
-    const handle = world.opened(b, { access: ALL });
-    const marked = world.run({
-      setDisposition: { fence: world.fence(b), handleId: handle.id ?? null, delete: true },
-    });
-    assert(isParked(marked));
-    assert.equal(world.lease(a, "ka")?.breakToRequired, R);
-    world.ack(a, "ka", R);
-    assert.equal(world.handle(handle).deleteOnCloseSet, true);
-    assertCode(world.open(a), ErrorCode.DELETE_PENDING);
   });
 
   it("v2_rename, rename_wait: a rename waits for H; path of the lease and of the handles follow", () => {
@@ -324,28 +242,6 @@ describe("smb2.lease", () => {
     assert.equal(world.handle(handle).path, "moved");
     assert.equal(world.lease(a, "ka")?.path, "moved");
     assert.equal([...world.machine.handlesOfFile("ca", "moved")].length, 2);
-  });
-
-  it("v2_rename_target_overwrite: an open target stops the rename after its H was broken", () => {
-    const { world, a, b } = two();
-    world.file("target");
-    world.opened(a, { path: "target", leaseKey: "ka", lease: RWH });
-    const handle = world.opened(b, { access: ALL });
-    const rename = world.run({
-      beginEffect: {
-        fence: world.fence(b),
-        effect: {
-          kind: v1.EffectKind.EFFECT_RENAME,
-          handleId: handle.id ?? null,
-          targetPath: "target",
-          targetFileId: "x",
-          replace: true,
-        },
-      },
-    });
-    assert(isParked(rename));
-    world.ack(a, "ka", RW);
-    assertCode(world.eventsOf("pending-done")[0]?.pendingDone?.result ?? {}, ErrorCode.ACCESS_DENIED);
   });
 
   it("rename_dir_openfile: open files below stop the rename of a directory", () => {

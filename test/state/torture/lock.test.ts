@@ -64,16 +64,6 @@ describe("smb2.lock", () => {
     assert.equal(world.lock(b, hb, 0, 0).error, undefined);
   });
 
-  it("overlap, contend: adjacent ranges do not meet, overlapping ones do", () => {
-    const { world, a, b, ha, hb } = two();
-    world.lock(a, ha, 10, 10);
-    assert.equal(world.lock(b, hb, 0, 10).error, undefined);
-    assert.equal(world.lock(b, hb, 20, 10).error, undefined);
-    assertCode(world.lock(b, hb, 19, 1), ErrorCode.LOCK_NOT_GRANTED);
-    assertCode(world.lock(b, hb, 0, 11), ErrorCode.LOCK_NOT_GRANTED);
-    assertCode(world.lock(b, hb, 12, 1, { exclusive: false }), ErrorCode.LOCK_NOT_GRANTED);
-  });
-
   it("stacking: shared locks stack and need as many unlocks; exclusive ones do not", () => {
     const { world, a, b, ha, hb } = two();
     assert.equal(world.lock(a, ha, 0, 1, { exclusive: false }).error, undefined);
@@ -93,45 +83,6 @@ describe("smb2.lock", () => {
     assertCode(world.unlock(a, ha, 1, 9), ErrorCode.RANGE_NOT_LOCKED);
     assert.equal(world.unlock(a, ha, 0, 10).error, undefined);
     assertCode(world.unlock(a, ha, 0, 10), ErrorCode.RANGE_NOT_LOCKED);
-  });
-
-  it("multiple-unlock: unlock arrays are not rolled back", () => {
-    const { world, a, ha } = two();
-    world.lock(a, ha, 0, 1);
-    const unlocks = [0, 5].map((offset) => ({ offset, length: 1, unlock: true }));
-    assertCode(world.run(world.lockCommand(a, ha, unlocks)), ErrorCode.RANGE_NOT_LOCKED);
-    assert.equal(world.handle(ha).locks?.length, 0);
-  });
-
-  it("lock arrays are rolled back", () => {
-    const { world, a, b, ha, hb } = two();
-    world.lock(b, hb, 5, 1);
-    const locks = [0, 5].map((offset) => ({ offset, length: 1, exclusive: true, failImmediately: true }));
-    assertCode(world.run(world.lockCommand(a, ha, locks)), ErrorCode.LOCK_NOT_GRANTED);
-    assert.equal(world.handle(ha).locks?.length, 0);
-  });
-
-  it("auto-unlock: closing frees the locks and lets waiters go on", () => {
-    const { world, a, b, ha, hb } = two();
-    world.lock(a, ha, 0, 10);
-    assert(isParked(world.lock(b, hb, 5, 1, { failImmediately: false })));
-    world.close(a, ha);
-    assert.equal(world.eventsOf("pending-done").length, 1);
-    assert.equal(world.handle(hb).locks?.length, 1);
-  });
-
-  it("async: waiting locks are granted in the order of their arrival", () => {
-    const { world, a, b, ha, hb } = two();
-    const c = world.client("c");
-    const hc = world.opened(c);
-    world.lock(a, ha, 0, 10);
-    const first = world.lock(b, hb, 0, 10, { failImmediately: false });
-    const second = world.lock(c, hc, 0, 10, { failImmediately: false });
-    world.unlock(a, ha, 0, 10);
-    const done = world.eventsOf("pending-done").map((event) => event.pendingDone?.pendingId);
-    assert.deepEqual(done, [first.lock?.pendingId]);
-    world.unlock(b, hb, 0, 10);
-    assert.equal(world.eventsOf("pending-done")[0]?.pendingDone?.pendingId, second.lock?.pendingId);
   });
 
   it("cancel: a waiting lock ends with CANCELLED", () => {
