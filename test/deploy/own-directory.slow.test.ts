@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { join } from "node:path";
@@ -93,18 +93,49 @@ describe("a user's own directory", function () {
     }
   });
 
+  async function download(host: string, path: string): Promise<string> {
+    const password = readFileSync(at("state", "first-password"), "utf8").trim();
+    const ca = readFileSync(at("state", "certs", "ca.crt"));
+    const request = get(`https://${host}:${Number(base) + 300}/${path}`, {
+      ca,
+      auth: `admin:${password}`,
+      agent: false,
+    });
+    const [response] = (await once(request, "response")) as [IncomingMessage];
+    return text(response);
+  }
+
+  it("is served by serve at a new address and beside a second one, with its users and edits", async () => {
+    const serve = (name: string, address: string) => [
+      "serve",
+      name,
+      "--address",
+      address,
+      "--base-port",
+      base,
+      "--data",
+      "state",
+    ];
+    const first = await serving(...serve("photos", "127.0.0.2"));
+    assert.doesNotMatch(first.output, /no watchdog/);
+    await first.stop();
+    appendFileSync(at("state", "n1", "node.yaml"), "# mine\n");
+    writeFileSync(at("music", "song.txt"), "la");
+    giveToService(home);
+
+    const second = await serving(...serve("music", "127.0.0.3"));
+    assert.match(second.output, /the address is now 127.0.0.3; it was 127.0.0.2/);
+    assert.equal(await download("127.0.0.3", "photos/old.txt"), "was here before");
+    assert.equal(await download("127.0.0.3", "music/song.txt"), "la");
+    assert.match(readFileSync(at("state", "n1", "node.yaml"), "utf8"), /# mine\n/);
+  });
+
   it("is served with TLS and a first user, and keeps a handle and its lock while that grows into a cluster", async () => {
     const serve = ["serve", "photos", "--address", "127.0.0.1", "--base-port", base, "--data", "state"];
     await (await serving(...serve)).stop();
     const first = await serving(...serve);
     assert.match((await run(...serve)).stderr, /is being served already/);
-    const password = readFileSync(at("state", "first-password"), "utf8").trim();
-    const ca = readFileSync(at("state", "certs", "ca.crt"));
-    const url = `https://127.0.0.1:${Number(base) + 300}/photos/old.txt`;
-    const [response] = (await once(get(url, { ca, auth: `admin:${password}` }), "response")) as [
-      IncomingMessage,
-    ];
-    assert.equal(await text(response), "was here before");
+    assert.equal(await download("127.0.0.1", "photos/old.txt"), "was here before");
 
     const { tls } = makeContext({}, {}, at("state", "context.yaml"));
     assert.ok(tls);

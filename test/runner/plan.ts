@@ -134,7 +134,8 @@ function placeOf(file: string): Omit<Job, "files"> {
   if (ALONE.includes(file) || (slow.tier === "soak" && HOSTS.test(file))) return { ...slow, stage: "alone" };
   if (HOSTS.test(file) || ["chaos", "moving-address"].includes(slow.area))
     return { ...slow, stage: "serial" };
-  if (["simulation", "explore"].includes(area) || VIRTUAL.includes(file)) return { ...slow, stage: "virtual" };
+  if (["simulation", "explore"].includes(area) || VIRTUAL.includes(file))
+    return { ...slow, stage: "virtual" };
   if (DISKS.includes(file)) return { ...slow, name: "integration/disks", asCaller: true };
   if (FULL_STORES.includes(file)) return { ...slow, name: "storage/full", asCaller: true };
   if (area === "package") return { ...slow, name: area, asCaller: true };

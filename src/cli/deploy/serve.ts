@@ -1,34 +1,30 @@
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { basename, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseDocument } from "yaml";
+import type { Document } from "yaml";
 import { hashPassword, ntHash } from "../../auth/users/passwords.js";
-import type { NodeConfig } from "../../node/config.js";
+import { checkConfig, type NodeConfig } from "../../node/config.js";
 import { ownersOf } from "../../node/preflight/directory.js";
+import { readYamlDocument } from "../../node/yaml-file.js";
+import { isUnspecified, parseAddress } from "../../wire/address.js";
 import { userStore } from "../commands/users-store.js";
-import { type CliContext, usageError } from "../context.js";
+import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { CONSOLE_OFFSET, DAV_OFFSET, HTTP_OFFSET, type LocalShare, SMB_OFFSET } from "../local-cluster.js";
+import type { LocalNode, LocalShare } from "../local-cluster.js";
 import { runningNodes } from "../local-folder.js";
-import { nodeConfig } from "../node-config.js";
+import { inOurWords, nodeConfig } from "../node-config.js";
 import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { mountCommands, quoted } from "./mount-commands.js";
 import { noteCluster, ownShares } from "./own-shares.js";
-import { ADMIN, checkPlan, type Plan, STANDARD_PORTS } from "./plan.js";
+import { ADMIN, endpoint, type Plan, type PlannedHost } from "./plan.js";
+import { laterPlan, listensOnAll, NAME, newPlan, type ServeOptions } from "./serve-plan.js";
 import { ownAddresses, requirePorts, unfit } from "./this-host.js";
 
-/** Options of `holdfast serve`. */
-export interface ServeOptions {
-  readonly data?: string;
-  readonly address?: string;
-  readonly basePort?: number;
-  readonly adopt?: boolean;
-}
+export type { ServeOptions };
 
-const NAME = "n1";
 const PASSWORD_FILE = "first-password";
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
@@ -45,27 +41,9 @@ export async function serve(context: CliContext, word: string, options: ServeOpt
     adopt: options.adopt,
   });
   if (share === undefined) throw new Error("invariant: one argument makes one share");
-  const plan = directory.exists ? formerPlan(directory, share, options) : newPlan(share, options);
-  const host = plan.hosts.find(({ name }) => name === NAME);
-  if (host === undefined)
-    throw unfit(`${NAME} was removed from this cluster`, "choose another data directory with --data");
-  const config = existsSync(file) ? await nodeConfig(file) : await directory.check(plan, host);
+  await prepare(context, directory, { data, config: file }, share, options);
+  const config = await nodeConfig(file);
   const node = { ...config.member, data, config: file };
-  if ((await runningNodes([node])).length > 0)
-    throw unfit(
-      `${share.path} is being served already`,
-      `HOLDFAST_CONTEXT=${quoted(directory.contextFile)} holdfast status`,
-    );
-  await requirePorts(
-    config,
-    directory.exists ? `change the port in ${file}` : "choose other ports with --base-port",
-  );
-  if (!directory.exists) directory.create("--data");
-  // Each start renews the certificates. The configuration is the user's to edit.
-  directory.save(plan);
-  if (existsSync(file)) directory.certify(plan, host);
-  else directory.writeBundle(plan, host, data);
-  if (options.adopt) await adopt(file, share);
 
   const watchdog = await accompany(context, node);
   const running = new NodeProcess(node, (line) => context.say(line));
@@ -101,57 +79,60 @@ export async function serve(context: CliContext, word: string, options: ServeOpt
   return (await running.ended).code ?? (isStopping ? EXIT.ok : EXIT.failure);
 }
 
-function newPlan(share: LocalShare, options: ServeOptions): Plan {
-  const address =
-    options.address ?? ownAddresses().find((own) => !own.internal && own.family === "IPv4")?.address;
-  if (address === undefined)
-    throw unfit("this host has no IPv4 address beyond loopback", "name one with --address");
-  const uid = process.getuid?.() ?? 0;
-  const base = options.basePort ?? STANDARD_PORTS.grpc;
-  const high = {
-    grpc: base,
-    http: base + HTTP_OFFSET,
-    smb: base + SMB_OFFSET,
-    dav: base + DAV_OFFSET,
-    console: base + CONSOLE_OFFSET,
-  };
-  const plan = {
-    name: `serve-${randomBytes(3).toString("hex")}`,
-    hosts: [{ name: NAME, address, raftId: 1 }],
-    lastRaftId: 1,
-    storage: "other",
-    mount: share.path,
-    uid,
-    ports: uid === 0 && options.basePort === undefined ? STANDARD_PORTS : high,
-    settings: { shares: [share] },
-  };
-  return checkPlan(plan, "holdfast serve --help");
+function hostIn(plan: Plan): PlannedHost {
+  const host = plan.hosts.find(({ name }) => name === NAME);
+  if (host !== undefined) return host;
+  throw unfit(`${NAME} was removed from this cluster`, "choose another data directory with --data");
 }
 
-/** The cluster has stored its share and its addresses, so a later start cannot choose others. */
-function formerPlan(
+/** Writes the data directory, or brings it up to date. Nothing is written unless the node could start. */
+async function prepare(
+  context: CliContext,
   directory: ClusterDirectory,
+  { data, config: file }: Pick<LocalNode, "data" | "config">,
   share: LocalShare,
-  { address, basePort }: ServeOptions,
-): Plan {
-  const plan = directory.read();
-  const [former] = (plan.settings["shares"] ?? []) as LocalShare[];
-  const own = plan.hosts.find(({ name }) => name === NAME)?.address;
-  const isSame = former?.name === share.name && former.path === share.path;
-  if (isSame && (address ?? own) === own && (basePort ?? plan.ports.grpc) === plan.ports.grpc) return plan;
-  throw usageError(
-    `${directory.path} serves ${former?.name}=${former?.path} with --address ${own} --base-port ${plan.ports.grpc}`,
-    "start it like that, or choose another data directory with --data",
-  );
+  options: ServeOptions,
+): Promise<void> {
+  let plan = directory.exists ? directory.read() : newPlan(share, options);
+  const before = hostIn(plan);
+  if (!existsSync(file)) {
+    await requirePorts(await directory.check(plan, before), "choose other ports with --base-port");
+    if (!directory.exists) directory.create("--data");
+    directory.save(plan);
+    directory.writeBundle(plan, before, data);
+  }
+  const config = await nodeConfig(file);
+  if ((await runningNodes([{ ...config.member, data, config: file }])).length > 0)
+    throw unfit(
+      `${config.shares.map(({ path }) => path).join(", ")} is being served already`,
+      `stop it to add a directory or to change its address, or HOLDFAST_CONTEXT=${quoted(directory.contextFile)} holdfast status`,
+    );
+  const document = readYamlDocument(file, "remove it, and serve writes a new one");
+  const unchanged = String(document);
+  plan = await laterPlan({ path: directory.path, plan, config, document }, share, options);
+  if (options.adopt) await adopt(document, share);
+  const isChanged = String(document) !== unchanged;
+  const next = isChanged ? await inOurWords(async () => checkConfig(document.toJS(), dirname(file))) : config;
+  await requirePorts(next, `change the port in ${file}`);
+  const host = hostIn(plan);
+  if (host.address !== before.address)
+    context.say(`the address is now ${host.address}; it was ${before.address}`);
+  // Each start renews the certificates.
+  directory.save(plan);
+  const others = listensOnAll(next) ? ownAddresses().filter((own) => !own.scopeid) : [];
+  const names = [...others.map(({ address }) => address), ...(others.length > 0 ? ["localhost"] : [])];
+  directory.certify({ ...plan, dnsNames: [...(plan.dnsNames ?? []), ...names] }, host);
+  if (isChanged) writeFileSync(file, String(document));
+  // The watchdog's socket is there before the node starts.
+  mkdirSync(data, { recursive: true, mode: 0o700 });
 }
 
 /** Names the mark to replace, not `always`: a mount point without its storage must never become the share. */
-async function adopt(file: string, { path }: LocalShare): Promise<void> {
+async function adopt(document: Document, { name, path }: LocalShare): Promise<void> {
   const [owner] = await ownersOf(path);
-  if (owner === undefined) return;
-  const document = parseDocument(readFileSync(file, "utf8"));
-  document.setIn(["shares", 0, "adopt"], owner.id);
-  writeFileSync(file, String(document));
+  const { shares } = document.toJS() as { shares: LocalShare[] };
+  if (owner !== undefined)
+    document.setIn(["shares", shares.findIndex((each) => each.name === name), "adopt"], owner.id);
 }
 
 /** Gives a cluster without users its first. Returns what to tell the user. */
@@ -172,20 +153,30 @@ async function firstUser(cluster: CliContext, passwordFile: string): Promise<str
 
 function welcome(
   directory: ClusterDirectory,
-  { smb, dav, console, shares }: NodeConfig,
+  { smb, dav, console, shares, member }: NodeConfig,
   user: string,
 ): string {
   const ca = join(directory.certs, "ca.crt");
+  const reach = (listen = "") => {
+    const { host, port } = parseAddress(listen) ?? { host: "", port: 0 };
+    return isUnspecified(host) ? endpoint(parseAddress(member.grpc)?.host ?? host, port) : listen;
+  };
   return [
     "",
     "On a client:",
-    ...mountCommands({ smb: smb?.listen ?? "", dav: `https://${dav?.listen}`, user: ADMIN, ca }, shares),
+    ...mountCommands(
+      { smb: reach(smb?.listen), dav: `https://${reach(dav?.listen)}`, user: ADMIN, ca },
+      shares,
+    ),
     "Here, in another terminal:",
     `  export HOLDFAST_CONTEXT=${quoted(directory.contextFile)}`,
     "  holdfast users passwd NAME",
     "",
     user,
-    ...(console === undefined ? [] : [`Console: https://${console.listen}/, with a certificate from ${ca}.`]),
+    ...(console === undefined
+      ? []
+      : [`Console: https://${reach(console.listen)}/, with a certificate from ${ca}.`]),
+    `To add a directory, stop this and run: holdfast serve DIRECTORY --data ${quoted(directory.path)}`,
     "Ctrl-C stops the server.",
   ].join("\n");
 }

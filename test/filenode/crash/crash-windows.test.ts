@@ -173,7 +173,9 @@ describe("an owner that dies at any step of any operation", function () {
       });
       const all = [...new Set(traced)];
       // Each kill costs a process. CI kills at each point once, and each operation at one more.
-      const points = all.filter((point, i) => SOAK || only || !killedAt.has(point) || i === number % all.length);
+      const points = all.filter(
+        (point, i) => SOAK || only || !killedAt.has(point) || i === number % all.length,
+      );
       for (const point of points) killedAt.add(point);
       passed.set(scenario.name, points.length);
       for (const point of points) {
