@@ -249,13 +249,14 @@ describe("CephFS with ceph-fuse's default options", function () {
         kind: "plain",
       });
       const { ino } = statSync(`/proc/${n3.host.pid}/root${lab().mountPoint}/demo/held-0/saved`);
-      await saved.write(0, Buffer.from("saved"));
+      // So much that the mount has not written it back by itself at the close.
+      await saved.write(0, randomBytes(7 * MIB));
       await saved.close();
       n3.mountProcess?.kill("SIGSTOP");
       await n3.die();
-      // No mount can read it before the host is given up.
-      const object = ["rados", "--pool=data", "get", `${ino.toString(16)}.00000000`, "-"];
-      assert.equal(await lab().storageHost.must(object), "saved");
+      // No mount can read it before the host is given up. Its second object has what follows the first 4 MiB.
+      const object = ["rados", "--pool=data", "stat", `${ino.toString(16)}.00000001`];
+      assert.match(await lab().storageHost.must(object), new RegExp(`size ${3 * MIB}$`, "m"));
 
       let written = 0;
       for (const handle of held.flat())
