@@ -17,7 +17,7 @@ export function addDeploy(program: Command): void {
     examples: ["holdfast serve ./photos", "holdfast serve pictures=/srv/photos --address 10.77.0.1"],
     notes: "As root it uses port 445 for SMB and 443 for WebDAV. holdfast add-host grows it into a cluster.",
   })
-    .option("--address <ip>", "address to listen on (default: the first IPv4 address beyond loopback)")
+    .option("--address <ip>", "address to listen on (default: all, or that of the last start)")
     .option(
       "--base-port <port>",
       "gRPC port; HTTP, SMB, WebDAV and the console use the ports 100 to 400 above",
