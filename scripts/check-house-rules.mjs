@@ -87,7 +87,8 @@ const MAY_BLOCK = {
   "node/recovery/": "all",
   // Threads and processes of their own, and what starts them.
   "auth/": "all",
-  "node/fence/": "all",
+  "node/fence/launcher.ts": "all",
+  "node/fence/program.ts": "all",
   "vfs/stat-worker.ts": "all",
   // The data directory, the package and /proc are local.
   "storage/": "all",
@@ -101,7 +102,7 @@ const MAY_BLOCK = {
   "runtime/version.ts": "readFileSync",
   "vfs/ownership.ts": "readFileSync",
   "vfs/posix-stat.ts": "lstatSync",
-  // Before the node serves, or as it exits. Only the configuration file is read again in this way.
+  // Before the node serves, or as it exits.
   "node/certificates.ts": "readFileSync",
   "node/paths.ts": "existsSync homedir",
   "node/rights.ts": "statSync",
@@ -117,6 +118,7 @@ const MAY_BLOCK = {
   "vfs/linux-calls.ts": "closeSync koffi",
   "vfs/posix-walk.ts": "closeSync",
   // These call `koffi` on a thread of the pool.
+  "node/fence/ceph.ts": "koffi",
   "vfs/exact-times.ts": "koffi",
   "vfs/system-call.ts": "koffi",
 };

@@ -34,9 +34,12 @@ function refuse(what: string, next = NEXT): never {
   throw new NodeExitError(NODE_EXIT.usage, what, next);
 }
 
-/** Reads and checks a node's configuration. Throws NodeExitError with one clear line. */
-export function loadConfig(sources: ConfigSources): NodeConfig {
-  const raw = sources.file === undefined ? {} : readYaml(sources.file);
+/**
+ * Reads and checks a node's configuration. Throws NodeExitError with one clear line. A node that serves passes the file's
+ * `content`: to read it here would block.
+ */
+export function loadConfig(sources: ConfigSources, content?: Buffer): NodeConfig {
+  const raw = sources.file === undefined ? {} : readYaml(sources.file, content);
   for (const [key, value] of Object.entries(sources.env)) applyEnvironment(raw, key, value);
   for (const setting of sources.settings) applySetting(raw, setting);
   if (sources.file === undefined && Object.keys(raw).length === 0)
@@ -47,9 +50,9 @@ export function loadConfig(sources: ConfigSources): NodeConfig {
   return checkConfig(raw, sources.file === undefined ? process.cwd() : dirname(resolve(sources.file)));
 }
 
-function readYaml(file: string): Record<string, unknown> {
+function readYaml(file: string, content?: Buffer): Record<string, unknown> {
   try {
-    return readYamlFile(file, "give its path with --config; deploy/n1.yaml is an example");
+    return readYamlFile(file, "give its path with --config; deploy/n1.yaml is an example", content);
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error;
     return refuse(`configuration file ${error.message}`, error.extras.next);

@@ -1,5 +1,5 @@
 import { statSync } from "node:fs";
-import { stat } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
@@ -164,7 +164,10 @@ export class Rights {
     this.mark = mark;
     let fresh: NodeConfig;
     try {
-      fresh = loadConfig(this.sources);
+      const content = await readFile(this.sources.file);
+      // A reload that began later has newer content.
+      if (mark !== this.mark) return;
+      fresh = loadConfig(this.sources, content);
     } catch (error) {
       this.trouble = `${(error as Error).message}; the previous permissions remain in effect`;
       return this.log.warn({ next: `holdfast node --config ${this.sources.file} --check` }, this.trouble);

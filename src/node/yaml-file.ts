@@ -7,10 +7,11 @@ import { utf8OrLatin1 } from "../wire/legacy-text.js";
 
 /**
  * The fields of a file. Throws INVALID_ARGUMENT with the file, the line and what to do.
- * `next` is the advice for a file that is missing or empty.
+ * `next` is the advice for a file that is missing or empty. With `content`, the file is not read again.
  */
-export function readYamlFile(file: string, next: string): Record<string, unknown> {
-  return readYamlDocument(file, next).toJS() as Record<string, unknown>;
+export function readYamlFile(file: string, next: string, content?: Buffer): Record<string, unknown> {
+  const document = content === undefined ? readYamlDocument(file, next) : parseYaml(content, file, next);
+  return document.toJS() as Record<string, unknown>;
 }
 
 /** The same with its comments, to change it and write it back. */
