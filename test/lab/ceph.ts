@@ -13,6 +13,9 @@ const IDS = ["a", "b", "c"];
 const monitorAt = (address: string) => `[v2:${address}:3300,v1:${address}:6789]`;
 const OSD_MEMORY_BYTES = 4 * 2 ** 30;
 
+/** A placement group without replicas whose read lease has expired, as in a hang, may stay "laggy" for good (Ceph 16). */
+const LONG_READ_LEASE = "osd pool default read lease ratio = 100";
+
 /** What `ceph fs authorize lab client.NAME / rwp` grants. */
 const MOUNT_CAPS = { mon: "allow r", mds: "allow rwps", osd: `allow rw tag cephfs data=${CEPH_FS}` };
 const OSD_CAPS = { mon: "allow profile osd", osd: "allow *", mgr: "allow profile osd" };
@@ -62,8 +65,7 @@ mon cluster log file = ${home}/cluster.log
 osd pool default size = ${servers.length}
 osd pool default pg autoscale mode = off
 osd crush chooseleaf type = 0
-# A placement group without replicas whose read lease has expired, as in a hang, may stay "laggy" for good (Ceph 16).
-osd pool default read lease ratio = 100
+${servers.length === 1 ? LONG_READ_LEASE : ""}
 [mon]
 mon data = ${home}/mon-$id
 mon data avail crit = 1

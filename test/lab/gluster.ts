@@ -64,7 +64,7 @@ export async function createVolume(
   options: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const volume = (...words: string[]) => gluster(servers[0], "volume", ...words);
-  const bricks = servers.map((host) => `${host.address}:${network.directory}/gluster/${host.name}-brick`);
+  const bricks = servers.map((host) => `${host.address}:${network.directory}/brick-${host.name}`);
   await volume("create", name, "replica", String(bricks.length), ...bricks, "force");
   const settings = Object.entries(options).flat();
   if (settings.length > 0) await volume("set", name, ...settings);

@@ -1,18 +1,27 @@
 import assert from "node:assert/strict";
 import { must, shell } from "../lab/bare-hosts.js";
 import type { Deployment } from "../lab/deployment.js";
+import type { Host } from "../lab/host.js";
 import { useDeployment } from "../lab/mocha.js";
 import { WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
 import { hostDies, KINDS, sceneOf } from "./failures.js";
 
 /** The worst case: the host with the virtual IP has the active MDS too. */
-async function moveMdsToVirtualIp(site: Deployment): Promise<void> {
-  const { address } = await site.virtualIpOwner();
-  const active = async () => /^.*up:active.*$/m.exec(await must(site.operator, "ceph fs dump"))?.[0];
-  while (!(await until("an MDS is active", WITHIN_MS, active)).includes(`${address}:`))
-    await must(site.operator, "ceph mds fail 0");
+async function moveVirtualIpToMds(site: Deployment): Promise<void> {
+  const active = /^.*up:active.*$/m.exec(await must(site.operator, "ceph fs dump"))?.[0] ?? "";
+  const others = site.hosts.filter(({ address }) => !active.includes(`${address}:`));
+  assert.equal(others.length, 2, active);
+  for (const host of others) await must(host, "systemctl stop keepalived");
+  await site.virtualIpOwner();
+  for (const host of others) await must(host, "systemctl start keepalived");
+  for (const host of others)
+    await until(`keepalived runs on ${host.name}`, WITHIN_MS, () => isReadyAgain(host));
+  assert.ok(!others.includes(await site.virtualIpOwner()));
 }
+
+const isReadyAgain = async (host: Host) =>
+  /succeeded/.test((await must(host, "cat /var/log/keepalived.log")).split("Startup complete").at(-1) ?? "");
 
 for (const storage of ["ceph", "gluster"] as const)
   describe(`${storage} on the nodes' own three hosts`, function () {
@@ -30,7 +39,7 @@ for (const storage of ["ceph", "gluster"] as const)
     });
 
     it("loses nothing when a host dies, with its part of the storage", async () => {
-      if (storage === "ceph") await moveMdsToVirtualIp(site());
+      if (storage === "ceph") await moveVirtualIpToMds(site());
       const { clientsMs } = await hostDies(site(), await sceneOf(site(), false));
       console.log(
         `      ${storage}, dead host: ${KINDS.map((kind, i) => `${kind} ${clientsMs[i]} ms`).join("; ")}`,

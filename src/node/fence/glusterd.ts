@@ -46,11 +46,11 @@ export function localGlusterd(volfile = VOLFILE, socket = GLUSTERD_SOCKET, port 
     },
     async untilPeersRespond(gluster) {
       const set = await options();
-      // With a timeout of its own, a command waits no longer than that.
+      // With a timeout of its own, a command fails after about as long, and is tried again.
       const timeouts = ["transport.tcp-user-timeout", "ping-timeout"].map(
         (name) => set.get(name) ?? Infinity,
       );
-      const untilMs = performance.now() + Math.min(IDLE_DROP_MS, ...timeouts.map((s) => s * 1_000));
+      const untilMs = performance.now() + Math.min(IDLE_DROP_MS, ...timeouts.map((s) => (s + 1) * 1_000));
       const probes = new AbortController();
       const responses = new Map<string, Promise<void>>();
       try {

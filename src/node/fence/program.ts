@@ -11,6 +11,8 @@ export interface Outcome {
 /** Runs a program without a shell. Never rejects. */
 export type Run = (command: readonly string[], timeoutMs: number) => Promise<Outcome>;
 
+export const TIMED_OUT = "timed out";
+
 /** Of each stream; a list of all clients of a large volume fits. */
 const OUTPUT_MAX = 4 * 1024 * 1024;
 const SAID_MAX = 200;
@@ -37,7 +39,7 @@ export const runProgram: Run = ([program = "", ...args], timeoutMs) =>
     };
     const timer = setTimeout(() => {
       if (pid !== undefined) endGroup(pid);
-      end(`timed out after ${timeoutMs} ms`);
+      end(`${TIMED_OUT} after ${timeoutMs} ms`);
     }, timeoutMs);
     child.on("error", (error) => end(error.message));
     child.on("close", (code, signal) => end(code === 0 ? "" : `ended with ${signal ?? `exit code ${code}`}`));
