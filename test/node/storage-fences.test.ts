@@ -175,6 +175,14 @@ describe("the fence for GlusterFS", () => {
     assert.equal(volume.rejected, "192.0.2.*,10.0.0.3");
   });
 
+  it("overwrites the last entry, which a brick that has started meanwhile would keep after a reset", async () => {
+    const { volume, at } = setup("10.0.0.2");
+    await at("10.0.0.1").readmit?.(["10.0.0.2"]);
+    assert.equal(volume.rejected, "192.0.2.0");
+    await at("10.0.0.1").evict(["10.0.0.3"]);
+    assert.equal(volume.rejected, "10.0.0.3");
+  });
+
   for (const [what, layout, options, responding, works] of [
     ["replica 3 with one brick silent", "1 x 3 = 3", "", 2, true],
     ["replica 3 with two silent", "1 x (2 + 1) = 3", "", 1, false],

@@ -11,6 +11,8 @@ type Settings = NonNullable<NodeConfig["fence"]["gluster"]>;
 const RETRY_MS = 100;
 /** glusterd runs one command on a volume at a time, and rejects the others. One also fails when a peer is dropped under it. */
 const BUSY = /another transaction|(locking|staging|commit) failed/i;
+/** In place of an empty list: a brick that was started with the option keeps it after a `reset`. Reserved by RFC 5737. */
+const NO_HOST = "192.0.2.0";
 const OFF = /^(off|disable|false|no|0)$/i;
 
 /** With another command, the glusterd that it reaches may be on any host. */
@@ -55,8 +57,7 @@ export function glusterFence(
       const before = rejectedBy(present);
       const after = change(before);
       if (after.join() === before.join()) return present;
-      if (after.length === 0) await transaction("reset", "auth.reject");
-      else await transaction("set", "auth.reject", after.join());
+      await transaction("set", "auth.reject", after.join() || NO_HOST);
       return present;
     });
     turn = done.catch(() => undefined);
@@ -108,7 +109,7 @@ export function glusterFence(
 
 function rejectedBy({ options }: Volume): string[] {
   const entries = (options.get("auth.reject") ?? "").split(",");
-  return entries.map((entry) => entry.trim()).filter((entry) => entry !== "");
+  return entries.map((entry) => entry.trim()).filter((entry) => entry !== "" && entry !== NO_HOST);
 }
 
 function requireDynamicAuth(name: string, { options }: Volume): void {
