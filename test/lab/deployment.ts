@@ -79,10 +79,9 @@ export class Deployment {
     }
   }
 
-  /** Step 1 on CephFS, with the entry in /etc/fstab that it asks for. */
+  /** Step 1 on CephFS. */
   async mountCeph(host: Host): Promise<void> {
     await this.quietly(host, step("1.").split("\n").slice(1).join("\n"));
-    appendFileSync(host.path("/etc/fstab"), `none ${MOUNT} fuse.ceph ceph.id=${host.name},_netdev 0 0\n`);
   }
 
   /** Step 1 on GlusterFS, but for the mount. */
@@ -117,6 +116,9 @@ export class Deployment {
   async setUp(): Promise<void> {
     const isCeph = this.options.storage === "ceph";
     if (!isCeph) await this.joinGlusterPool();
+    else
+      for (const host of this.hosts)
+        appendFileSync(host.path("/etc/fstab"), `none ${MOUNT} fuse.ceph ceph.id=${host.name},_netdev 0 0\n`);
     await Promise.all(this.hosts.map((host) => (isCeph ? this.mountCeph(host) : this.mountGluster(host))));
     await this.init();
     await this.install();

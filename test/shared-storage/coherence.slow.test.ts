@@ -294,8 +294,8 @@ describe("GlusterFS with its default options", function () {
   // Accepted at first, for the lab waits until all its nodes are ready.
   const shares = [{ name: "demo", acceptIncoherent: true }];
   const lab = useLab({ storage: "gluster", mountOptions: [], volumeOptions: {}, shares });
-  const advice =
-    /visible late here.*attribute-timeout=0,entry-timeout=0,negative-timeout=0.*write-behind off/;
+  const options = "attribute-timeout=0,entry-timeout=0,negative-timeout=0.*write-behind off";
+  const advice = new RegExp(`visible late here.*${options}`);
 
   it("is served by all nodes where the operator accepts that, and status gives Gluster's own options", async () => {
     await until("all nodes warn", WITHIN_MS, async () =>
@@ -317,7 +317,7 @@ describe("GlusterFS with its default options", function () {
     });
     const { result, text } = await checked(lab(), lab().nodes[2]);
     assert.equal(result, "fail");
-    assert.match(text, advice);
+    assert.match(text, new RegExp(`the mount caches.*${options}`));
     const session = await connect({ nodes: lab().endpoints, deadlineMs: WITHIN_MS });
     await session.writeFile("demo:/kept", "by the first");
     const first = session.owner;

@@ -8,8 +8,10 @@ import { repeats } from "../soak.js";
 import { until } from "../until.js";
 import { hostDies, KINDS, type Pause, processIsKilled, sceneOf } from "./failures.js";
 
-/** The victim leads in every other run. The README's figures are of the soak tier. */
-const RUNS = Number(process.env["RUNS"] ?? repeats(3, 10));
+/** The victim leads in every other run. The README's figures are of the soak tier. Gluster's vary more, with the phase of a keepalive. */
+const DEATHS = { ceph: repeats(3, 10), gluster: repeats(5, 10) };
+/** A kill is far within the targets, so CI needs no median of it. */
+const KILLS = repeats(1, 10);
 const P50_MS = 3_000;
 const MAX_MS = 6_000;
 /** Between the record of a failover and the clients' clocks: a write before the fault, and the pace of the writers. */
@@ -64,7 +66,7 @@ async function setUpGlusterAfterMistakes(site: Deployment): Promise<void> {
 
 for (const storage of ["ceph", "gluster"] as const)
   describe(`a cluster on ${storage}, from the packed tarball by the manual's commands`, function () {
-    this.timeout((RUNS + 2) * WITHIN_MS);
+    this.timeout((DEATHS[storage] + 2) * WITHIN_MS);
     const site = useDeployment({ storage });
 
     it("is healthy, and each node has checked its fence without a warning", async () => {
@@ -83,7 +85,7 @@ for (const storage of ["ceph", "gluster"] as const)
 
     it("evicts a dead host: clients go on in seconds, its late writes do not land, and it comes back", async () => {
       const pauses: Pause[] = [];
-      for (let run = 0; run < RUNS; run++) {
+      for (let run = 0; run < DEATHS[storage]; run++) {
         const meanwhile = storage === "ceph" && run === 0 ? () => untilDefaultExpiry(site()) : undefined;
         pauses.push(await hostDies(site(), await sceneOf(site(), run % 2 === 1), meanwhile));
       }
@@ -92,8 +94,8 @@ for (const storage of ["ceph", "gluster"] as const)
 
     it("evicts nothing when only the process is killed", async () => {
       const pauses: Pause[] = [];
-      for (let run = 0; run < RUNS; run++)
-        pauses.push(await processIsKilled(site(), await sceneOf(site(), run % 2 === 1)));
+      for (let run = 0; run < KILLS; run++)
+        pauses.push(await processIsKilled(site(), await sceneOf(site(), run % 2 === 0)));
       judge(`${storage}, killed process`, pauses);
     });
   });

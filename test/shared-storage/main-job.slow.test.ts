@@ -83,8 +83,8 @@ for (const storage of ["ceph", "gluster"] as const)
   describe(`the main job on ${storage}: nothing acknowledged is lost, no lock is held twice`, function () {
     this.timeout(4 * CALL_MS);
     const lab = useLab(fenced(storage));
-    /** For failures that a node meets in the same way on any storage. CI tries them on CephFS. */
-    const itOnAny = storage === "ceph" || SOAK ? it : () => {};
+    /** CI tries each failure under this load on CephFS. It has a killed node and a dead host on GlusterFS in dead-host. */
+    const itOnCephOrInSoak = storage === "ceph" || SOAK ? it : () => {};
 
     it("has a fence that is checked at the start and by check host, as the service user", async () => {
       for (const node of lab().nodes)
@@ -99,7 +99,7 @@ for (const storage of ["ceph", "gluster"] as const)
       assert.deepEqual(results, ["ok"], stdout);
     });
 
-    itOnAny("while a node is killed", async () => {
+    itOnCephOrInSoak("while a node is killed", async () => {
       const node = await lab().leader();
       await through(
         lab(),
@@ -109,7 +109,7 @@ for (const storage of ["ceph", "gluster"] as const)
       );
     });
 
-    it("while a host dies, and wakes up again", async () => {
+    itOnCephOrInSoak("while a host dies, and wakes up again", async () => {
       const node = lab().node("n2");
       await through(
         lab(),
@@ -122,7 +122,7 @@ for (const storage of ["ceph", "gluster"] as const)
       );
     });
 
-    itOnAny("while the storage hangs for all, which costs no node its lease", async () => {
+    itOnCephOrInSoak("while the storage hangs for all, which costs no node its lease", async () => {
       const incarnations = async () =>
         (await lab().items("nodes")).map(({ incarnation }) => Number(incarnation));
       const evictedBefore = await evicted(lab());
@@ -155,11 +155,11 @@ for (const storage of ["ceph", "gluster"] as const)
       assert.deepEqual(await evicted(lab()), [...before, victim.name]);
     });
 
-    itOnAny("while a mount is replaced", () =>
+    itOnCephOrInSoak("while a mount is replaced", () =>
       through(lab(), "remount", () => lab().node("n3").remount("clean")),
     );
 
-    it("while a mount's process crashes, and the mount stays broken", async () => {
+    itOnCephOrInSoak("while a mount's process crashes, and the mount stays broken", async () => {
       const node = lab().node("n1");
       await through(
         lab(),
