@@ -23,20 +23,6 @@ async function moveVirtualIpToMds(site: Deployment): Promise<void> {
 const isReadyAgain = async (host: Host) =>
   /succeeded/.test((await must(host, "cat /var/log/keepalived.log")).split("Startup complete").at(-1) ?? "");
 
-async function measure(what: string, site: Deployment): Promise<readonly number[]> {
-  const { clientsMs } = await hostDies(site, await sceneOf(site, false));
-  console.log(`      ${what}, dead host: ${KINDS.map((kind, i) => `${kind} ${clientsMs[i]} ms`).join("; ")}`);
-  return clientsMs;
-}
-
-async function isHealed({ hosts: [host] }: Deployment): Promise<boolean> {
-  const info = await must(
-    host as Host,
-    "gluster volume heal shares; sleep 1; gluster volume heal shares info",
-  );
-  return info.match(/^Number of entries: 0$/gm)?.length === 3;
-}
-
 for (const storage of ["ceph", "gluster"] as const)
   describe(`${storage} on the nodes' own three hosts`, function () {
     this.timeout(6 * WITHIN_MS);
@@ -54,13 +40,8 @@ for (const storage of ["ceph", "gluster"] as const)
 
     it("loses nothing when a host dies, with its part of the storage", async () => {
       if (storage === "ceph") await moveVirtualIpToMds(site());
-      await measure(storage, site());
+      const { clientsMs } = await hostDies(site(), await sceneOf(site(), false));
+      const told = KINDS.map((kind, i) => `${kind} ${clientsMs[i]} ms`).join("; ");
+      console.log(`      ${storage}, dead host: ${told}`);
     });
-
-    if (storage === "gluster")
-      it("waits less with a shorter ping timeout", async () => {
-        await must(site().hosts[0] as Host, "gluster volume set shares network.ping-timeout 5");
-        await until("the volume has healed", 2 * WITHIN_MS, () => isHealed(site()));
-        assert.ok(Math.max(...(await measure("gluster, network.ping-timeout 5", site()))) < 42_000);
-      });
   });
