@@ -12,8 +12,8 @@ import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
 import type { Rights } from "./rights.js";
-import { clientAddresses } from "./share-states.js";
-import { sharesDigest } from "./share-catalog.js";
+import { clientAddresses } from "./shares/share-states.js";
+import { sharesDigest } from "./shares/share-catalog.js";
 import type { Roles } from "./start-roles.js";
 import { build, version } from "../runtime/version.js";
 

@@ -25,7 +25,7 @@ import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-u
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
 import { Rights } from "./rights.js";
-import { shareHandlers } from "./shares-admin.js";
+import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
 import { userHandlers } from "./users-admin.js";

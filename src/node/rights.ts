@@ -12,8 +12,8 @@ import { every } from "../runtime/wait.js";
 import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
-import { type Catalog, catalogOf, type Share } from "./share-catalog.js";
-import { rightsDigest, rightsOf } from "./share-settings.js";
+import { type Catalog, catalogOf, type Share } from "./shares/share-catalog.js";
+import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
 /** The part of a configuration that says who may do what. */
 interface Rules {

@@ -9,7 +9,7 @@ import type { ChannelSecurity } from "../wire/channels.js";
 import { collectLargeHeap } from "./collect.js";
 import type { NodeConfig } from "./config.js";
 import type { NodeExitError } from "../runtime/exit-codes.js";
-import { settingsOf } from "./share-settings.js";
+import { settingsOf } from "./shares/share-settings.js";
 import { build } from "../runtime/version.js";
 import { loadExit, refusedExit, replicaExit } from "./storage-exits.js";
 

@@ -30,15 +30,15 @@ import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./fence/node-fence.js";
 import type { Companionship } from "./companion/of-node.js";
 import type { GrpcServer } from "../rpc/server/server.js";
-import { keeperMaker, startShares } from "./open-shares.js";
+import { keeperMaker, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
-import { ServedShares } from "./served-shares.js";
-import { aclModeOf, settingDoubts } from "./share-settings.js";
+import { ServedShares } from "./shares/served-shares.js";
+import { aclModeOf, settingDoubts } from "./shares/share-settings.js";
 import { ReportedSize } from "../vfs/reported-size.js";
 import type { v1 } from "../wire/index.js";
-import { shareStates } from "./share-states.js";
+import { shareStates } from "./shares/share-states.js";
 
 /** What the roles stand on. */
 export interface RoleParts {

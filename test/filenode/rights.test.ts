@@ -3,7 +3,7 @@ import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { localIdentity } from "../../src/auth/identity.js";
-import { rightsDigest, rightsOf } from "../../src/node/share-settings.js";
+import { rightsDigest, rightsOf } from "../../src/node/shares/share-settings.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
 const share = { name: "demo", path: "/", leases: "all" as const };

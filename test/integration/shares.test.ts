@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { askAny } from "../../src/admin/ask.js";
 import { connect, type Session } from "../../src/client/index.js";
-import { DEFINITIONS_BYTES_MAX } from "../../src/node/shares-admin.js";
+import { DEFINITIONS_BYTES_MAX } from "../../src/node/shares/shares-admin.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { giveToService } from "../service-user.js";
 import { TestCluster, until } from "./cluster.js";

@@ -9,7 +9,7 @@ import { checkConfig, loadConfig } from "../../src/node/config.js";
 import { NODE_EXIT, NodeExitError } from "../../src/runtime/exit-codes.js";
 import { optionsSchema } from "../../src/node/options.js";
 import { localIdentity } from "../../src/auth/identity.js";
-import { rightsOf } from "../../src/node/share-settings.js";
+import { rightsOf } from "../../src/node/shares/share-settings.js";
 
 const members = [
   { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { parsePath } from "../../src/client/paths.js";
 import { shareSchema } from "../../src/node/schema/share.js";
-import { settingsOf } from "../../src/node/share-settings.js";
+import { settingsOf } from "../../src/node/shares/share-settings.js";
 import { World } from "../state/harness.js";
 
 const parse = (more: object) => shareSchema.safeParse({ name: "demo", path: "/srv", ...more });

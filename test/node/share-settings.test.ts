@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { defineShares, settingDoubts, settingsOf } from "../../src/node/share-settings.js";
+import { defineShares, settingDoubts, settingsOf } from "../../src/node/shares/share-settings.js";
 import { createStateMachine, type StateMachine } from "../../src/state/index.js";
 import { LocalCoordinator } from "../filenode/local-coordinator.js";
 import type { v1 } from "../../src/wire/index.js";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { NodeConfig } from "../../src/node/config.js";
-import { clientAddresses, shareStates } from "../../src/node/share-states.js";
+import { clientAddresses, shareStates } from "../../src/node/shares/share-states.js";
 
 describe("the state of a node's shares", () => {
   const keeper = (share: string, more = {}) => ({

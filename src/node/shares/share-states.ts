@@ -1,7 +1,7 @@
-import type { ShareKeeper } from "../vfs/shares/keeper.js";
-import { isUnspecified, parseAddress } from "../wire/address.js";
-import type { v1 } from "../wire/index.js";
-import type { NodeConfig } from "./config.js";
+import type { ShareKeeper } from "../../vfs/shares/keeper.js";
+import { isUnspecified, parseAddress } from "../../wire/address.js";
+import type { v1 } from "../../wire/index.js";
+import type { NodeConfig } from "../config.js";
 
 type Keeper = Pick<ShareKeeper, "share" | "path" | "checking" | "unserved" | "doubts">;
 

@@ -1,12 +1,12 @@
-import { sleep } from "../runtime/wait.js";
+import { sleep } from "../../runtime/wait.js";
 import { createHash } from "node:crypto";
-import { type Identity, PrincipalList } from "../auth/identity.js";
-import type { AclMode, ShareRight } from "../filenode/api.js";
-import type { Replica } from "../replica/api.js";
-import type { Runtime } from "../runtime/index.js";
-import { levelOf } from "../state/index.js";
-import type { v1 } from "../wire/index.js";
-import type { NodeConfig } from "./config.js";
+import { type Identity, PrincipalList } from "../../auth/identity.js";
+import type { AclMode, ShareRight } from "../../filenode/api.js";
+import type { Replica } from "../../replica/api.js";
+import type { Runtime } from "../../runtime/index.js";
+import { levelOf } from "../../state/index.js";
+import type { v1 } from "../../wire/index.js";
+import type { NodeConfig } from "../config.js";
 
 type Share = NodeConfig["shares"][number];
 

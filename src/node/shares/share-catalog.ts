@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { isAbsolute } from "node:path";
-import { isWithin } from "../runtime/is-within.js";
-import type { v1 } from "../wire/index.js";
-import { checkShares, type NodeConfig } from "./config.js";
-import { shareSchema } from "./schema/share.js";
+import { isWithin } from "../../runtime/is-within.js";
+import type { v1 } from "../../wire/index.js";
+import { checkShares, type NodeConfig } from "../config.js";
+import { shareSchema } from "../schema/share.js";
 
 export type Share = NodeConfig["shares"][number];
 

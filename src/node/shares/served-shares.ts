@@ -1,9 +1,9 @@
-import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
-import type { Replica } from "../replica/api.js";
-import type { Runtime, Timer } from "../runtime/api.js";
-import type { Vfs } from "../vfs/api.js";
-import type { ShareKeeper } from "../vfs/shares/keeper.js";
-import { v1 } from "../wire/index.js";
+import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
+import type { Replica } from "../../replica/api.js";
+import type { Runtime, Timer } from "../../runtime/api.js";
+import type { Vfs } from "../../vfs/api.js";
+import type { ShareKeeper } from "../../vfs/shares/keeper.js";
+import { v1 } from "../../wire/index.js";
 import type { Share } from "./share-catalog.js";
 
 /** What the served shares stand on. */
