@@ -1,6 +1,5 @@
 import { z } from "zod";
-import { parseNetwork } from "../../protocols/webdav/origin.js";
-import { address } from "./fields.js";
+import { address, network } from "./fields.js";
 
 function isOrigin(text: string): boolean {
   return URL.canParse(text) && new URL(text).origin === text;
@@ -26,11 +25,7 @@ export const davSchema = z.strictObject({
       "The URL prefix of the shares, such as `/files`, for a reverse proxy that forwards the path unchanged. The same on all nodes.",
     ),
   trustedProxies: z
-    .array(
-      z
-        .string()
-        .refine((text) => parseNetwork(text) !== null, "an IP address, or a network such as 10.0.0.0/24"),
-    )
+    .array(network)
     .optional()
     .describe(
       "Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` are trusted.",

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { limits } from "../../wire/limits.js";
-import { principalEntry } from "./fields.js";
+import { network, principalEntry } from "./fields.js";
 
 /** MS-FSCC 2.1.6. The limit counts UTF-16 code units. */
 const NAME_LENGTH_MAX = 80;
@@ -42,6 +42,12 @@ export const shareSchema = z.strictObject({
     .describe(
       "Serves the share from all nodes although a mount fails the coherence probe. Acknowledged writes can then be lost.",
     ),
+  acceptOverlap: z
+    .boolean()
+    .optional()
+    .describe(
+      "Serves the share although its directory or snapshots overlap an earlier share. Locks and permissions of one then do not hold in the other.",
+    ),
   acls: z
     .boolean()
     .optional()
@@ -68,6 +74,20 @@ export const shareSchema = z.strictObject({
     .array(principalEntry)
     .optional()
     .describe("Which of them may write. If unset, all of them; `[]`: none."),
+  networks: z
+    .array(network)
+    .optional()
+    .describe(
+      "The addresses and networks from which clients may use the share, IPv4 or IPv6, such as `192.0.2.0/24`. If unset, all; `[]`: none.",
+    ),
+  encrypt: z
+    .boolean()
+    .optional()
+    .describe("Serves the share only over encrypted SMB 3, and over WebDAV and gRPC only with TLS."),
+  hidden: z
+    .boolean()
+    .optional()
+    .describe("Leaves the share out of the lists that clients see. They can still use it by its name."),
   streams: z
     .boolean()
     .optional()

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from "node:http";
-import { BlockList, isIP } from "node:net";
+import { ipOf, Networks } from "../../wire/networks.js";
 import { namesOf } from "./places.js";
 
 /** A request as its client sees it, which differs from the node's view behind a reverse proxy. */
@@ -19,22 +19,14 @@ export interface ProxySettings {
   readonly trustedProxies?: readonly string[] | undefined;
 }
 
-/** An IP address or a network in CIDR notation; null for anything else. */
-export function parseNetwork(text: string): { address: string; bits: number } | null {
-  const [, address = "", bits] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
-  const all = { 4: 32, 6: 128 }[isIP(address)];
-  return all === undefined || Number(bits) > all ? null : { address, bits: Number(bits ?? all) };
-}
-
 /** Tells where requests come from. */
 export class Origins {
-  private readonly trusted = new BlockList();
+  private readonly trusted: Networks;
   private readonly prefix: readonly string[];
 
   constructor({ pathPrefix = "", trustedProxies = [] }: ProxySettings) {
     this.prefix = pathPrefix.split("/").filter((name) => name !== "");
-    for (const { address, bits } of trustedProxies.flatMap((text) => parseNetwork(text) ?? []))
-      this.trusted.addSubnet(address, bits, familyOf(address));
+    this.trusted = new Networks(trustedProxies);
   }
 
   /** Throws 400 for a prefix that is no path. */
@@ -46,7 +38,7 @@ export class Origins {
     const removed = listOf(headers["x-forwarded-prefix"]).flatMap((path) => namesOf(`/${path}`));
     return {
       address: this.clientOf(peer, listOf(headers["x-forwarded-for"])),
-      host: forwardedHost !== undefined && this.trusts(peer) ? forwardedHost : headers.host,
+      host: forwardedHost !== undefined && this.trusted.includes(peer) ? forwardedHost : headers.host,
       prefix: removed.length > 0 ? removed : this.prefix,
       stripped: removed.length > 0,
     };
@@ -55,25 +47,13 @@ export class Origins {
   /** Each proxy appends its peer. What stands left of the last untrusted address is that client's own claim. */
   private clientOf(peer: string, hops: readonly string[]): string {
     let client = peer;
-    for (let i = hops.length - 1; i >= 0 && this.trusts(client); i--) {
-      const hop = withoutPort(hops[i] ?? "");
-      if (isIP(hop) === 0) break;
+    for (let i = hops.length - 1; i >= 0 && this.trusted.includes(client); i--) {
+      const hop = ipOf(hops[i] ?? "");
+      if (hop === "") break;
       client = hop;
     }
     return client;
   }
-
-  private trusts(address: string): boolean {
-    return isIP(address) !== 0 && this.trusted.check(address, familyOf(address));
-  }
-}
-
-function familyOf(address: string): "ipv4" | "ipv6" {
-  return address.includes(":") ? "ipv6" : "ipv4";
-}
-
-function withoutPort(hop: string): string {
-  return /^\[(.+)\](?::\d+)?$/.exec(hop)?.[1] ?? /^([\d.]+):\d+$/.exec(hop)?.[1] ?? hop;
 }
 
 function listOf(header: string | string[] | undefined): string[] {

@@ -1,3 +1,6 @@
+import { join, relative } from "node:path";
+import { isWithin } from "../../runtime/is-within.js";
+
 /** A mount as /proc/self/mountinfo tells it. */
 export interface Mount {
   readonly point: string;
@@ -21,6 +24,22 @@ export function mountWith(mountinfo: string, id: string): Mount | null {
     };
   }
   return null;
+}
+
+/**
+ * A real path as `/\0FILE-SYSTEM/PATH`, which is the same through every bind mount; null where no mount has it. The source counts
+ * beside the device: two exports of one NFS server may have the same device and root.
+ */
+export function pathInFileSystem(mountinfo: string, path: string): string | null {
+  let found: { point: string; root: string } | null = null;
+  for (const line of mountinfo.split("\n")) {
+    const [before = "", after = ""] = line.split(" - ", 2);
+    const [, , device, root = "", point = ""] = before.split(" ").map(plain);
+    // Of mounts on top of each other, the last counts.
+    if (point !== "" && isWithin(point, path) && point.length >= (found?.point.length ?? 0))
+      found = { point, root: `/\0${device} ${encodeURIComponent(after.split(" ")[1] ?? "")}${root}` };
+  }
+  return found && join(found.root, relative(found.point, path));
 }
 
 /** The kernel writes blanks, tabs, line ends and backslashes as three octal digits. */
