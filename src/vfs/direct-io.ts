@@ -1,8 +1,7 @@
-import { constants, fchmod } from "node:fs";
+import { constants } from "node:fs";
 import { copyFile } from "node:fs/promises";
-import { promisify } from "node:util";
 import { type Read, readCallsOf, readsWithinSize } from "./fuse-reads.js";
-import { closeFd, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
+import { chmodFd, openFd, readAt, statFd, withFd, writeAt } from "./posix-calls.js";
 import { callLater } from "./system-call.js";
 
 /** The calls that steer the page cache. Node has none of them. */
@@ -63,10 +62,8 @@ export async function copyContent(source: string, target: string, direct: Direct
   } catch {
     // No reflinks. Any other cause shows again below.
   }
-  const from = await openFd(source, O_RDONLY);
-  try {
-    const to = await openFd(target, O_WRONLY | O_CREAT | O_EXCL, 0o600);
-    try {
+  await withFd(openFd(source, O_RDONLY), (from) =>
+    withFd(openFd(target, O_WRONLY | O_CREAT | O_EXCL, 0o600), async (to) => {
       direct.bypass(from);
       direct.bypass(to);
       const read = direct.readsOf(from);
@@ -75,11 +72,7 @@ export async function copyContent(source: string, target: string, direct: Direct
         await writeAt(to, offset, data);
         if (data.length < COPY_BYTES) break;
       }
-      await promisify(fchmod)(to, Number((await statFd(from)).mode & 0o777n));
-    } finally {
-      await closeFd(to);
-    }
-  } finally {
-    await closeFd(from);
-  }
+      await chmodFd(to, Number((await statFd(from)).mode & 0o777n));
+    }),
+  );
 }

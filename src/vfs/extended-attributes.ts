@@ -1,6 +1,6 @@
 import { constants } from "node:os";
 import { errnoOf } from "../wire/errno.js";
-import { callLater } from "./system-call.js";
+import { systemCall } from "./system-call.js";
 
 /** Where Holdfast keeps a security descriptor, and where Samba does by default. Only root can write the latter. */
 export const NTACL = "user.NTACL";
@@ -64,56 +64,45 @@ function systemError(errno: number, call: string): Error {
 
 async function systemCalls(): Promise<ExtendedAttributes> {
   const { default: koffi } = await import("koffi");
-  const system = koffi.load(null);
-  const bind = (name: string, result: string, ...types: string[]) => {
-    const call = system.func(name, result, ["const char *", ...types]);
-    // errno is valid only inside koffi's callback.
-    const checked = {
-      async: (...args: unknown[]) => {
-        const done = args.pop() as (error: Error | null, result: number) => void;
-        call.async(...args, (error: Error | null, value: number) =>
-          done(error, value < 0 ? -koffi.errno() : value),
-        );
-      },
-    };
-    return { call, later: (...args: unknown[]) => callLater(checked, ...args) };
-  };
-  const get = bind("getxattr", "int64_t", "void *", "void *", "size_t");
-  const getOwn = bind("lgetxattr", "int64_t", "void *", "void *", "size_t");
-  const list = bind("listxattr", "int64_t", "void *", "size_t");
-  const set = bind("setxattr", "int", "void *", "void *", "size_t", "int");
-  const remove = bind("removexattr", "int", "void *");
+  const bind = (name: string, result: string, ...types: string[]) =>
+    systemCall(name, result, ["const char *", ...types]);
+  const get = await bind("getxattr", "int64_t", "void *", "void *", "size_t");
+  const getOwn = await bind("lgetxattr", "int64_t", "void *", "void *", "size_t");
+  const getOwnNow = koffi.load(null).func("int64_t lgetxattr(const char *, void *, void *, size_t)");
+  const list = await bind("listxattr", "int64_t", "void *", "size_t");
+  const set = await bind("setxattr", "int", "void *", "void *", "size_t", "int");
+  const remove = await bind("removexattr", "int", "void *");
   const bytesOf = (name: string) => Buffer.from(`${name}\0`, "latin1");
   const getBy =
-    ({ later }: typeof get) =>
+    (call: typeof get) =>
     async (path: string, name: string, bytesMax = BYTES_MAX) => {
       // Only what the call has filled is returned.
       const value = Buffer.allocUnsafe(bytesMax);
-      return filled(value, await later(path, bytesOf(name), value, bytesMax), "getxattr");
+      return filled(value, await call(path, bytesOf(name), value, bytesMax), "getxattr");
     };
   return {
     get: getBy(get),
     getOwn: getBy(getOwn),
     getOwnSync(path, name, bytesMax) {
       const value = Buffer.alloc(bytesMax);
-      const length = Number(getOwn.call(path, bytesOf(name), value, bytesMax));
+      const length = Number(getOwnNow(path, bytesOf(name), value, bytesMax));
       return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
     },
     async areKept(path) {
-      const errno = -(await get.later(path, bytesOf(NTACL), null, 0));
+      const errno = -(await get(path, bytesOf(NTACL), null, 0));
       return errno !== constants.errno.ENOTSUP && errno !== constants.errno.ENOSYS;
     },
     async list(path) {
       const buffer = Buffer.allocUnsafe(BYTES_MAX);
-      const names = filled(buffer, await list.later(path, buffer, BYTES_MAX), "listxattr");
+      const names = filled(buffer, await list(path, buffer, BYTES_MAX), "listxattr");
       return names?.toString("latin1").split("\0").slice(0, -1) ?? [];
     },
     async set(path, name, value, onlyNew = false) {
-      const result = await set.later(path, bytesOf(name), value, value.length, onlyNew ? XATTR_CREATE : 0);
+      const result = await set(path, bytesOf(name), value, value.length, onlyNew ? XATTR_CREATE : 0);
       if (result < 0) throw systemError(-result, "setxattr");
     },
     async remove(path, name) {
-      const result = await remove.later(path, bytesOf(name));
+      const result = await remove(path, bytesOf(name));
       if (result < 0 && !ABSENT.has(-result)) throw systemError(-result, "removexattr");
     },
   };

@@ -1,4 +1,15 @@
-import { type BigIntStats, close, fdatasync, fstat, fsync, open, read, write } from "node:fs";
+import {
+  type BigIntStats,
+  close,
+  fchmod,
+  fdatasync,
+  fstat,
+  fsync,
+  ftruncate,
+  open,
+  read,
+  write,
+} from "node:fs";
 import { pieceOf } from "../wire/piece.js";
 
 /**
@@ -9,18 +20,35 @@ import { pieceOf } from "../wire/piece.js";
 /** Not in node:fs: a descriptor that only names a place. It needs no permission to read, and opens no device. */
 export const O_PATH = 0o10000000;
 
-/** Opens and resolves with the descriptor. */
-export function openFd(path: string, flags: number, mode = 0o644): Promise<number> {
-  return new Promise((resolve, reject) => {
-    open(path, flags, mode, (error, fd) => (error === null ? resolve(fd) : reject(error)));
-  });
+function promised<T = void>(call: (done: (error: Error | null, result?: T) => void) => void): Promise<T> {
+  return new Promise((resolve, reject) =>
+    call((error, result) => (error ? reject(error) : resolve(result as T))),
+  );
 }
+
+export const openFd = (path: string, flags: number, mode = 0o644) =>
+  promised<number>((done) => open(path, flags, mode, done));
+export const statFd = (fd: number) => promised<BigIntStats>((done) => fstat(fd, { bigint: true }, done));
+export const truncateFd = (fd: number, size: number) => promised((done) => ftruncate(fd, size, done));
+export const chmodFd = (fd: number, mode: number) => promised((done) => fchmod(fd, mode, done));
+/** Data and the metadata needed to read it back are on stable storage when it resolves. */
+export const dataSync = (fd: number) => promised((done) => fdatasync(fd, done));
+/** The same with all metadata: for directories and new files. */
+export const fullSync = (fd: number) => promised((done) => fsync(fd, done));
 
 /** Closes; an error is of no use at that point, since all data that counts was fsynced before. */
 export function closeFd(fd: number): Promise<void> {
-  return new Promise((resolve) => {
-    close(fd, () => resolve());
-  });
+  return new Promise((resolve) => close(fd, () => resolve()));
+}
+
+/** Runs `use` with the descriptor that is being opened, and closes it. */
+export async function withFd<T>(opening: Promise<number>, use: (fd: number) => Promise<T>): Promise<T> {
+  const fd = await opening;
+  try {
+    return await use(fd);
+  } finally {
+    await closeFd(fd);
+  }
 }
 
 /** Reads at an offset until `length` bytes or the end of the file. */
@@ -35,49 +63,12 @@ export async function readAt(fd: number, offset: number, length: number): Promis
   return filled === length ? buffer : buffer.subarray(0, filled);
 }
 
-export function readSome(
-  fd: number,
-  into: Buffer,
-  at: number,
-  length: number,
-  offset: number,
-): Promise<number> {
-  return new Promise((resolve, reject) => {
-    read(fd, into, at, length, offset, (error, count) => (error === null ? resolve(count) : reject(error)));
-  });
+export function readSome(fd: number, into: Buffer, at: number, length: number, offset: number) {
+  return promised<number>((done) => read(fd, into, at, length, offset, done));
 }
 
 /** Writes all of `data` at an offset: the kernel may take it in parts. */
 export async function writeAt(fd: number, offset: number, data: Uint8Array): Promise<void> {
-  let done = 0;
-  while (done < data.length) done += await writeSome(fd, data, done, offset + done);
-}
-
-function writeSome(fd: number, data: Uint8Array, from: number, offset: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    write(fd, data, from, data.length - from, offset, (error, count) =>
-      error === null ? resolve(count) : reject(error),
-    );
-  });
-}
-
-/** Data and the metadata needed to read it back are on stable storage when it resolves. */
-export function dataSync(fd: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    fdatasync(fd, (error) => (error === null ? resolve() : reject(error)));
-  });
-}
-
-/** The same with all metadata: for directories and new files. */
-export function fullSync(fd: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    fsync(fd, (error) => (error === null ? resolve() : reject(error)));
-  });
-}
-
-/** Inode, birth time and the rest, exact. */
-export function statFd(fd: number): Promise<BigIntStats> {
-  return new Promise((resolve, reject) => {
-    fstat(fd, { bigint: true }, (error, stats) => (error === null ? resolve(stats) : reject(error)));
-  });
+  for (let at = 0; at < data.length; )
+    at += await promised<number>((done) => write(fd, data, at, data.length - at, offset + at, done));
 }

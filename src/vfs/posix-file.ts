@@ -1,9 +1,9 @@
-import { type BigIntStats, constants, fchmod, fstatSync, ftruncate } from "node:fs";
+import { type BigIntStats, constants, fstatSync } from "node:fs";
 import type { DirectIo } from "./direct-io.js";
 import type { Read } from "./fuse-reads.js";
 import type { CachedReads, FileAttributes, SparseFile, VfsFile, VfsStat } from "./api.js";
 import type { SetTimes } from "./exact-times.js";
-import { closeFd, dataSync, fullSync, openFd, readAt, statFd, writeAt } from "./posix-calls.js";
+import * as calls from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
 import { toVfsStat } from "./posix-stat.js";
@@ -64,13 +64,13 @@ export class PosixFile implements VfsFile {
     /** Told of the inode once that is known. Returns what to call when the descriptor has been closed. */
     private readonly onOpen?: (inode: bigint) => () => void,
   ) {
-    this.readFd = direct?.readsOf(fd) ?? ((offset, length) => readAt(fd, offset, length));
+    this.readFd = direct?.readsOf(fd) ?? ((offset, length) => calls.readAt(fd, offset, length));
     if (direct === null) return;
     // Writes too: NFS widens a buffered write to its whole page, with whatever stale bytes that holds.
     direct.bypass(fd);
-    const cachedFd = () => (this.cachedFd ??= openFd(`/proc/self/fd/${fd}`, constants.O_RDONLY));
+    const cachedFd = () => (this.cachedFd ??= calls.openFd(`/proc/self/fd/${fd}`, constants.O_RDONLY));
     this.cached = {
-      read: (offset, length) => this.run("read", async () => readAt(await cachedFd(), offset, length)),
+      read: (offset, length) => this.run("read", async () => calls.readAt(await cachedFd(), offset, length)),
       drop: () => this.run("drop the cache of", () => direct.drop(fd)),
     };
   }
@@ -91,18 +91,12 @@ export class PosixFile implements VfsFile {
 
   write(offset: number, data: Uint8Array): Promise<void> {
     this.guard.check();
-    return this.run("write", () => writeAt(this.fd, offset, data));
+    return this.run("write", () => calls.writeAt(this.fd, offset, data));
   }
 
   truncate(size: number): Promise<void> {
     this.guard.check();
-    return this.run(
-      "truncate",
-      () =>
-        new Promise((resolve, reject) => {
-          ftruncate(this.fd, size, (error) => (error === null ? resolve() : reject(error)));
-        }),
-    );
+    return this.run("truncate", () => calls.truncateFd(this.fd, size));
   }
 
   async setAttributes(attributes: FileAttributes): Promise<void> {
@@ -110,10 +104,7 @@ export class PosixFile implements VfsFile {
     this.attributesSet = true;
     await this.run("set attributes of", async () => {
       const { mode, accessedMs, modifiedMs } = attributes;
-      if (mode !== undefined)
-        await new Promise<void>((resolve, reject) =>
-          fchmod(this.fd, mode, (error) => (error === null ? resolve() : reject(error))),
-        );
+      if (mode !== undefined) await calls.chmodFd(this.fd, mode);
       if (accessedMs !== undefined || modifiedMs !== undefined)
         await this.setTimes(`/proc/self/fd/${this.fd}`, attributes);
     });
@@ -122,7 +113,7 @@ export class PosixFile implements VfsFile {
   async sync(): Promise<void> {
     this.guard.check();
     try {
-      await (this.attributesSet ? fullSync(this.fd) : dataSync(this.fd));
+      await (this.attributesSet ? calls.fullSync(this.fd) : calls.dataSync(this.fd));
     } catch (error) {
       if (isStale(error)) this.onStale();
       throw this.guard.failed(errnoOf(error), fileError(error, `sync ${this.what}`));
@@ -130,11 +121,11 @@ export class PosixFile implements VfsFile {
   }
 
   stat(): Promise<VfsStat> {
-    return this.run("stat", async () => toVfsStat(await this.stats()));
+    return this.run("stat", () => this.stats().then(toVfsStat));
   }
 
   async stats(): Promise<BigIntStats> {
-    const stats = this.isLocal ? fstatSync(this.fd, { bigint: true }) : await statFd(this.fd);
+    const stats = this.isLocal ? fstatSync(this.fd, { bigint: true }) : await calls.statFd(this.fd);
     this.sizeAtOpen ??= Number(stats.size);
     if (!this.closed) this.onClosed ??= this.onOpen?.(stats.ino);
     return stats;
@@ -143,8 +134,8 @@ export class PosixFile implements VfsFile {
   async close(): Promise<void> {
     if (this.closed) return;
     this.closed = true;
-    await this.cachedFd?.then(closeFd, () => undefined);
-    await closeFd(this.fd);
+    if (this.cachedFd !== null) await this.cachedFd.then(calls.closeFd, () => undefined);
+    await calls.closeFd(this.fd);
     this.onClosed?.();
   }
 

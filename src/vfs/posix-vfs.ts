@@ -23,7 +23,7 @@ import { changeOf, type InodeMetadata, inodeMetadata, withDosInfo, versionAt } f
 import { adopt, checkDirectory, isForeign, openWritable, setReadOnly, setTimesIfOwner } from "./ownership.js";
 import { linuxCalls } from "./linux-calls.js";
 import { page } from "./sorted-parts.js";
-import { closeFd, fullSync, O_PATH, openFd, statFd } from "./posix-calls.js";
+import { fullSync, O_PATH, openFd, statFd, withFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
@@ -73,14 +73,8 @@ export class PosixVfs implements Vfs {
     const walk = await PosixWalk.open(root);
     try {
       const snapshots = snapshotName(await mountOf((await walk.place()).mountId));
-      return new PosixVfs(
-        walk,
-        new SyncGuard(onFailure),
-        await exactTimes(),
-        await inodeMetadata(options.readsSamba),
-        snapshots,
-        options,
-      );
+      const extended = await inodeMetadata(options.readsSamba);
+      return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), extended, snapshots, options);
     } catch (error) {
       await walk.close();
       throw fileError(error, root);
@@ -138,8 +132,8 @@ export class PosixVfs implements Vfs {
   create(path: string): Promise<VfsFile> {
     this.guard.check();
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | OPEN_FLAGS;
-    return this.at(path, `create ${path}`, async (name) =>
-      this.fileOf(await openFd(name, flags, 0o666), path),
+    return this.at(path, `create ${path}`, (name) =>
+      openFd(name, flags, 0o666).then((fd) => this.fileOf(fd, path)),
     );
   }
 
@@ -231,11 +225,7 @@ export class PosixVfs implements Vfs {
     );
   }
 
-  list(
-    path: string,
-    after: string,
-    limit: number,
-  ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
+  list(path: string, after: string, limit: number): ReturnType<Vfs["list"]> {
     return page(this.names(path), after, limit);
   }
 
@@ -268,27 +258,16 @@ export class PosixVfs implements Vfs {
   }
 
   private entries(path: string): Promise<AsyncIterable<Entry>> {
-    const what = placeOf(path);
-    return this.inDirectory(path, what, async (directory) => {
-      try {
-        return await openEntries(directory, this.walk.isLocal);
-      } catch (error) {
-        throw fileError(error, what);
-      }
-    });
+    return this.inDirectory(path, placeOf(path), (directory) => openEntries(directory, this.walk.isLocal));
   }
 
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
-    const what = placeOf(path);
-    return this.inDirectory(path, what, async (directory) => {
+    return this.inDirectory(path, placeOf(path), async (directory) => {
       const stats = await (names.length > (this.stats.isReady ? 1 : FEW)
         ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba)
         : this.statEach(directory, names));
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
-      if (stats.includes(null))
-        await lstat(directory).catch((error: unknown) => {
-          throw fileError(error, what);
-        });
+      if (stats.includes(null)) await lstat(directory);
       return stats;
     });
   }
@@ -314,14 +293,10 @@ export class PosixVfs implements Vfs {
   }
 
   space(): Promise<VfsSpace> {
-    return this.walk.inDirectory("", "measure the free space", async (directory) => {
-      try {
-        const { bsize, blocks, bfree, bavail } = await statfs(directory, { bigint: true });
-        const bytes = (count: bigint) => Math.min(Number(count * bsize), Number.MAX_SAFE_INTEGER);
-        return { totalBytes: bytes(blocks), freeBytes: bytes(bfree), availableBytes: bytes(bavail) };
-      } catch (error) {
-        throw fileError(error, "measure the free space");
-      }
+    return this.inDirectory("", "measure the free space", async (directory) => {
+      const { bsize, blocks, bfree, bavail } = await statfs(directory, { bigint: true });
+      const bytes = (count: bigint) => Math.min(Number(count * bsize), Number.MAX_SAFE_INTEGER);
+      return { totalBytes: bytes(blocks), freeBytes: bytes(bfree), availableBytes: bytes(bavail) };
     });
   }
 
@@ -329,17 +304,9 @@ export class PosixVfs implements Vfs {
     const what = placeOf(path);
     rejectSnapshots(this.snapshots, path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
+    const { guard, setTimes, extended, snapshots, options, stats, openInodes } = this;
     return {
-      vfs: new PosixVfs(
-        walk,
-        this.guard,
-        this.setTimes,
-        this.extended,
-        this.snapshots,
-        this.options,
-        this.stats,
-        this.openInodes,
-      ),
+      vfs: new PosixVfs(walk, guard, setTimes, extended, snapshots, options, stats, openInodes),
       close,
     };
   }
@@ -382,51 +349,40 @@ export class PosixVfs implements Vfs {
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
     rejectSnapshots(this.snapshots, path, what);
-    return this.walk.inDirectory(path, what, use);
+    return this.walk.inDirectory(path, what, use).catch((error: unknown) => {
+      throw fileError(error, what);
+    });
   }
 
   /** For the layers above: runs `use` with a name by which system calls reach the entry. A link at its end is not resolved. */
   async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
     rejectSnapshots(this.snapshots, path, what);
-    return this.walk.inParent(path, what, async (name) => {
-      try {
-        return await use(name);
-      } catch (error) {
-        if (errnoOf(error) === "ELOOP") throw linkRejected(what, path);
-        throw fileError(error, what);
-      }
-    });
-  }
-
-  private async syncNamed(name: string, what: string): Promise<void> {
-    const fd = await openFd(name, constants.O_RDONLY);
     try {
-      await this.sync(fd, what);
-    } finally {
-      await closeFd(fd);
-    }
-  }
-
-  private async sync(fd: number, what: string): Promise<void> {
-    try {
-      await fullSync(fd);
+      return await this.walk.inParent(path, what, use);
     } catch (error) {
-      throw this.guard.failed(errnoOf(error), fileError(error, what));
+      throw errnoOf(error) === "ELOOP" ? linkRejected(what, path) : fileError(error, what);
     }
+  }
+
+  private syncNamed(name: string, what: string): Promise<void> {
+    return withFd(openFd(name, constants.O_RDONLY), (fd) => this.sync(fd, what));
+  }
+
+  private sync(fd: number, what: string): Promise<void> {
+    return fullSync(fd).catch((error: unknown) => {
+      throw this.guard.failed(errnoOf(error), fileError(error, what));
+    });
   }
 
   /** The same for calls that would follow a link at the end of a path: they get the very inode that was checked. */
   pinned<T>(path: string, what: string, use: (name: string, stats: BigIntStats) => Promise<T>): Promise<T> {
-    return this.at(path, what, async (name) => {
-      const fd = await openFd(name, O_PATH | constants.O_NOFOLLOW);
-      try {
+    return this.at(path, what, (name) =>
+      withFd(openFd(name, O_PATH | constants.O_NOFOLLOW), async (fd) => {
         const stats = await statFd(fd);
         checkKind(stats, this.walk.device, what);
-        return await use(`/proc/self/fd/${fd}`, stats);
-      } finally {
-        await closeFd(fd);
-      }
-    });
+        return use(`/proc/self/fd/${fd}`, stats);
+      }),
+    );
   }
 
   private between(

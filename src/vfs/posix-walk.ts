@@ -165,7 +165,10 @@ export class PosixWalk {
     path: string,
     what: string,
   ): Promise<{ readonly walk: PosixWalk; readonly close: () => void }> {
-    const anchor: Anchor = { path, descriptor: await this.descend(path, what) };
+    const anchor: Anchor = {
+      path,
+      descriptor: this.anchorAt(path)?.retain() ?? (await this.descend(path, what)),
+    };
     const anchors = [anchor, ...this.anchors.filter(({ descriptor }) => descriptor !== null)];
     return {
       walk: new PosixWalk(this.share, anchors, this.device, this.isLocal, this.direct),
@@ -199,7 +202,7 @@ export class PosixWalk {
 
   private async at<T>(path: string, what: string, use: (directory: string) => Promise<T>): Promise<T> {
     if (path === EFFECTS_DIRECTORY || isNodeDirectory(path)) return this.inOwn(path, what, use);
-    const descriptor = await this.descend(path, what);
+    const descriptor = this.anchorAt(path)?.retain() ?? (await this.descend(path, what));
     try {
       return await use(`/proc/self/fd/${descriptor.fd}`);
     } finally {

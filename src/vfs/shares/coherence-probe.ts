@@ -229,11 +229,7 @@ function said(node: string): string {
 export async function readStatement(vfs: Vfs, node: string): Promise<Statement | null> {
   try {
     const file = await vfs.open(said(node), { write: false });
-    try {
-      return statementOf(Buffer.from(await file.read(0, TEXT_BYTES)).toString());
-    } finally {
-      await file.close();
-    }
+    return statementOf(Buffer.from(await closing(file, () => file.read(0, TEXT_BYTES))).toString());
   } catch (error) {
     if (HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_NOT_FOUND) return null;
     throw error;

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { Vfs } from "../api.js";
 import { ensureEffectsDirectory, removeIfThere, unless } from "../names.js";
@@ -40,12 +41,8 @@ export async function readIdentity(vfs: Vfs, cluster: string): Promise<ShareIden
     throw error;
   });
   if (file === null) return null;
-  try {
-    const text = Buffer.from(await file.read(0, BYTES_MAX)).toString();
-    return { ...fieldsOf(text), cluster };
-  } finally {
-    await file.close();
-  }
+  const bytes = await closing(file, () => file.read(0, BYTES_MAX));
+  return { ...fieldsOf(Buffer.from(bytes).toString()), cluster };
 }
 
 /** Claims the directory for this cluster, unless another node has; returns the identity that it has then. */
@@ -54,13 +51,10 @@ export async function writeIdentity(vfs: Vfs, node: string, identity: ShareIdent
   const own = `${EFFECTS_DIRECTORY}/new-share-${node}`;
   await ensureEffectsDirectory(vfs);
   await removeIfThere(vfs, own);
-  const file = await vfs.create(own);
-  try {
+  await closing(await vfs.create(own), async (file) => {
     await file.write(0, Buffer.from(`${JSON.stringify(fields)}\n`));
     await file.sync();
-  } finally {
-    await file.close();
-  }
+  });
   await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(own, pathOf(cluster)));
   await vfs.unlink(own);
   await vfs.syncDirectory(EFFECTS_DIRECTORY);

@@ -1,3 +1,4 @@
+import { closing } from "../../runtime/closing.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import type { Vfs, VfsFile } from "../api.js";
@@ -36,7 +37,7 @@ export async function tryStorage(vfs: Vfs, node: string): Promise<Fitness> {
 }
 
 async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, string]): Promise<string> {
-  const id = await withFile(vfs.create(first), async (file) => {
+  const id = await closing(await vfs.create(first), async (file) => {
     await file.write(0, CONTENT);
     await file.sync();
     return (await file.stat()).fileId;
@@ -52,7 +53,7 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
     return `it has no hard links, which new files need (exFAT, FAT and some SMB servers have none; ${rejected.message})`;
   if (await unless(ErrorCode.OBJECT_NAME_COLLISION, vfs.link(first, second)))
     return "a hard link replaces an existing name";
-  const otherId = await withFile(vfs.create(third), async (file) => (await file.stat()).fileId);
+  const otherId = await closing(await vfs.create(third), async (file) => (await file.stat()).fileId);
   // By the number alone: that is all of the identity where some host is not told birth times.
   if (withoutBirth(otherId) === withoutBirth(id))
     return `two files have the same inode number (${id}, ${otherId}), so a rename or a lock would hit the wrong one`;
@@ -62,27 +63,18 @@ async function firstProblem(vfs: Vfs, [first, second, third]: [string, string, s
   if (gone !== null || there === null) return "a rename does not replace an existing name";
   if (here?.fileId !== id || there.fileId !== id)
     return `files do not keep their inode number (${[id, here?.fileId, there.fileId].join(", ")})`;
-  return withFile(vfs.open(third, { write: true }), async (file) => {
+  return closing(await vfs.open(third, { write: true }), async (file) => {
     const holds = async (content: Uint8Array) =>
       Buffer.from(await file.read(0, content.length + 1)).equals(content);
     if (!(await holds(CONTENT))) return "what was written is not what is read";
     const other = CONTENT.toReversed();
-    return withFile(vfs.open(first, { write: true }), async (writer) => {
+    return closing(await vfs.open(first, { write: true }), async (writer) => {
       await writer.write(0, other);
       return (await holds(other))
         ? ""
         : "an open file does not show bytes that another descriptor has overwritten";
     });
   });
-}
-
-async function withFile<T>(opening: Promise<VfsFile>, use: (file: VfsFile) => Promise<T>): Promise<T> {
-  const file = await opening;
-  try {
-    return await use(file);
-  } finally {
-    await file.close();
-  }
 }
 
 async function closed(opening: Promise<VfsFile>): Promise<void> {
