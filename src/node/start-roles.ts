@@ -227,7 +227,7 @@ async function startFileNode(
     forClients: shares,
     wanted: () => config.shares,
     keeperOf: keeperMaker({ ...parts, opened: async (share, path) => fence?.opened(share, path) }),
-    vfsOf: (keeper) => fence?.watch(keeper.forClients(lease)) ?? keeper.forClients(lease),
+    vfsOf: (keeper) => keeper.forClients(lease, fence?.changes),
     // The watchdog has to sync that share too, should this process crash.
     added: () => lease.incarnation > 0 && parts.companionship.begin(),
   });

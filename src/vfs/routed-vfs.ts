@@ -1,14 +1,68 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { Vfs } from "./api.js";
+import type { Vfs, VfsFile } from "./api.js";
 import { openDirectory, readDescriptor } from "./directory.js";
-import type { VfsCall } from "./intercept.js";
+
+/** "lookup" reads names or attributes, "read" content. A "sync" or "close" changes nothing that others see. */
+export type CallKind = "lookup" | "read" | "change" | "sync" | "close";
 
 /** Runs `use` with the share and the path at which `path` is stored. */
 export type Route = <T>(
   path: string,
-  kind: VfsCall["kind"],
+  kind: CallKind,
   use: (vfs: Vfs, stored: string) => Promise<T>,
 ) => Promise<T>;
+
+/** The same for a change of `to` that takes something from `from`. */
+type PairRoute = <T>(
+  from: string,
+  to: string,
+  use: (vfs: Vfs, from: string, to: string) => Promise<T>,
+) => Promise<T>;
+
+/** The one list of a share's calls, each with its kind. The caller adds `openDirectory`. `wrap` gets each file that is opened. */
+export function forwardingVfs(
+  at: Route,
+  between: PairRoute = (from, to, use) => at(to, "change", (vfs) => use(vfs, from, to)),
+  wrap?: (path: string, file: VfsFile) => VfsFile,
+): Vfs {
+  const file = (path: string, kind: CallKind, open: (vfs: Vfs, stored: string) => Promise<VfsFile>) =>
+    wrap === undefined ? at(path, kind, open) : at(path, kind, open).then((opened) => wrap(path, opened));
+  return {
+    stat: (path, options) => at(path, "lookup", (vfs, stored) => vfs.stat(stored, options)),
+    open: (path, options) => file(path, "lookup", (vfs, stored) => vfs.open(stored, options)),
+    create: (path) => file(path, "change", (vfs, stored) => vfs.create(stored)),
+    link: (from, to) => between(from, to, (vfs, a, b) => vfs.link(a, b)),
+    rename: (from, to) => between(from, to, (vfs, a, b) => vfs.rename(a, b)),
+    renameNew: (from, to) => between(from, to, (vfs, a, b) => vfs.renameNew?.(a, b) ?? NOT_DONE),
+    unlink: (path) => at(path, "change", (vfs, stored) => vfs.unlink(stored)),
+    makeDirectory: (path, mode) => at(path, "change", (vfs, stored) => vfs.makeDirectory(stored, mode)),
+    removeDirectory: (path) => at(path, "change", (vfs, stored) => vfs.removeDirectory(stored)),
+    list: (path, after, limit) => at(path, "lookup", (vfs, stored) => vfs.list(stored, after, limit)),
+    names: (path) => namesInParts(at, path),
+    unlisted: (path) => at(path, "lookup", (vfs, stored) => vfs.unlisted(stored)),
+    statAll: (path, names) => at(path, "read", (vfs, stored) => vfs.statAll(stored, names)),
+    syncDirectory: (path) => at(path, "sync", (vfs, stored) => vfs.syncDirectory(stored)),
+    prepareSync: (path) => at(path, "lookup", (vfs, stored) => vfs.prepareSync?.(stored) ?? NOT_DONE),
+    setAttributes: (path, values) => at(path, "change", (vfs, stored) => vfs.setAttributes(stored, values)),
+    descriptor: (path) => at(path, "lookup", readDescriptor),
+    adopt: (path, from) => between(from, path, (vfs, a, b) => vfs.adopt(b, a)),
+    copy: (from, to) => between(from, to, (vfs, a, b) => vfs.copy(a, b)),
+    space: () => at("", "lookup", (vfs) => vfs.space()),
+  };
+}
+
+const NOT_DONE = Promise.resolve(false);
+
+/** Each part is a call of its own. The first opens the directory, in which the others go on. */
+async function* namesInParts(at: Route, path: string): AsyncGenerator<readonly string[]> {
+  let parts: AsyncIterator<readonly string[]> | undefined;
+  const next = (vfs: Vfs, stored: string) => (parts ??= vfs.names(stored)[Symbol.asyncIterator]()).next();
+  try {
+    for (let part; !(part = await at(path, "lookup", next)).done; ) yield part.value;
+  } finally {
+    await at(path, "close", async () => parts?.return?.());
+  }
+}
 
 /**
  * A share in which some paths are stored elsewhere. `isRouted` picks them; the others go to `vfs` as they are. `wrap` puts the
@@ -21,47 +75,29 @@ export function routedVfs(
   wrap: (directory: Vfs) => Vfs,
 ): Vfs {
   const at: Route = (path, kind, use) => (isRouted(path) ? route(path, kind, use) : use(vfs, path));
-  const between = <T>(from: string, to: string, use: (vfs: Vfs, from: string, to: string) => Promise<T>) =>
+  const between: PairRoute = (from, to, use) =>
     at(to, "change", (target, storedTo) =>
       at(from, "lookup", (source, storedFrom) => {
         if (source === target) return use(target, storedFrom, storedTo);
         throw new HoldfastError(ErrorCode.NOT_SAME_DEVICE, `${from} and ${to} are on different storage`);
       }),
     );
+  // In one call: what a route opens ends with that.
   const routedNames = (path: string) =>
     route(path, "lookup", async (there, stored) => {
       const parts = [];
       for await (const part of there.names(stored)) parts.push(part);
       return parts;
     });
-  return {
-    stat: (path, options) => at(path, "lookup", (there, stored) => there.stat(stored, options)),
-    open: (path, options) => at(path, "lookup", (there, stored) => there.open(stored, options)),
-    create: (path) => at(path, "change", (there, stored) => there.create(stored)),
-    link: (from, to) => between(from, to, (there, a, b) => there.link(a, b)),
-    rename: (from, to) => between(from, to, (there, a, b) => there.rename(a, b)),
-    renameNew: async (from, to) =>
-      !isRouted(from) && !isRouted(to) && ((await vfs.renameNew?.(from, to)) ?? false),
-    unlink: (path) => at(path, "change", (there, stored) => there.unlink(stored)),
-    makeDirectory: (path, mode) => at(path, "change", (there, stored) => there.makeDirectory(stored, mode)),
-    removeDirectory: (path) => at(path, "change", (there, stored) => there.removeDirectory(stored)),
-    list: (path, after, limit) => at(path, "lookup", (there, stored) => there.list(stored, after, limit)),
+  return Object.assign(forwardingVfs(at, between), {
+    renameNew: (from, to) => (!isRouted(from) && !isRouted(to) && vfs.renameNew?.(from, to)) || NOT_DONE,
+    prepareSync: (path) => (!isRouted(path) && vfs.prepareSync?.(path)) || NOT_DONE,
     async *names(path) {
       yield* isRouted(path) ? await routedNames(path) : vfs.names(path);
     },
-    unlisted: (path) => at(path, "lookup", (there, stored) => there.unlisted(stored)),
-    statAll: (path, names) => at(path, "lookup", (there, stored) => there.statAll(stored, names)),
-    syncDirectory: (path) => at(path, "sync", (there, stored) => there.syncDirectory(stored)),
-    prepareSync: async (path) => !isRouted(path) && ((await vfs.prepareSync?.(path)) ?? false),
-    setAttributes: (path, attributes) =>
-      at(path, "change", (there, stored) => there.setAttributes(stored, attributes)),
-    descriptor: (path) => at(path, "lookup", (there, stored) => readDescriptor(there, stored)),
-    adopt: (path, from) => between(from, path, (there, a, b) => there.adopt(b, a)),
-    copy: (from, to) => between(from, to, (there, a, b) => there.copy(a, b)),
-    space: () => vfs.space(),
     async openDirectory(path) {
       const directory = await openDirectory(vfs, isRouted(path) ? "" : path);
       return { vfs: wrap(directory.vfs), close: directory.close };
     },
-  };
+  } satisfies Partial<Vfs>);
 }

@@ -1,4 +1,6 @@
 import { BusyMap } from "../runtime/busy-map.js";
+import type { VfsCall } from "./intercept.js";
+import { parentOf } from "./paths.js";
 
 /** Calls on one path or descriptor that may be in the kernel at once, and whose they are. */
 export interface Claim {
@@ -7,6 +9,13 @@ export interface Claim {
   /** So do those of one lane: on one file. */
   readonly lane: string;
   readonly laneMax: number;
+}
+
+/** A thread of the pool, until `release`. */
+export interface Thread {
+  /** Resolves when the thread is free. Null: it is. */
+  readonly turn: Promise<void> | null;
+  release(): void;
 }
 
 interface Lane {
@@ -24,6 +33,18 @@ interface Group {
 
 /** A group may take so many threads for each that it leaves free: three quarters of what the others have left. */
 const TAKEN_PER_FREE = 3;
+
+/** Calls on one file in the kernel at once. A file that hangs holds no more threads than this, however often clients retry. */
+const BY_NAME_MAX = 2;
+const ON_DESCRIPTORS_MAX = 4;
+
+/**
+ * Many files may hang at once, as those of a dead host do. From this load of a mount on, the calls by name in one directory count as
+ * on one file: other directories still get threads.
+ */
+const BY_DIRECTORY_FROM = 1 / 3;
+/** From this load on all calls by name do: the remaining threads are for files that are open. */
+const AS_ONE_FROM = 0.85;
 
 /** libuv's pool, which the write-ahead log, name lookups and password hashes need too. */
 const POOL_DEFAULT = 4;
@@ -45,29 +66,34 @@ export class ThreadBudget {
 
   constructor(private readonly threads: number) {}
 
-  /** Runs `call` in its turn, and tells it whether it had to wait for that. */
-  async run<T>(claim: Claim, call: (waited: boolean) => Promise<T>): Promise<T> {
+  /** A thread for a call into a share, in the lane of its file. */
+  acquireFor(group: string, share: string, { path, isOpen }: VfsCall): Thread {
+    if (isOpen) return this.acquire({ group, lane: `open ${share}/${path}`, laneMax: ON_DESCRIPTORS_MAX });
+    const load = this.load(group);
+    const place = load < BY_DIRECTORY_FROM ? `name ${share}/${path}` : `directory ${share}/${parentOf(path)}`;
+    return this.acquire({ group, lane: load < AS_ONE_FROM ? place : "names", laneMax: BY_NAME_MAX });
+  }
+
+  acquire(claim: Claim): Thread {
     const group = this.group(claim.group);
     const lane = group.lanes.get(claim.lane) ?? { claim, running: 0, waiting: [] };
     group.lanes.set(claim.lane, lane);
-    const waits = lane.running >= claim.laneMax || !this.hasCapacity(group);
-    if (waits)
-      await new Promise<void>((resolve) => {
-        lane.waiting.push(resolve);
-        review(group, lane);
-      });
-    else this.count(group, lane, 1);
-    try {
-      return await call(waits);
-    } finally {
+    const release = () => {
       this.count(group, lane, -1);
       review(group, lane);
       this.admitWaiting();
+    };
+    if (lane.running < claim.laneMax && this.hasCapacity(group)) {
+      this.count(group, lane, 1);
+      return { turn: null, release };
     }
+    const turn = new Promise<void>((resolve) => lane.waiting.push(resolve));
+    review(group, lane);
+    return { turn, release };
   }
 
   /** How much of the threads that a group may have now it holds: from 0 to about 1. */
-  load(name: string): number {
+  private load(name: string): number {
     const { running } = this.group(name);
     const most = ((this.threads - this.running + running) * TAKEN_PER_FREE) / (TAKEN_PER_FREE + 1);
     return running === 0 ? 0 : running / most;

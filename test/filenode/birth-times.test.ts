@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
-import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
+import { shareGate, ShareRoot } from "../../src/vfs/share-gate.js";
 import { quiet, TestClient, World } from "./world.js";
 
 describe("a handle that a host without birth times has opened", () => {
@@ -13,8 +13,7 @@ describe("a handle that a host without birth times has opened", () => {
     try {
       const world = new World();
       world.init();
-      const byNumber = new ReplaceableVfs("demo", () => true);
-      byNumber.stand(await share());
+      const byNumber = shareGate(new ShareRoot("demo", () => true).replace(await share()));
       const n1 = await world.start("n1", { vfs: byNumber });
       const n2 = await world.start("n2", { vfs: await share() });
       const alice = await TestClient.make(1).open(n1);

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
-import { boundedVfs } from "../../src/vfs/bounded-vfs.js";
-import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { v1 } from "../../src/wire/index.js";
 import { call } from "./delegated-world.js";
 import { hiddenNames } from "./effects/operations.js";
+import { gated } from "./gated.js";
 import { syncedContent } from "./synced-content.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
@@ -31,9 +30,8 @@ async function started(level?: number) {
       const isHeld = (held: string) => held === path || (isChange && parentOf(held) === parentOf(path));
       return hangs && [...changedByN1].some(isHeld) ? new Promise(() => {}) : undefined;
     });
-    const bounds = { share, budget: new ThreadBudget(120), group: () => share, lease: null };
     const nodeDirectory = () => `.holdfast/node-${name}`;
-    return world.start(name, { vfs: { ...boundedVfs(storage, bounds), nodeDirectory } });
+    return world.start(name, { vfs: { ...gated(storage), nodeDirectory } });
   };
   const [n1, n2] = [await start("n1"), await start("n2")];
   const alice = await TestClient.make(1).open(n1);

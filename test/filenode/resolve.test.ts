@@ -2,11 +2,10 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Vfs } from "../../src/vfs/api.js";
-import { boundedVfs } from "../../src/vfs/bounded-vfs.js";
-import { guardedVfs, interceptVfs } from "../../src/vfs/intercept.js";
+import { interceptVfs } from "../../src/vfs/intercept.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
-import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
+import { shareGate, ShareRoot } from "../../src/vfs/share-gate.js";
+import { PART_NAMES } from "../../src/vfs/sorted-parts.js";
 import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -103,13 +102,13 @@ describe("the directory that resolve() opens", () => {
   });
 
   it("stays behind every layer of the share", async () => {
-    const replaceable = new ReplaceableVfs(share, () => false);
-    replaceable.stand(await PosixVfs.open(root));
+    const current = new ShareRoot(share).replace(await PosixVfs.open(root));
     const claims: string[] = [];
     const group = () => (claims.push("claim"), "");
-    const bounded = boundedVfs(replaceable, { share, budget: new ThreadBudget(3), group, lease: null });
-    const stop = () => Promise.reject(new Error("stopped"));
-    const guarded: Vfs = guardedVfs(bounded, stop, stop);
+    const gate = shareGate(current, { budget: new ThreadBudget(3), group });
+    const guarded = interceptVfs(gate, ({ kind }, run) =>
+      kind === "change" ? Promise.reject(new Error("stopped")) : run(),
+    );
     const outer = (await guarded.openDirectory?.("a")) ?? assert.fail("it has no directory handles");
     const inner = (await outer.vfs.openDirectory?.("a/b")) ?? assert.fail("it has no directory handles");
     await assert.rejects(inner.vfs.makeDirectory("a/b/c"), /stopped/);
@@ -118,11 +117,32 @@ describe("the directory that resolve() opens", () => {
     assert.equal(claims.length, 1);
 
     // After a remount, it keeps the old root until it is closed.
-    replaceable.stand(await PosixVfs.open(join(root, "a")));
+    current.replace(await PosixVfs.open(join(root, "a")));
     assert.ok(await inner.vfs.stat("a/b"));
     for (const directory of [outer, inner, inner]) directory.close();
     assert.deepEqual([await inner.vfs.stat("a"), (await inner.vfs.stat("b"))?.directory], [null, true]);
-    replaceable.stand(posix);
+    current.replace(posix);
     await until("only the root is open", 30_000, () => openBelow(root).length === 0);
+  });
+});
+
+describe("a listing", () => {
+  it("ends in the directory where it began, although the share is remounted", async () => {
+    const top = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-remount-")));
+    try {
+      mkdirSync(join(top, "other"));
+      for (let i = 0; i < PART_NAMES; i++) writeFileSync(join(top, `${i}`), "");
+      const current = new ShareRoot(share).replace(await PosixVfs.open(top));
+      const other = await PosixVfs.open(join(top, "other"));
+      const sizes = [];
+      for await (const names of shareGate(current).names("")) {
+        if (sizes.length === 0) current.replace(other);
+        sizes.push(names.length);
+      }
+      await other.close();
+      assert.deepEqual(sizes, [PART_NAMES, 1]);
+    } finally {
+      rmSync(top, { recursive: true });
+    }
   });
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../src/vfs/api.js";
 import { Standstill } from "../../src/filenode/lease/standstill.js";
+import { shareGate, ShareRoot } from "../../src/vfs/share-gate.js";
 import { quiet, TestTime } from "./world.js";
 
 /** A process at incarnation 5 whose lease has run out, over a share whose calls hang until they are released. */
@@ -18,7 +19,8 @@ function setup() {
   const hang = () => new Promise<null>((resolve) => releases.push(() => resolve(null)));
   const standstill = new Standstill(time.runtime(1).scheduler, () => lease);
   const share = { unlink: hang, stat: hang } as unknown as Vfs;
-  const vfs = standstill.watch(new Map([["demo", share]])).get("demo") as Vfs;
+  const node = { name: "n1", lease, changes: standstill.changes };
+  const vfs = shareGate(new ShareRoot("demo").replace(share), undefined, node);
   const pass = async () => {
     await quiet();
     time.advance(100);

@@ -2,16 +2,13 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DEFER_MS, DELEGATE_AFTER } from "../../src/filenode/options.js";
-import { boundedVfs } from "../../src/vfs/bounded-vfs.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
-import { ReplaceableVfs } from "../../src/vfs/replaceable-vfs.js";
-import { MountWatch } from "../../src/vfs/shares/mount-watch.js";
-import { ThreadBudget } from "../../src/vfs/thread-budget.js";
 import { access } from "../../src/wire/access.js";
 import { v1 } from "../../src/wire/index.js";
 import { smbOperations } from "../protocols/smb/operations.js";
 import { client as smbClient, smbServer } from "../protocols/smb/world.js";
 import { until } from "../until.js";
+import { gated } from "./gated.js";
 import { openBelow } from "./open-below.js";
 import { quiet, TestClient, World } from "./world.js";
 
@@ -21,11 +18,8 @@ const CONCURRENT = 16;
 
 const world = new World();
 world.init();
-const replaceable = new ReplaceableVfs(share, () => false);
-replaceable.stand(await PosixVfs.open(root));
-const bounds = { share, budget: new ThreadBudget(3), group: () => "", lease: null };
 const node = await world.start("n1", {
-  vfs: boundedVfs(new MountWatch("n1", share, replaceable).vfs, bounds),
+  vfs: gated(await PosixVfs.open(root), 3),
   deferMs: DEFER_MS,
   delegateAfter: DELEGATE_AFTER,
 });

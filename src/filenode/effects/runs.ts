@@ -13,7 +13,7 @@ import { effectReply, type EffectRun, fateOf, outcomeOpen, TakenBack } from "./o
 import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { EffectRuns, Performed } from "./table.js";
-import { type Gate, guardedVfs } from "../../vfs/intercept.js";
+import { interceptVfs } from "../../vfs/intercept.js";
 
 const FINISHED_KEPT = 10_000;
 
@@ -209,13 +209,17 @@ function performedBefore(core: NodeCore, record: v1.IEffectRecord): Performed | 
   return performed?.incarnation === core.options.lease.incarnation ? performed : null;
 }
 
-/** A share in which each change waits for its turn, and runs only if `admit` does not throw then. */
+/**
+ * A share in which each change waits for its turn, and runs only if `admit` does not throw then. An effect is several changes,
+ * and its process may be stopped between two of them for longer than its lease.
+ */
 export function gatedVfs(core: NodeCore, share: string, vfs: Vfs, admit: () => void): Vfs {
   const gate = core.writeGateOf(share);
-  const change: Gate = (run) => gate.run(admit, run);
-  // An fsync of what was written is safe however late it is.
-  const sync: Gate = (run) => gate.run(() => {}, run);
-  return guardedVfs(vfs, change, sync);
+  return interceptVfs(vfs, ({ kind, isOpen }, run) => {
+    if (kind === "change") return gate.run(admit, run);
+    // An fsync of what was written is safe however late it is.
+    return kind === "sync" && isOpen ? gate.run(() => {}, run) : run();
+  });
 }
 
 async function performNow(

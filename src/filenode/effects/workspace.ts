@@ -22,7 +22,7 @@ import {
 } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
 import { fateOf, TakenBack } from "./outcome.js";
-import { readDescriptor } from "../../vfs/directory.js";
+import { routedVfs } from "../../vfs/routed-vfs.js";
 
 /** A directory that has a `.holdfast`, or a node's directory. */
 export interface Workspace {
@@ -166,28 +166,12 @@ export async function allWorkspaces(share: Vfs): Promise<readonly Workspace[]> {
 export function workspaceAt(share: Vfs, top: string): Workspace {
   if (top === "") return { top, share, vfs: share };
   const directory = isRealm(top) ? `${top}/${EFFECTS_DIRECTORY}` : top;
-  const at = (path: string) =>
-    `${path}/`.startsWith(`${EFFECTS_DIRECTORY}/`) ? directory + path.slice(EFFECTS_DIRECTORY.length) : path;
-  const vfs: Vfs = {
-    stat: (path, options) => share.stat(at(path), options),
-    open: (path, options) => share.open(at(path), options),
-    create: (path) => share.create(at(path)),
-    link: (from, to) => share.link(at(from), at(to)),
-    rename: (from, to) => share.rename(at(from), at(to)),
-    unlink: (path) => share.unlink(at(path)),
-    makeDirectory: (path, mode) => share.makeDirectory(at(path), mode),
-    removeDirectory: (path) => share.removeDirectory(at(path)),
-    list: (path, after, limit) => share.list(at(path), after, limit),
-    names: (path) => share.names(at(path)),
-    unlisted: (path) => share.unlisted(at(path)),
-    statAll: (path, names) => share.statAll(at(path), names),
-    syncDirectory: (path) => share.syncDirectory(at(path)),
-    setAttributes: (path, attributes) => share.setAttributes(at(path), attributes),
-    descriptor: (path) => readDescriptor(share, at(path)),
-    adopt: (path, from) => share.adopt(at(path), at(from)),
-    copy: (from, to) => share.copy(at(from), at(to)),
-    space: () => share.space(),
-  };
+  const vfs = routedVfs(
+    share,
+    (path) => `${path}/`.startsWith(`${EFFECTS_DIRECTORY}/`),
+    (path, _, use) => use(share, directory + path.slice(EFFECTS_DIRECTORY.length)),
+    (open) => workspaceAt(open, top).vfs,
+  );
   return { top, share, vfs };
 }
 

@@ -1,8 +1,6 @@
 import type { Scheduler } from "../../runtime/api.js";
 import { sleep } from "../../runtime/wait.js";
-import type { Vfs } from "../../vfs/api.js";
 import type { LeaseKeeper } from "./lease-keeper.js";
-import { interceptVfs } from "../../vfs/intercept.js";
 
 const POLL_MS = 20;
 
@@ -13,7 +11,8 @@ type Lease = Pick<LeaseKeeper, "incarnation" | "leftMs" | "revoked" | "withheld"
  * can write no more, and needs no fence.
  */
 export class Standstill {
-  private inKernel = 0;
+  /** Counted by the gates of all shares. */
+  readonly changes = { inFlight: 0 };
   private givenUp = 0;
   private closed = false;
 
@@ -27,18 +26,6 @@ export class Standstill {
   get serving(): number {
     const incarnation = this.lease()?.incarnation ?? 0;
     return incarnation === this.givenUp ? 0 : incarnation;
-  }
-
-  /** The same shares with their changes counted. Closing counts: it flushes what non-durable handles have written. */
-  watch(shares: ReadonlyMap<string, Vfs>): ReadonlyMap<string, Vfs> {
-    return new Map([...shares].map(([name, vfs]) => [name, this.counting(vfs)]));
-  }
-
-  /** The same for one share. */
-  counting(vfs: Vfs): Vfs {
-    return interceptVfs(vfs, ({ kind, isOpen }, run) =>
-      kind === "change" || (isOpen && (kind === "sync" || kind === "close")) ? this.counted(run) : run(),
-    );
   }
 
   /** Gives a revoked incarnation up. True once it can write no more. */
@@ -71,15 +58,6 @@ export class Standstill {
   }
 
   private isStill(lease: Lease): boolean {
-    return this.inKernel === 0 && lease.leftMs() <= 0;
-  }
-
-  private async counted<T>(run: () => Promise<T>): Promise<T> {
-    this.inKernel++;
-    try {
-      return await run();
-    } finally {
-      this.inKernel--;
-    }
+    return this.changes.inFlight === 0 && lease.leftMs() <= 0;
   }
 }

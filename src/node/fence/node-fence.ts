@@ -1,5 +1,4 @@
 import type { CoordinatorDeps } from "../../coordinator/index.js";
-import type { Vfs } from "../../vfs/api.js";
 import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import { Standstill } from "../../filenode/lease/standstill.js";
 import type { Replica } from "../../replica/api.js";
@@ -56,9 +55,9 @@ export class NodeFence {
     };
   }
 
-  /** A share as clients are to be served from it. */
-  watch(share: Vfs): Vfs {
-    return this.standstill.counting(share);
+  /** For the gates of the shares to count in. */
+  get changes(): Standstill["changes"] {
+    return this.standstill.changes;
   }
 
   async opened(share: string, path: string): Promise<void> {

@@ -6,6 +6,8 @@ import { DEFER_MS } from "../../filenode/options.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import { Standstill } from "../../filenode/lease/standstill.js";
+import type { Vfs } from "../../vfs/api.js";
+import { shareGate, ShareRoot } from "../../vfs/share-gate.js";
 import type { Coordinator } from "../../coordinator/index.js";
 import type { Runtime } from "../../runtime/api.js";
 import { createReplica, type ReplicaConfig, replicaDefaults } from "../../replica/index.js";
@@ -280,7 +282,11 @@ export class ClusterNode {
     });
     this.lease = lease;
     if (fences?.comparesStalls) coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
-    const served = fences ? standstill.watch(fences.watch(this, shares)) : shares;
+    const gated = ([share, vfs]: [string, Vfs]) => {
+      const root = new ShareRoot(share).replace(vfs);
+      return [share, shareGate(root, undefined, { name, lease, changes: standstill.changes })] as const;
+    };
+    const served = fences ? new Map([...fences.watch(this, shares)].map(gated)) : shares;
     const fileNode = createFileNode({
       node: name,
       runtime,

@@ -2,15 +2,12 @@ import type { Runtime, Timer } from "../../runtime/api.js";
 import { within } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { NodeLease } from "../../runtime/api.js";
 import type { Vfs } from "../api.js";
-import { boundedVfs } from "../bounded-vfs.js";
 import { isDisconnected } from "../posix-errors.js";
-import { ReplaceableVfs } from "../replaceable-vfs.js";
+import { type GateNode, shareGate, ShareRoot } from "../share-gate.js";
 import type { ThreadBudget } from "../thread-budget.js";
 import type { Belonging } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
-import { MountWatch } from "./mount-watch.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
 import { CoherenceProbe } from "./coherence-probe.js";
@@ -71,11 +68,12 @@ const AGREE_ALONE_MS = 10_000;
 export class ShareKeeper {
   readonly share: string;
   /** Unbounded; clients' calls go through `forClients`. */
-  readonly vfs: ReplaceableVfs;
+  readonly vfs: Vfs;
   /** For the canary, which must not wait behind clients' calls. */
   readonly forProbes: Vfs;
   /** Called when another mount takes the place of one that was in use. */
   onRemount: () => void = () => {};
+  private readonly root: ShareRoot;
   private readonly coherence: CoherenceProbe;
   /** Null where the mount cannot cache. */
   private others: OthersWatch | null = null;
@@ -96,10 +94,10 @@ export class ShareKeeper {
   constructor(private readonly env: ShareKeeperEnv) {
     this.begunMs = env.runtime.clock.monotonicMs();
     this.share = env.share;
-    this.vfs = new ReplaceableVfs(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
+    this.root = new ShareRoot(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
     this.device = env.path;
-    const { share, budget } = env;
-    this.forProbes = boundedVfs(this.vfs, { share, budget, group: () => this.probeGroup, lease: null });
+    this.vfs = shareGate(this.root);
+    this.forProbes = shareGate(this.root, { budget: env.budget, group: () => this.probeGroup });
     this.coherence = new CoherenceProbe(env.node, () =>
       Buffer.from(env.runtime.random.bytes(6)).toString("hex"),
     );
@@ -117,12 +115,11 @@ export class ShareKeeper {
     this.coherence.close();
   }
 
-  /** The share as clients' calls reach it: bounded, and with a failed mount told from a rejection. */
-  forClients(lease: NodeLease): Vfs {
-    const { node, share, budget } = this.env;
-    const { vfs } = new MountWatch(node, share, this.vfs);
-    const bounded = boundedVfs(vfs, { share, budget, group: () => this.device, lease });
-    return { ...bounded, nodeDirectory: () => this.nodeDirectory };
+  /** The share as clients' calls reach it. */
+  forClients(lease: GateNode["lease"], changes?: GateNode["changes"]): Vfs {
+    const { node: name, budget } = this.env;
+    const gate = shareGate(this.root, { budget, group: () => this.device }, { name, lease, changes });
+    return { ...gate, nodeDirectory: () => this.nodeDirectory };
   }
 
   get path(): string {
@@ -222,12 +219,13 @@ export class ShareKeeper {
   }
 
   /** Its calls follow each other, so it takes one thread. */
-  private probe(): Promise<void> {
-    const claim = { group: this.probeGroup, lane: `look ${this.share}`, laneMax: 1 };
-    return this.env.budget.run(claim, () => this.probeNow());
-  }
-
-  private async probeNow(): Promise<void> {
+  private async probe(): Promise<void> {
+    const thread = this.env.budget.acquire({
+      group: this.probeGroup,
+      lane: `look ${this.share}`,
+      laneMax: 1,
+    });
+    await thread.turn;
     try {
       this.rejection = await this.examine();
       if (this.rejection === "") {
@@ -242,6 +240,8 @@ export class ShareKeeper {
       if (this.rejection !== "") this.rejection = message;
       if (code !== ErrorCode.DISK_FULL) this.place = "";
       this.env.runtime.log.debug({ share: this.env.share, error: message }, "a probe of a share failed");
+    } finally {
+      thread.release();
     }
     if (this.place !== "" && !this.stopped) void this.others?.watch(this.coherence.lives());
     this.tell();
@@ -279,7 +279,7 @@ export class ShareKeeper {
       if (held) return "";
       this.place = place;
       this.mount = await this.env.mount(mountId);
-      this.vfs.stand(found);
+      this.root.replace(found);
       this.device = directory.split(":")[0] ?? "";
       const isRemount = this.standing && mountId !== this.mountId;
       this.mountId = mountId;

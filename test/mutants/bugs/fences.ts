@@ -39,6 +39,6 @@ export const FENCE_BUGS = {
   stoppedWithWritesInKernel: {
     rule: "fences",
     breaks: "a node confirms its stop, and registers again, while changes are in its kernel",
-    patches: [[STANDSTILL, "this.inKernel === 0 && ", ""]],
+    patches: [[STANDSTILL, "this.changes.inFlight === 0 && ", ""]],
   },
 } as const satisfies Bugs;

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { constants } from "node:os";
 import { getSystemErrorName } from "node:util";
-import { MountWatch } from "../../../src/vfs/shares/mount-watch.js";
+import { shareGate, ShareRoot } from "../../../src/vfs/share-gate.js";
 import { fileError, isStale } from "../../../src/vfs/posix-errors.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
+import { TestLease } from "../world.js";
 
 /** As Node throws it, with the name that Node has for it or lacks. */
 function systemError(number: number): Error {
@@ -22,7 +23,8 @@ function failing(number: number, where: "file" | "mount") {
     if (operation === "write" && phase === "before") seen.testWrites += 1;
     if (where === "mount" || path === "f") throw fileError(systemError(number), path);
   });
-  return { vfs: new MountWatch("n1", "demo", plain).vfs, plain, seen };
+  const node = { name: "n1", lease: new TestLease(1) };
+  return { vfs: shareGate(new ShareRoot("demo").replace(plain), undefined, node), plain, seen };
 }
 
 describe("an error of the storage", () => {
@@ -46,7 +48,7 @@ describe("an error of the storage", () => {
     assert.equal(missing.seen.testWrites, 0);
     const denied = failing(EACCES, "file");
     await Promise.allSettled(Array.from({ length: 100 }, () => denied.vfs.stat("f")));
-    assert.equal(denied.seen.testWrites, 1);
+    assert.equal(denied.seen.testWrites, 2, "one for the first, and one for all that came while it ran");
   });
 
   it("does not make a listing come out empty", async () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { KernelGate } from "../../../src/vfs/kernel-gate.js";
-import { boundedVfs } from "../../../src/vfs/bounded-vfs.js";
+import { shareGate, ShareRoot } from "../../../src/vfs/share-gate.js";
 import { ThreadBudget, threadsForShares } from "../../../src/vfs/thread-budget.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -10,7 +10,7 @@ import { ErrorCode } from "../../../src/wire/errors.js";
 import { quiet, TestLease, TestTime } from "../world.js";
 
 /** A share on which calls on paths that begin with "hung" wait until `release`. */
-function hanging(budget: ThreadBudget, group: string, lease: TestLease | null = null) {
+function hanging(budget: ThreadBudget, group: string, lease = new TestLease(1)) {
   const released = new Signal();
   const seen = { inKernel: 0, calls: 0, hangs: true };
   const plain = new MemoryVfs(new MemoryShare(), "n1", async (_operation, path, phase) => {
@@ -24,8 +24,11 @@ function hanging(budget: ThreadBudget, group: string, lease: TestLease | null = 
     seen.hangs = false;
     released.fire();
   };
+  const changes = { inFlight: 0 };
+  const root = new ShareRoot(group).replace(plain);
   return {
-    vfs: boundedVfs(plain, { share: group, budget, group: () => group, lease }),
+    vfs: shareGate(root, { budget, group: () => group }, { name: "n1", lease, changes }),
+    changes,
     plain,
     seen,
     release,
@@ -107,6 +110,28 @@ describe("calls into a share that hangs", () => {
     assert.equal(await plain.stat("late"), null);
   });
 
+  it("reject a change that has waited into the node's next incarnation", async () => {
+    const lease = new TestLease(1);
+    const { vfs, release } = hanging(new ThreadBudget(1), "a", lease);
+    void vfs.stat("hung");
+    const late = vfs.makeDirectory("late");
+    Object.assign(lease, { incarnation: 2 });
+    release();
+    await assert.rejects(late, { code: ErrorCode.LEASE_LOST });
+  });
+
+  it("count for fencing while they may change a file, also as they wait for a thread", async () => {
+    const { vfs, changes, release } = hanging(new ThreadBudget(1), "a");
+    const file = await vfs.create("file");
+    const harmless = [vfs.stat("hung"), file.read(0, 1), vfs.syncDirectory("")];
+    assert.equal(changes.inFlight, 0);
+    const counted = [vfs.unlink("missing"), file.write(0, Buffer.of(1)), file.sync(), file.close()];
+    assert.equal(changes.inFlight, counted.length);
+    release();
+    await Promise.allSettled([...harmless, ...counted]);
+    assert.equal(changes.inFlight, 0);
+  });
+
   it("all get their turn, within the limits, in whatever order they end", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const random = Prng.fromSeed(seed);
@@ -117,12 +142,13 @@ describe("calls into a share that hangs", () => {
         const [group, lane] = [`${random.below(3)}`, `${random.below(6)}`];
         const key = `${group} ${lane}`;
         for (let turns = random.below(200); turns > 0; turns--) await Promise.resolve();
-        await budget.run({ group, lane, laneMax: 2 }, async () => {
-          running.push(key);
-          assert.ok(running.length <= threads && running.filter((each) => each === key).length <= 2);
-          for (let turns = random.below(30); turns > 0; turns--) await Promise.resolve();
-          running.splice(running.indexOf(key), 1);
-        });
+        const thread = budget.acquire({ group, lane, laneMax: 2 });
+        await thread.turn;
+        running.push(key);
+        assert.ok(running.length <= threads && running.filter((each) => each === key).length <= 2);
+        for (let turns = random.below(30); turns > 0; turns--) await Promise.resolve();
+        running.splice(running.indexOf(key), 1);
+        thread.release();
       };
       await Promise.all(Array.from({ length: 200 }, call));
     }
