@@ -52,7 +52,7 @@ function importsOf(path, text) {
 }
 
 /** The pure rules of the state, by which the file node judges what bypasses the log. */
-const SHARED_RULES = /^state\/(rules\/|tables\/small-fields\.ts)/;
+const SHARED_RULES = /^state\/(rules\/|versions\.ts|tables\/small-fields\.ts)/;
 
 /** Ways to a share, or to a client's path in it, that skip authorization. */
 const PAST_RESOLVE =

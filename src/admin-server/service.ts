@@ -9,7 +9,7 @@ import { subjectOf } from "../access/subject.js";
 import type { View } from "../access/views.js";
 import { type Transfers, viewOf } from "../coordinator/index.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
-import { levelOf } from "../state/index.js";
+import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
@@ -80,7 +80,7 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ListMembers: unary(read(() => listMembers(replica))),
     ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
     PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
-      if (levelOf(replica.state.cluster()) < 2)
+      if (!supports(replica.state.cluster(), "pausedTakeovers"))
         throw new HoldfastError(
           ErrorCode.NOT_SUPPORTED,
           "a member runs a version that does not support pause",

@@ -1,8 +1,9 @@
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
-import type { CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
+import type { ClusterView, CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { sleep } from "../runtime/wait.js";
+import { type Feature, supports } from "../state/versions.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { SharedRuns } from "../runtime/shared-runs.js";
@@ -34,6 +35,7 @@ export interface FileNodeOptions {
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
   readonly lockAgainst: LockCheck;
+  readonly cluster: ClusterView;
   readonly lease: NodeLease;
   /** The shares that this node reaches, by name. */
   readonly shares: ReadonlyMap<string, Vfs>;
@@ -105,7 +107,6 @@ export class NodeCore {
    */
   revision = 0;
   private givenUp = false;
-  private level = 1;
 
   constructor(options: FileNodeOptions) {
     const { runtime, node, lease } = options;
@@ -146,11 +147,10 @@ export class NodeCore {
     });
   }
 
-  /** Below cluster version 10 a next owner might not look into this node's directory. */
-  async workspacesIn(share: string): Promise<KnownWorkspaces> {
+  workspacesIn(share: string): KnownWorkspaces {
     const known = this.effects.workspacesIn(share);
     const directory = this.options.shares.get(share)?.nodeDirectory?.() ?? "";
-    known.home = directory !== "" && (await this.hasLevel(10)) ? directory : "";
+    known.home = directory !== "" && this.has("nodeDirectories") ? directory : "";
     return known;
   }
 
@@ -195,20 +195,15 @@ export class NodeCore {
     return rights?.(typeof who === "string" ? this.identityOf({ principal: who }) : who, share) ?? "write";
   }
 
-  /** True once every member supports a cluster version; it never becomes false again. */
-  async hasLevel(level: number): Promise<boolean> {
-    if (this.level >= level) return true;
-    const { cluster } = await this.options.coordinator.query({ stale: true, cluster: {} });
-    this.level = cluster?.level || 1;
-    return this.level >= level;
+  /** True once every member supports a feature; it never becomes false again. */
+  has(feature: Feature): boolean {
+    return supports(this.options.cluster(), feature);
   }
 
   /** False only if the share is known to have continuous availability switched off. */
-  async isContinuouslyAvailable(share: string): Promise<boolean> {
-    const { cluster } = await this.options.coordinator.query({ stale: true, cluster: {} });
-    return !cluster?.shares?.some(
-      ({ name, continuouslyAvailable }) => name === share && !continuouslyAvailable,
-    );
+  isContinuouslyAvailable(share: string): boolean {
+    const { shares } = this.options.cluster();
+    return !shares.some(({ name, continuouslyAvailable }) => name === share && !continuouslyAvailable);
   }
 
   noteRevision(revision: number | null | undefined): void {

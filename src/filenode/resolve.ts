@@ -97,7 +97,7 @@ export async function resolve(
     !!wanted.allowsRoot,
   );
   const root = resolveShare(core, core.identityOf(caller.session), share, wanted.use);
-  if ((stream !== null || isInSnapshot(file)) && !(await core.hasLevel(5)))
+  if ((stream !== null || isInSnapshot(file)) && !core.has("streams"))
     throw notUpgraded(share, "streams or snapshots");
   if (isInSnapshot(file) && wanted.use === "write" && !wanted.opens) throw writeProtected(asked);
   const named = { share, asked, file, ignoreCase: !!request.ignoreCase, start: beside?.vfs ?? root };
@@ -242,7 +242,7 @@ export async function permissionsOn(
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
       next: "set acls: true for it in the configuration of the nodes",
     });
-  if (await core.hasLevel(5)) return new Permissions(core.identityOf(caller.session), vfs);
+  if (core.has("acls")) return new Permissions(core.identityOf(caller.session), vfs);
   throw notUpgraded(share, "ACLs");
 }
 

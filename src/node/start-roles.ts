@@ -248,6 +248,7 @@ async function startFileNode(
     runtime,
     coordinator: client,
     lockAgainst: (io) => replica.state.lockAgainst(io),
+    cluster: () => replica.state.cluster(),
     lease,
     shares,
     fence: config.fence.copyOnTakeover ? "copy-on-takeover" : "none",

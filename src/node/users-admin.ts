@@ -16,7 +16,7 @@ import {
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
-import { levelOf } from "../state/index.js";
+import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
@@ -129,7 +129,7 @@ export class UsersAdmin {
 
   private checkStorable(users: readonly User[]): void {
     const user = users.find(({ sid, groups }) => sid !== undefined || groups?.length);
-    if (user === undefined || levelOf(this.parts.replica.state.cluster()) >= 5) return;
+    if (user === undefined || supports(this.parts.replica.state.cluster(), "userSids")) return;
     throw new HoldfastError(
       ErrorCode.NOT_SUPPORTED,
       `a member runs a version that cannot store the groups or SID of ${user.name}`,
@@ -154,7 +154,7 @@ export class UsersAdmin {
     const { replica } = this.parts;
     const deadlineMs = this.deadlineMs();
     await replica.readBarrier(deadlineMs);
-    if (levelOf(replica.state.cluster()) >= 4) return deadlineMs;
+    if (supports(replica.state.cluster(), "users")) return deadlineMs;
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
       next: "holdfast status -o wide shows which; upgrade it, or use a users file: --users FILE",
     });

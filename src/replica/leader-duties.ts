@@ -1,4 +1,4 @@
-import { FORMAT_VERSION, levelOf } from "../state/index.js";
+import { FORMAT_VERSION, levelOf, supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { commonLevel } from "./meetings.js";
 import type { Member } from "./member.js";
@@ -125,7 +125,7 @@ function endWhatIsDue({ machine, time, clock }: Member): v1.ICommand | null {
 /** Cluster time stood still without a leader, and wall clocks are set: what events say of the date would be wrong. */
 function setDate({ machine, time, clock }: Member): v1.ICommand | null {
   const cluster = machine.cluster();
-  if (levelOf(cluster) < 2) return null;
+  if (!supports(cluster, "eventDates")) return null;
   const wallMs = Math.round(clock.wallMs());
   const toldMs = Number(cluster.zeroWallMs) + time.now(clock.monotonicMs());
   return Math.abs(wallMs - toldMs) < DATE_OFF_MS ? null : { advanceTime: { wallMs } };

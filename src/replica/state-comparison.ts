@@ -1,5 +1,5 @@
 import { type Index, type Message, MessageKind, type RaftId } from "../raft/index.js";
-import { levelOf } from "../state/index.js";
+import { supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { stepAside } from "./elections.js";
 import type { Member } from "./member.js";
@@ -8,8 +8,6 @@ import { propose } from "./proposing.js";
 
 /** How often the members compare, and how often one that is wrong asks for the right state. */
 const EVERY_MS = 1_000;
-/** Frames of comparisons came into being with this cluster level. */
-const LEVEL = 2;
 
 /** What the members said of their states. */
 export class Comparison {
@@ -32,7 +30,7 @@ export class Comparison {
  */
 export function compareStates(member: Member, nowMs: number): void {
   const { comparison, machine } = member;
-  if (nowMs - comparison.lookMs < EVERY_MS || levelOf(machine.cluster()) < LEVEL) return;
+  if (nowMs - comparison.lookMs < EVERY_MS || !supports(machine.cluster(), "stateComparison")) return;
   comparison.lookMs = nowMs;
   if (comparison.wrong !== "") return askForState(member);
   if (!member.role.isLeader) return;

@@ -7,7 +7,7 @@ export const EventKind = {
   cluster: "cluster",
   share: "share",
   member: "member",
-  /** A user was made, changed or removed. It has a text alone. Since cluster level 4. */
+  /** A user was made, changed or removed. It has a text alone. */
   user: "user",
   /** A file node registered (`node_record`). */
   nodeUp: "node-up",
@@ -35,7 +35,7 @@ export const EventKind = {
   handleResumed: "handle-resumed",
   /** An operator wants it closed: [owner], who ends what runs on it first and gives the event's text as the reason. */
   handleClosing: "handle-closing",
-  /** A call depends on a sole handle: [owner], who commits what it has deferred and releases it. Since cluster level 5. */
+  /** A call depends on a sole handle: [owner], who commits what it has deferred and releases it. */
   handleRecalled: "handle-recalled",
   /** Closed by its client. */
   handleClosed: "handle-closed",
@@ -44,7 +44,7 @@ export const EventKind = {
   handleExpired: "handle-expired",
   /** Its file was renamed: [owner], which reaches the file by its path. */
   handleRenamed: "handle-renamed",
-  /** A folder goes with its last handle: for those who have it open only to watch it. Since cluster level 2. */
+  /** A folder goes with its last handle: for those who have it open only to watch it. */
   folderGoes: "folder-goes",
   /** A handle left its session to move alone: [the session's owner]; the record names the session that it is in now. */
   handleMoved: "handle-moved",
@@ -55,15 +55,15 @@ export const EventKind = {
   /** An effect must be performed or resolved: [its owner]. */
   effectNeeded: "effect-needed",
   effectFinished: "effect-finished",
-  /** A file's times were set without an effect (`effect`, which has no id). Since cluster level 8. */
+  /** A file's times were set without an effect (`effect`, which has no id). */
   fileModified: "file-modified",
-  /** A call depends on a delegated directory: [owner], who commits what it has deferred and returns it. Since cluster level 6. */
+  /** A call depends on a delegated directory: [owner], who commits what it has deferred and returns it. */
   delegationRecalled: "delegation-recalled",
   /** A file was created or modified under a delegation (`effect`, which has no id). */
   delegationUsed: "delegation-used",
   /** A delegation has ended with its owner, which may have changed files that no event tells of. */
   delegationLost: "delegation-lost",
-  /** Byte-range locks of a file changed: [each other node that has it open]. Below cluster level 7. */
+  /** Byte-range locks of a file changed: [each other node that has it open]. See legacy/lock-lists.ts. */
   fileLocks: "file-locks",
   /** A lock is about to be granted elsewhere: [each other node that has the file open]. */
   lockPrepare: "lock-prepare",

@@ -3,7 +3,7 @@ import { v1 } from "../wire/index.js";
 import { firstLookMs } from "./due.js";
 import { idOf, shortHex } from "./ids.js";
 import { Kind } from "./keys.js";
-import { NEWEST_LEVEL } from "./level.js";
+import { NEWEST_LEVEL } from "./versions.js";
 import type { Row } from "./row.js";
 import { heldLock } from "./rules/lock-conflict.js";
 import type { Store } from "./store.js";

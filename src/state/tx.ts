@@ -6,6 +6,7 @@ import type { Store } from "./store.js";
 import type { HandleRow } from "./tables/handle-row.js";
 import type { PendingRow } from "./tables/records.js";
 import type { SessionRow } from "./tables/sessions.js";
+import { type Feature, supports } from "./versions.js";
 
 /** A file whose size, attributes or times have changed, and the session that did it. */
 export interface ChangedFile {
@@ -30,6 +31,10 @@ export class Tx {
     /** Cluster time. */
     readonly nowMs: number,
   ) {}
+
+  has(feature: Feature): boolean {
+    return supports(this.store.cluster.r, feature);
+  }
 
   /** Adds an event. `node` empty: for all watchers. */
   emit(kind: EventKind, node: string, text: string, more: Partial<v1.IEvent> = {}): void {

@@ -139,6 +139,7 @@ export class World {
       runtime: this.time.runtime(this.seed++),
       coordinator: options.coordinator ?? this.coordinator.client(),
       lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
+      cluster: () => this.coordinator.state.cluster(),
       lease,
       deferMs: options.deferMs ?? 0,
       ...(options.delegateAfter ? { delegateAfter: options.delegateAfter } : {}),

@@ -8,7 +8,7 @@ import type { NodeCore } from "../core.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { connectedSession, loadSession } from "../sessions/load-session.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import { needLevel, position } from "./call.js";
+import { needFeature, position } from "./call.js";
 
 /** The 16 bytes of a guid; throws INVALID_ARGUMENT for any other length. */
 export function checkGuid(guid: Uint8Array | null | undefined, what: string): Uint8Array {
@@ -27,7 +27,7 @@ export async function openSession(
 ): Promise<OwnedSession> {
   checkVersion(request.protocolVersion);
   checkTakesSessions(core);
-  if (request.sessionId) await needLevel(core, 2, "session ids of the caller's choice");
+  if (request.sessionId) needFeature(core, "chosenSessionIds", "session ids of the caller's choice");
   const resumeToken = core.options.runtime.random.bytes(limits.guidBytes);
   const login = peer.login?.(resumeToken) ?? "";
   const result = await replacing(core, {
@@ -39,11 +39,13 @@ export async function openSession(
     nodeIncarnation: core.options.lease.incarnation,
     previousSessionId: request.previousSessionId ?? 0,
     previousEndsFirst: true,
-    ...(peer.previousOfPrincipal && (await core.hasLevel(2)) ? { previousOfPrincipal: true } : {}),
-    ...(peer.singleCalls && (await core.hasLevel(2)) ? { singleCalls: true } : {}),
-    ...(request.oneAddress && (await core.hasLevel(4)) ? { oneAddress: true } : {}),
+    ...(peer.previousOfPrincipal && core.has("previousSessionOfPrincipal")
+      ? { previousOfPrincipal: true }
+      : {}),
+    ...(peer.singleCalls && core.has("unarySessions") ? { singleCalls: true } : {}),
+    ...(request.oneAddress && core.has("oneAddressSessions") ? { oneAddress: true } : {}),
     ...(request.sessionId ? { sessionId: position(request.sessionId, "session id") } : {}),
-    ...(login !== "" && (await core.hasLevel(4)) ? { login } : {}),
+    ...(login !== "" && core.has("sessionLogins") ? { login } : {}),
     resumeToken,
   });
   const session = connectedSession(core, result.session?.id ?? 0, result.session?.connection ?? 0);
@@ -153,7 +155,7 @@ export async function sessionInfo(core: NodeCore, session: OwnedSession): Promis
   const identity = core.identityOf(session);
   const shares = [...core.options.shares.keys()];
   const { cluster } = await core.options.coordinator.query({ stale: true, cluster: {} });
-  const takesPuts = await core.hasLevel(2);
+  const takesPuts = core.has("puts");
   return {
     sessionId: session.id,
     resumeToken: record.resumeToken ?? null,

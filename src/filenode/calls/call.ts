@@ -1,4 +1,5 @@
 import type { Take } from "../../coordinator/api.js";
+import type { Feature } from "../../state/versions.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt, v1 } from "../../wire/index.js";
@@ -55,9 +56,9 @@ export function position(value: number | null | undefined, what: string): number
   return Number(wide);
 }
 
-/** Throws NOT_SUPPORTED until all members support a cluster version. */
-export async function needLevel(core: NodeCore, level: number, what: string): Promise<void> {
-  if (await core.hasLevel(level)) return;
+/** Throws NOT_SUPPORTED until all members support a feature. */
+export function needFeature(core: NodeCore, feature: Feature, what: string): void {
+  if (core.has(feature)) return;
   throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `not every member of the cluster knows ${what} yet`, {
     next: "update all nodes",
   });
@@ -175,7 +176,7 @@ export async function cancelParked(core: NodeCore, call: Call, callerGone = fals
     cancelPending: {
       fence: call.session.fence(),
       pendingId,
-      ...(callerGone && (await core.hasLevel(2)) ? { callerGone } : {}),
+      ...(callerGone && core.has("abandonedCalls") ? { callerGone } : {}),
     },
   });
   // A rejection means that it ended meanwhile; its event says how.

@@ -75,7 +75,7 @@ function unlessLeaseLost(error: unknown): null {
 export async function syncForClose(core: NodeCore, handle: OpenHandle): Promise<HoldfastError | null> {
   const { unsynced, running } = handle;
   if (handle.closed || (!unsynced.exist && unsynced.failure === null)) return null;
-  if (!(await core.isContinuouslyAvailable(handle.share))) return null;
+  if (!core.isContinuouslyAvailable(handle.share)) return null;
   // Its descriptor must stay open.
   running.begin();
   try {

@@ -34,7 +34,7 @@ export async function openDelegated(
   const hasOneName = stat === null || stat.directory || stat.linkCount === 1;
   if (!open.sole || !hasOneName || PROTECTED.has(open.kind ?? 0) || open.blob?.length) return null;
   if (path === "" || Buffer.byteLength(path) > PATH_BYTES_MAX || isInSnapshot(path)) return null;
-  if (core.options.delegateAfter === undefined || !(await core.hasLevel(6))) return null;
+  if (core.options.delegateAfter === undefined || !core.has("delegations")) return null;
   const isFile =
     stat === null ? open.disposition !== v1.Disposition.OPEN && !open.wantDirectory : !stat.directory;
   const isReopened = stat !== null && core.files.find(share, stat.fileId) !== undefined;
@@ -99,7 +99,7 @@ async function isSimpleCreate(
 ): Promise<boolean> {
   const { share, path = null, kind, fileAttributes } = open;
   if (((fileAttributes ?? 0) & KEPT_ATTRIBUTES) !== 0) return false;
-  if (kind === v1.HandleKind.DURABLE && (await core.isContinuouslyAvailable(share ?? ""))) return false;
+  if (kind === v1.HandleKind.DURABLE && core.isContinuouslyAvailable(share ?? "")) return false;
   // A flush has to fsync the name.
   under.isSyncable ||= await checkSyncable(vfs, { kind: v1.EffectKind.EFFECT_CREATE, path }).then(
     () => true,

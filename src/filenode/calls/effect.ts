@@ -104,8 +104,8 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
     request: call.request,
     channelSequence: call.channelSequence,
     effect: effectRecord(call, requested),
-    ...(requested.early && (await core.hasLevel(5)) ? { early: true } : {}),
-    ...(requested.asked && (await core.hasLevel(2))
+    ...(requested.early && core.has("earlyResponses") ? { early: true } : {}),
+    ...(requested.asked && core.has("askedPaths")
       ? { askedPath: requested.asked.path ?? "", askedTargetPath: requested.asked.targetPath ?? "" }
       : {}),
   };

@@ -13,7 +13,7 @@ import {
   type Call,
   handleOf,
   needAccess,
-  needLevel,
+  needFeature,
   onHandle,
   position,
   type Reply,
@@ -186,11 +186,11 @@ async function setAttributes(
   else if (request.modifiedMs !== null && request.modifiedMs !== undefined)
     change.modifiedMs = position(request.modifiedMs, "modification time");
   else if (request.basic) {
-    await needLevel(core, 2, "changes of several attributes at once");
+    needFeature(core, "basicInformation", "changes of several attributes at once");
     const { modified, accessed, created } = request.basic;
     for (const time of [modified, accessed, created]) checkTime(time);
     const { archived, ...basic } = request.basic;
-    change.basic = archived && (await core.hasLevel(4)) ? { ...basic, archived } : basic;
+    change.basic = archived && core.has("archiveAttribute") ? { ...basic, archived } : basic;
   } else throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "set_info names nothing to set");
   if (await setWriteTime(core, call, handle, change)) return { done: {} };
   return effectCall(core, call, async () => ({

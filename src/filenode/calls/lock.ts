@@ -13,7 +13,7 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     // Its close frees ranges that other nodes may enforce.
     handle.sole = false;
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
-    const omitHeld = !!request.omitHeld && (await core.hasLevel(7));
+    const omitHeld = !!request.omitHeld && core.has("lockRecords");
     const lock: v1.ILock = {
       fence: call.session.fence(),
       request: call.request,

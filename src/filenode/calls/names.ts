@@ -240,7 +240,7 @@ export async function makeDirectoryCall(
 ): Promise<Reply> {
   const staged = request.staged?.length ? stagedId(request.staged) : null;
   if (staged !== null) {
-    await needPuts(core);
+    needPuts(core);
     await core.staging.end(call.session, request.share ?? "", staged);
   }
   return byPath(core, call, request, MAKES_DIRECTORY, async ({ share, path, stat, permissions }) => {

@@ -15,7 +15,7 @@ import { permittedOpen } from "../../vfs/permissions.js";
 import { checkGuid } from "./attach.js";
 import { openDelegated } from "./delegated.js";
 import { overtaken } from "./effect.js";
-import { type Call, needLevel, type Reply, executeToEnd } from "./call.js";
+import { type Call, needFeature, type Reply, executeToEnd } from "./call.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { useOf } from "./rights.js";
@@ -36,10 +36,10 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
   core.admit(call.session);
   const file = core.featuresOf(asked.share ?? "").streams ? fileOfStream(asked.path ?? "") : null;
   const request = file === null ? asked : await streamRequest(core, call, asked, file);
-  if (request.lease?.oplock) await needLevel(core, 2, "oplocks");
-  if (request.putsOnly) await needLevel(core, 2, "handles that only put content");
-  const recordsAsked = request.ignoreCase && (await core.hasLevel(2));
-  const early = !!request.unrecorded && (await core.hasLevel(5));
+  if (request.lease?.oplock) needFeature(core, "oplocks", "oplocks");
+  if (request.putsOnly) needFeature(core, "puts", "handles that only put content");
+  const recordsAsked = request.ignoreCase && core.has("askedPaths");
+  const early = !!request.unrecorded && core.has("earlyResponses");
   const sole = early && call.session.handles.size < core.limits.soleHandlesMax;
   const handleId = request.handleId?.length
     ? checkGuid(request.handleId, "handle id")

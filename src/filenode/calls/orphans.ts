@@ -35,7 +35,7 @@ async function declareForgotten(core: NodeCore, session: OwnedSession, orphans: 
 
 /** What a session that has just replaced another one finds left; null: nothing. */
 export async function orphansOf(core: NodeCore, session: v1.ISessionRecord): Promise<Orphans | null> {
-  if (!(await core.hasLevel(4))) return null;
+  if (!core.has("orphanedHandles")) return null;
   const handlesAwaiting = session.clientGuid ?? null;
   const { handles } = await core.options.coordinator.query({ stale: true, handlesAwaiting });
   const own = (handles ?? []).filter(({ principal }) => principal === session.principal);

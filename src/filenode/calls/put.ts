@@ -28,7 +28,7 @@ export async function stageCall(core: NodeCore, call: Call, request: v1.IStageRe
   const staged = stagedId(request.staged);
   if (request.discard) {
     const name = await core.staging.end(call.session, share, staged);
-    const { home } = await core.workspacesIn(share);
+    const { home } = core.workspacesIn(share);
     await removeFromWorkspaces(vfs, clientPath(request.path ?? "").join("/"), name, home);
     return { done: {} };
   }
@@ -78,8 +78,8 @@ async function copyCall(
 }
 
 /** Throws while the cluster has members that could not complete a put. */
-export async function needPuts(core: NodeCore): Promise<void> {
-  if (await core.hasLevel(2)) return;
+export function needPuts(core: NodeCore): void {
+  if (core.has("puts")) return;
   throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "not every member of the cluster knows puts yet", {
     next: "write the file through a handle, or update all nodes",
   });
@@ -97,7 +97,7 @@ function stagedFile(given: v1.IStagedFile): v1.StagedFile {
 /** Gives content, staged or inline, its name: one effect, whatever its size. */
 export async function putCall(core: NodeCore, call: Call, request: v1.IPutRequest): Promise<Reply> {
   core.admit(call.session);
-  await needPuts(core);
+  needPuts(core);
   const resolveNow = async () => {
     const seenRevision = core.revision;
     return { seenRevision, ...(await resolve(core, call, request, WRITES_CONTENT)) };

@@ -6,7 +6,7 @@ import type { NodeCore } from "../core.js";
 import { resolveShare } from "../resolve.js";
 import { takeHandle, takenHandle } from "../files/handles.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import { type Call, needLevel, type Reply } from "./call.js";
+import { type Call, needFeature, type Reply } from "./call.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { lastChangeOf } from "./outcome.js";
 import { useOf } from "./rights.js";
@@ -24,7 +24,7 @@ export async function reconnectCall(
 
 async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<Reply> {
   await mayTakeUp(core, call.session, request);
-  if (request.byId) await needLevel(core, 2, "handles that are named by their id alone");
+  if (request.byId) needFeature(core, "reconnectById", "handles that are named by their id alone");
   const path = await pathKnown(core, call.session, request);
   const hasMoved = await comesFromAnotherNode(core, request);
   const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);

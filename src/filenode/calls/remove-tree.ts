@@ -32,7 +32,7 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
         await checkBelow(vfs, share, path);
       }
       await ensureEffectsDirectory(vfs);
-      removed = { vfs, path, home: (await core.workspacesIn(share)).home };
+      removed = { vfs, path, home: core.workspacesIn(share).home };
       return {
         kind: v1.EffectKind.EFFECT_RENAME,
         share,

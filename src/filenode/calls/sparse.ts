@@ -9,7 +9,7 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needAccess, needLevel, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needAccess, needFeature, onHandle, position, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { asWrite, READING, WRITING } from "./io.js";
 
@@ -26,7 +26,7 @@ export async function setSparse(
     access.writeData | access.appendData | access.writeAttributes,
     "set the sparse attribute of",
   );
-  await needLevel(core, 5, "sparse files");
+  needFeature(core, "sparseFiles", "sparse files");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
     handle,

@@ -22,7 +22,7 @@ export async function setWriteTime(
   const times = timesOf(change);
   // The others share an extended attribute, which two nodes must not rewrite at once.
   if (times.modifiedMs === undefined || change.basic?.attributes || change.basic?.created) return false;
-  if (!(await core.hasLevel(8)) || !isWriter(handle)) return false;
+  if (!core.has("unloggedWriteTimes") || !isWriter(handle)) return false;
   // The intent of an earlier request may still be performed, and would undo this.
   if (call.replay || handle.inDoubt > 1) return false;
   if (handle.delegated !== null) return setDelegated(core, call, handle, times);

@@ -233,8 +233,8 @@ async function performNow(
   const admit = () => admitStill(core, session, incarnation);
   try {
     const gated = gatedVfs(core, record.share ?? "", vfs, admit);
-    const known = await core.workspacesIn(record.share ?? "");
-    const outcome = await act(gated, known, await worksInPlace(core));
+    const known = core.workspacesIn(record.share ?? "");
+    const outcome = await act(gated, known, core.has("createsInPlace"));
     return { incarnation, finish: finishOf(record, outcome), failure: null, stat: outcome.stat };
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
@@ -323,28 +323,20 @@ function noteFinished({ unfinished, finished }: EffectRuns, id: number): void {
   keepLast(finished, FINISHED_KEPT);
 }
 
-// Leftovers are swept later; they are no reason to fail a successful call.
+// Leftovers are no reason to fail a call. The next sweep removes them, also those of an effect from before a new cluster version.
 async function clean(core: NodeCore, vfs: Vfs, record: v1.IEffectRecord): Promise<void> {
   try {
     await cleanEffect(
       vfs,
       record.id ?? 0,
       record,
-      await core.workspacesIn(record.share ?? ""),
-      await worksInPlace(core),
+      core.workspacesIn(record.share ?? ""),
+      core.has("createsInPlace"),
     );
   } catch (error) {
     const { log } = core.options.runtime;
     log.warn({ effect: record.id, error: String(error) }, "temporary names of an effect remain");
   }
-}
-
-/**
- * If the cluster version is raised between an effect and its cleanup, the next sweep removes the temporary
- * name.
- */
-function worksInPlace(core: NodeCore): Promise<boolean> {
-  return core.hasLevel(5);
 }
 
 function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishEffect {

@@ -28,7 +28,7 @@ import { StagedFile } from "./staged-file.js";
 /** What staging needs of its file node. */
 interface Host {
   readonly options: { readonly shares: ReadonlyMap<string, Vfs> };
-  workspacesIn(share: string): Promise<KnownWorkspaces>;
+  workspacesIn(share: string): KnownWorkspaces;
   writeGateOf(share: string): KernelGate;
   admit(session: OwnedSession): void;
 }
@@ -133,7 +133,7 @@ export class Staging {
     { share, path, staged }: Destination,
     use: (there: Vfs) => Promise<T>,
   ): Promise<T> {
-    const known = await this.core.workspacesIn(share);
+    const known = this.core.workspacesIn(share);
     const input = stagedName(session.id, staged);
     const elsewhere = await this.stagedElsewhere(session, share, workspaceAt(vfs, known.home));
     const work = {

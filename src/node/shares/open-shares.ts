@@ -10,7 +10,7 @@ import { openShare } from "../../vfs/open-share.js";
 import { ThreadBudget, threadsForShares } from "../../vfs/thread-budget.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
-import { levelOf } from "../../state/index.js";
+import { supports } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
@@ -120,7 +120,7 @@ export async function startShares(
 /** The cluster's record of a share. */
 function shareRegister(replica: Replica, settings: v1.IShareRecord): ShareRegister & FileIdRegister {
   const record = () => replica.state.cluster().shares.find((share) => share.name === settings.name);
-  const kept = () => levelOf(replica.state.cluster()) >= 2;
+  const kept = () => supports(replica.state.cluster(), "replicatedShareSettings");
   /** Answers why the record says otherwise. Throws where nothing can be put on record now: that is no word against the share. */
   const define = async (share: v1.IShareRecord, replaces = ""): Promise<string> => {
     const { error } = await replica.propose({ defineShare: { share: { ...settings, ...share }, replaces } });

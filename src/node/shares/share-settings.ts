@@ -4,7 +4,7 @@ import { type Identity, PrincipalList } from "../../auth/identity.js";
 import type { AclMode, ShareRight } from "../../filenode/api.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime } from "../../runtime/index.js";
-import { levelOf } from "../../state/index.js";
+import { supports } from "../../state/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 
@@ -45,7 +45,7 @@ export async function defineShares(
 ): Promise<void> {
   for (const share of config.shares)
     while (!stopped()) {
-      if (levelOf(replica.state.cluster()) >= 2) {
+      if (supports(replica.state.cluster(), "replicatedShareSettings")) {
         const settings = settingsOf(share);
         if (isInForce(replica, settings)) break;
         const { error } = await replica.propose({ defineShare: { share: settings } });
@@ -63,7 +63,7 @@ export async function defineShares(
 
 /** Shares of which another node's configuration says something else, in words for an operator. */
 export function settingDoubts({ config, replica }: Pick<SettingsParts, "config" | "replica">): string[] {
-  if (levelOf(replica.state.cluster()) < 2) return [];
+  if (!supports(replica.state.cluster(), "replicatedShareSettings")) return [];
   return config.shares
     .filter((share) => !isInForce(replica, settingsOf(share)))
     .map(

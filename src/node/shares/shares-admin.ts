@@ -6,7 +6,7 @@ import { unary } from "../../admin-server/service.js";
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
 import { isWithin } from "../../runtime/is-within.js";
-import { levelOf } from "../../state/index.js";
+import { supports } from "../../state/index.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
@@ -27,7 +27,6 @@ export interface SharesAdminParts {
   readonly timeoutMs: number;
 }
 
-const LEVEL = 5;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
 
@@ -66,7 +65,7 @@ class SharesAdmin {
     const { replica } = this.parts;
     const deadlineMs = this.deadlineMs();
     await replica.readBarrier(deadlineMs);
-    if (levelOf(replica.state.cluster()) < LEVEL)
+    if (!supports(replica.state.cluster(), "shareDefinitions"))
       throw notNow("some nodes are too old to change shares while they run", "holdfast upgrade");
     const name = (request.name ?? "").normalize("NFC");
     const replaces = this.definitionOf(name);

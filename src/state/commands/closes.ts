@@ -4,11 +4,10 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
-import { levelOf } from "../level.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { noteChanged } from "../steps/changes.js";
 import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
-import { allowEarly, EARLY_LEVEL } from "../steps/early.js";
+import { allowEarly } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
@@ -29,7 +28,7 @@ const FORCED_MAX = 3 * limits.labelBytesMax;
  * answer of the first one from the tombstone, with or without a request id (semantics.md B5).
  */
 export function closeHandleCommand(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
-  if (command.orphan && levelOf(tx.store.cluster.r) >= 4) return closeOrphan(tx, command);
+  if (command.orphan && tx.has("orphanedHandles")) return closeOrphan(tx, command);
   return onHandleOnce(
     tx,
     command,
@@ -113,8 +112,8 @@ function underWay(tx: Tx, handle: HandleRow): v1.ICommandResult {
  * create is none (semantics.md A4). A newer channel sequence is remembered over a change of owner.
  */
 export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {
-  if (command.release && levelOf(tx.store.cluster.r) >= EARLY_LEVEL) return release(tx, command);
-  if (command.modified && levelOf(tx.store.cluster.r) >= 8) return noteModified(tx, command);
+  if (command.release && tx.has("earlyResponses")) return release(tx, command);
+  if (command.modified && tx.has("unloggedWriteTimes")) return noteModified(tx, command);
   const found = enterHandle(tx, command.fence, idOf(command.handleId));
   if (!("handle" in found)) return failed(found);
   const { handle, session } = found;

@@ -3,7 +3,7 @@ import { ErrorCode, errorDetail } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
+import { levelOf } from "../versions.js";
 import { chooseFileIds } from "../steps/file-ids.js";
 import { finishEffect } from "../steps/finishing.js";
 import { nodeGone } from "../steps/locking.js";
@@ -79,7 +79,7 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
       `share ${given.name} is ${known?.uid || "nothing"} on record, not ${command.replaces || "nothing"}`,
     );
   const ofStorage = !!given.uid || !!given.fileIds;
-  const byOperator = !!given.definition && !ofStorage && levelOf(tx.store.cluster.r) >= 5;
+  const byOperator = !!given.definition && !ofStorage && tx.has("shareDefinitions");
   if (byOperator && (known?.definition ?? "") !== command.replaces)
     return fail(ErrorCode.PRECONDITION_FAILED, `share ${given.name} was changed meanwhile`);
   const definition = byOperator ? given.definition : known?.definition;

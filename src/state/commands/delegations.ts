@@ -5,13 +5,12 @@ import { limits } from "../../wire/limits.js";
 import { fileOfStream, parentOf } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { Access, accessOf } from "../rules/access.js";
 import { addDelegation, delegationOf, endDelegation, updateDelegation } from "../steps/delegation-rows.js";
 import { isAwaited, isListingCached, mayBeDeleted } from "../steps/early.js";
 import { enterSession } from "../steps/fence.js";
 import { presentFileId } from "../steps/file-ids.js";
-import { mayBeFurther } from "../steps/further-handle.js";
+import { mayBeFurther } from "../legacy/further-handle.js";
 import { changedSince, linkedSince, noteNameChangeBy } from "../steps/names.js";
 import { completeOpen, draftHandle, newHandle, openAlone } from "../steps/new-handle.js";
 import { outcomeOf, plainRules } from "../steps/open-rules.js";
@@ -23,11 +22,9 @@ import { fail, failed, type Tx } from "../tx.js";
 import { firstProblem, optionalGuidProblem, pathProblem, shareProblem } from "../validate.js";
 import { openProblem } from "./opens.js";
 
-const DELEGATION_LEVEL = 6;
-
 /** Grants a directory that no other session has, and at which no call waits (semantics.md C9). A repeat gets the same delegation. */
 export function requestDelegation(tx: Tx, command: Decoded<v1.IRequestDelegation>): v1.ICommandResult {
-  if (levelOf(tx.store.cluster.r) < DELEGATION_LEVEL)
+  if (!tx.has("delegations"))
     return fail(ErrorCode.INVALID_ARGUMENT, "not every member of the cluster knows delegations yet");
   const session = enterSession(tx, command.fence);
   if (!(session instanceof SessionRow)) return failed(session);

@@ -2,23 +2,19 @@ import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { parentOf } from "../../wire/paths.js";
-import { type Id, idOf, shortHex } from "../ids.js";
-import { levelOf } from "../level.js";
+import { idOf } from "../ids.js";
 import { addEffect } from "../steps/effect-rows.js";
 import { attemptEffect, effectOf } from "../steps/effects.js";
 import { enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
 import { finishEffect as finish } from "../steps/finishing.js";
-import { beginHold } from "../steps/folder-hold.js";
+import { beginHold, heldProblem } from "../legacy/directory-hold.js";
 import { effectIdentity } from "../steps/identity.js";
 import { keyFence } from "../steps/key-fence.js";
 import { onceOnly } from "../steps/reply-cache.js";
 import { advanceSequence, markUsed } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
-import type { EffectRow } from "../tables/records.js";
 import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { openProblem } from "./opens.js";
 import {
   bytesProblem,
   firstProblem,
@@ -28,15 +24,12 @@ import {
   shareProblem,
 } from "../validate.js";
 
-/** Below it a cluster may have members that do not know EFFECT_PUT. */
-const PUT_LEVEL = 2;
-
 /** Announces an effect outside the state, so that its owner after a crash knows what to look for (semantics.md C4). */
 export function beginEffect(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.ICommandResult {
   const given = orEmpty(command.effect, v1.EffectRecord);
   if (given.kind === v1.EffectKind.EFFECT_FOREIGN) return beginForeign(tx, command);
   if (given.kind === v1.EffectKind.EFFECT_HOLD) return beginHold(tx, command);
-  const known = given.kind !== v1.EffectKind.EFFECT_PUT || levelOf(tx.store.cluster.r) >= PUT_LEVEL;
+  const known = given.kind !== v1.EffectKind.EFFECT_PUT || tx.has("puts");
   if (v1.EffectKind[given.kind] === undefined || !known)
     return fail(ErrorCode.INVALID_ARGUMENT, `effect kind ${given.kind} is unknown`);
   const id = idOf(given.handleId);
@@ -140,23 +133,6 @@ export function finishEffect(tx: Tx, command: Decoded<v1.IFinishEffect>): v1.ICo
   );
   if (problem !== null) return problem;
   return finish(tx, effect, command);
-}
-
-/** What a node says that it has open in a folder that it held: each must be an open that it could have been asked for. */
-function heldProblem(tx: Tx, effect: EffectRow, held: readonly Decoded<v1.IHeldFile>[]): Problem {
-  const session = tx.store.sessions.byId.get(effect.r.sessionId);
-  if (session === undefined) return null;
-  const ids = new Set<Id>();
-  for (const { open } of held) {
-    const problem = open === null ? null : openProblem(tx, session, open);
-    if (problem !== null) return problem;
-    const id = idOf(open?.handleId);
-    const stray = open?.share !== effect.r.share || parentOf(open.path) !== effect.r.path;
-    if (stray || ids.has(id) || tx.store.handles.byId.has(id))
-      return fail(ErrorCode.INVALID_ARGUMENT, `handle ${shortHex(id)} is not one of effect ${effect.r.id}`);
-    ids.add(id);
-  }
-  return null;
 }
 
 /** A handle keeps it in a few bits: one that does not exist would stop every member at this entry, at each start anew. */

@@ -3,7 +3,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { idOf } from "../ids.js";
 import { breakLeases } from "../steps/breaks.js";
-import { followsFsa, noteChanged } from "../steps/changes.js";
+import { noteChanged } from "../steps/changes.js";
 import { enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
 import { waitingText } from "../steps/holders.js";
 import { acknowledge, endBreak, storeBreak } from "../steps/lease-rows.js";
@@ -66,7 +66,7 @@ export function attemptBreak(
   const closed = tail !== null && tail.from < end ? tail : null;
   if (waiting.length === 0 && closed === null) {
     // By MS-FSA the directory sees a write at the close.
-    if (operation === "write" && !followsFsa(tx)) noteChanged(tx, handle);
+    if (operation === "write" && !tx.has("fsaDirectoryLeases")) noteChanged(tx, handle);
     // An append that looked at the end before this write, and whose announcement is still on its way.
     if (end > 0) noteEndMoved(tx, handle);
     const { DONE } = v1.EffectResult.Status;

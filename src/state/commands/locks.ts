@@ -1,7 +1,6 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
-import { levelOf } from "../level.js";
 import { enterSession, checkNode, unknownHandle } from "../steps/fence.js";
 import { cancelIdentity, lockIdentity } from "../steps/identity.js";
 import {
@@ -83,7 +82,7 @@ export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.I
       const pending = tx.store.pending.byId.get(id);
       if (pending === undefined || pending.r.sessionId !== session.r.id)
         return fail(ErrorCode.NO_CHANGE, `session ${session.r.id} has no parked call ${id}`);
-      const gone = command.callerGone === true && levelOf(tx.store.cluster.r) >= 2;
+      const gone = command.callerGone === true && tx.has("abandonedCalls");
       const answer = gone
         ? fail(ErrorCode.NOT_READY, `the caller of call ${id} has gone; it may be sent again`)
         : fail(ErrorCode.CANCELLED, `call ${id} was cancelled`);

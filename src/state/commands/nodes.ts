@@ -3,7 +3,6 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import { noteItem } from "../steps/operations.js";
 import {
   awaitClients,
@@ -176,7 +175,7 @@ export function nodeDown(tx: Tx, command: Decoded<v1.INodeDown>): v1.ICommandRes
     );
   if (!node.up)
     return fail(ErrorCode.NO_CHANGE, `incarnation ${node.r.incarnation} of ${name} is down already`);
-  if (command.beginFence && levelOf(tx.store.cluster.r) >= 4) {
+  if (command.beginFence && tx.has("recordedFences")) {
     node.r.fencing = true;
     node.r.changedRevision = tx.revision;
     tx.store.touch(node);

@@ -5,7 +5,6 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
-import { levelOf } from "../level.js";
 import { takeOverApplication } from "../steps/app-instance.js";
 import { closeDoomed } from "../steps/closing.js";
 import { enterSession } from "../steps/fence.js";
@@ -250,7 +249,7 @@ function mismatchOf(
 function isSameCreate(tx: Tx, command: Decoded<v1.IReconnectHandle>, handle: HandleRow): boolean {
   const guid = idOf(command.createGuid);
   if (handle.createGuid === guid) return true;
-  if (levelOf(tx.store.cluster.r) < 2 || handle.kind === v1.HandleKind.PERSISTENT) return false;
+  if (!tx.has("reconnectById") || handle.kind === v1.HandleKind.PERSISTENT) return false;
   return command.byId === true || (handle.createGuid === "" && guid === NO_GUID);
 }
 
@@ -272,7 +271,7 @@ function isRepeat(session: SessionRow, command: Decoded<v1.IReconnectHandle>, ha
  */
 function isElsewhere(tx: Tx, session: SessionRow, handle: HandleRow): boolean {
   return (
-    levelOf(tx.store.cluster.r) >= 2 &&
+    tx.has("reconnectElsewhere") &&
     handle.isConnected &&
     handle.client === session.client &&
     handle.ownerNode !== session.r.owner &&
@@ -297,7 +296,7 @@ function invalidOf(tx: Tx, command: Decoded<v1.IReconnectHandle>, handle: Handle
   return null;
 }
 
-/** The name before a rename does too: the client may never have got the answer. Such renames are kept from level 4 on. */
+/** The name before a rename does too: the client may never have got the answer. */
 function namesFile(tx: Tx, path: string, { r }: LeaseRow): boolean {
   return !path || path === r.path || tx.store.names.hasRename(r.share, path, r.path);
 }

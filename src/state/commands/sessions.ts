@@ -4,7 +4,6 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { endSession } from "../steps/closing.js";
 import { closeFragile } from "../steps/disconnecting.js";
 import { closesLater, type Doom, DOOMS } from "../steps/doomed.js";
@@ -45,7 +44,7 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
     return { ...sessionResult(same), repeated: true };
   }
   const record = tx.store.nodes.get(node)?.r;
-  const hasNoChoice = command.oneAddress && levelOf(tx.store.cluster.r) >= 4;
+  const hasNoChoice = command.oneAddress && tx.has("oneAddressSessions");
   if ((record?.cordoned || record?.draining) && !hasNoChoice)
     return fail(
       ErrorCode.NOT_READY,
@@ -74,11 +73,11 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
 }
 
 function proposedId(tx: Tx, command: Decoded<v1.IOpenSession>): number {
-  return levelOf(tx.store.cluster.r) >= 2 ? command.sessionId : 0;
+  return tx.has("chosenSessionIds") ? command.sessionId : 0;
 }
 
 function loginOf(tx: Tx, command: Decoded<v1.IOpenSession>): string {
-  return levelOf(tx.store.cluster.r) >= 4 ? command.login : "";
+  return tx.has("sessionLogins") ? command.login : "";
 }
 
 function idProblem(tx: Tx, id: number): v1.ICommandResult | null {
@@ -106,7 +105,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
       createdMs: tx.nowMs,
       resumeToken: command.resumeToken,
       login: loginOf(tx, command),
-      singleCalls: levelOf(tx.store.cluster.r) >= 2 && command.singleCalls === true,
+      singleCalls: tx.has("unarySessions") && command.singleCalls === true,
     }),
   );
   tx.store.sessions.add(session);
@@ -120,7 +119,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
  */
 function lineage(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow[] {
   const client = idOf(command.clientGuid);
-  const anyClient = command.previousOfPrincipal === true && levelOf(tx.store.cluster.r) >= 2;
+  const anyClient = command.previousOfPrincipal === true && tx.has("previousSessionOfPrincipal");
   const from = (id: number): SessionRow[] => {
     const previous = tx.store.sessions.byId.get(id);
     if (previous === undefined || previous.r.replacedBy !== 0) return [];
@@ -250,7 +249,7 @@ function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSessio
   r.connection++;
   r.deadlineMs = 0;
   r.channelSequence = command.channelSequence & 0xffff;
-  r.singleCalls = levelOf(tx.store.cluster.r) >= 2 && command.singleCalls === true;
+  r.singleCalls = tx.has("unarySessions") && command.singleCalls === true;
   noteReturn(tx, session, "back");
   tx.touchSession(session);
   tx.emitSession(EventKind.sessionConnected, "", session, `session ${r.id} connected at ${r.owner}`);

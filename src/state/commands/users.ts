@@ -3,7 +3,6 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import { type UserRecord, userRecord, UserRow } from "../tables/records.js";
 import { fail, type Tx } from "../tx.js";
 import { firstProblem, labelProblem, optionalGuidProblem, type Problem } from "../validate.js";
@@ -14,14 +13,14 @@ import { firstProblem, labelProblem, optionalGuidProblem, type Problem } from ".
  */
 export function setUser(tx: Tx, command: Decoded<v1.ISetUser>): v1.ICommandResult {
   const { store } = tx;
-  if (levelOf(store.cluster.r) < 4)
+  if (!tx.has("users"))
     return fail(ErrorCode.NOT_SUPPORTED, "a member runs a version that keeps no users", {
       next: "holdfast status -o wide shows which; upgrade it, or use a users file",
     });
   const user = userRecord({
     ...orEmpty(command.user, v1.UserRecord),
     changedRevision: tx.revision,
-    ...(levelOf(store.cluster.r) < 5 ? { sid: "", groups: [] } : {}),
+    ...(!tx.has("userSids") ? { sid: "", groups: [] } : {}),
   });
   const problem = firstProblem(
     userProblem(user),

@@ -22,7 +22,7 @@ export interface GrantSituation {
   readonly oplock: boolean;
   /** Some of the other leases with rights are oplocks. */
   readonly otherOplocks: boolean;
-  /** More is added to a lease whole or not at all. Before cluster level 2 it was given in part. */
+  /** More is added to a lease whole or not at all. */
   readonly wholeUpgrades: boolean;
 }
 

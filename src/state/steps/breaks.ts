@@ -4,7 +4,6 @@ import { LeaseBit, toLeaseState } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { LeaseRow, LeaseTraits } from "../tables/leases.js";
 import type { Tx } from "../tx.js";
-import { followsFsa } from "./changes.js";
 import { closeHandle } from "./closing.js";
 import { notify, setState, startBreak, storeBreak } from "./lease-rows.js";
 import { byHandleId } from "./order.js";
@@ -41,7 +40,8 @@ export function endsNoLease(tx: Tx, handle: HandleRow): boolean {
   const own = leases.of(handle);
   return (
     !leases.among(share, fileId).some((lease) => lease !== own || isSharedOplock(lease)) &&
-    (followsFsa(tx) || !leases.paths.at(share, parentOf(path)).some((lease) => lease.r.directory))
+    (tx.has("fsaDirectoryLeases") ||
+      !leases.paths.at(share, parentOf(path)).some((lease) => lease.r.directory))
   );
 }
 
@@ -114,7 +114,12 @@ function breakDirectory(tx: Tx, share: string, path: string, client: string, par
   for (const lease of tx.store.leases.paths.at(share, parentOf(path)).toSorted(byLeaseId)) {
     if (!lease.r.directory) continue;
     // MS-FSA 2.1.4.12 compares the keys alone.
-    if (parentKey !== "" && lease.key === parentKey && (lease.client === client || followsFsa(tx))) continue;
+    if (
+      parentKey !== "" &&
+      lease.key === parentKey &&
+      (lease.client === client || tx.has("fsaDirectoryLeases"))
+    )
+      continue;
     breakOne(tx, lease, "directory-change");
   }
 }

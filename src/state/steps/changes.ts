@@ -1,6 +1,5 @@
 import { EventKind } from "../events.js";
 import { type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
@@ -8,11 +7,6 @@ import type { Tx } from "../tx.js";
 /** The directory's lease that a handle's own lease names as its client's; empty: none (semantics.md F3). */
 export function parentKeyOf(tx: Tx, handle: HandleRow): Id {
   return idOf(tx.store.leases.of(handle)?.r.parentKey);
-}
-
-/** From this level on, directory leases follow MS-FSA (semantics.md F3). */
-export function followsFsa(tx: Tx): boolean {
-  return levelOf(tx.store.cluster.r) >= 5;
 }
 
 /** The file of a handle was changed through it. */
@@ -32,7 +26,7 @@ export function noteChangedBy(tx: Tx, effect: EffectRow, path: string): void {
 export function markDeleted(tx: Tx, handle: HandleRow): void {
   handle.deleteSet = true;
   tx.touchHandle(handle);
-  if (!handle.directory || levelOf(tx.store.cluster.r) < 2) return;
+  if (!handle.directory || !tx.has("deletePendingEvents")) return;
   tx.emitHandle(EventKind.folderGoes, "", handle, `${handle.share}:${handle.path} is marked for deletion`);
 }
 
@@ -43,7 +37,12 @@ export function markDeleted(tx: Tx, handle: HandleRow): void {
 export function passDelete(tx: Tx, heir: HandleRow, deleterParentKey: Id): void {
   markDeleted(tx, heir);
   const lease = tx.store.leases.of(heir);
-  if (!followsFsa(tx) || !lease?.r.parentKey.length || idOf(lease.r.parentKey) === deleterParentKey) return;
+  if (
+    !tx.has("fsaDirectoryLeases") ||
+    !lease?.r.parentKey.length ||
+    idOf(lease.r.parentKey) === deleterParentKey
+  )
+    return;
   lease.r.parentKey = new Uint8Array(0);
   tx.store.touch(lease);
 }

@@ -5,7 +5,6 @@ import { fileOfStream } from "../../wire/paths.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
@@ -16,7 +15,7 @@ import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { endDelegations } from "./delegation-rows.js";
 import { doomOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
-import { announceLocks } from "./file-locks.js";
+import { announceLocks } from "../legacy/lock-lists.js";
 import { removeAllLocks } from "./lock-rows.js";
 import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { placeNumber, sessionCandidates } from "./placement.js";
@@ -133,7 +132,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
     passDelete(tx, heir, parentKey);
-    if (levelOf(tx.store.cluster.r) >= 4) recallHandles(tx, handle, file.fileId);
+    if (tx.has("deleteBreaksHandles")) recallHandles(tx, handle, file.fileId);
     return null;
   }
   const streams = deferDelete(tx, share, path, file);

@@ -1,7 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
-import { levelOf } from "../level.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -63,10 +62,10 @@ function durableSurvives(store: Store, handle: HandleRow): boolean {
 
 const NOTES_KEPT = 8;
 
-function exceedsEntry(store: Store, session: SessionRow, handles: number, doom: Doom): boolean {
-  const level = levelOf(store.cluster.r);
-  if (handles > limits.closesPerEntryMax) return level >= 4;
-  if (level < 7 || store.handles.lockCount <= limits.lockReleasesPerEntryMax) return false;
+function exceedsEntry(tx: Tx, session: SessionRow, handles: number, doom: Doom): boolean {
+  const { store } = tx;
+  if (handles > limits.closesPerEntryMax) return tx.has("batchedCloses");
+  if (!tx.has("lockRecords") || store.handles.lockCount <= limits.lockReleasesPerEntryMax) return false;
   let locks = 0;
   for (const handle of session.handles)
     if (handle.isOpen && !doom.survives(store, handle)) locks += handle.locks.size;
@@ -75,7 +74,7 @@ function exceedsEntry(store: Store, session: SessionRow, handles: number, doom: 
 
 /** Notes the end if it concerns more handles or locks than one entry releases. False: the caller closes them. */
 export function closesLater(tx: Tx, session: SessionRow, handles: number, doom: Doom): boolean {
-  if (!exceedsEntry(tx.store, session, handles, doom)) return false;
+  if (!exceedsEntry(tx, session, handles, doom)) return false;
   const { r } = session;
   const { cause } = doom;
   const earlier = r.ends.at(-1)?.cause === cause ? r.ends.slice(0, -1) : r.ends;

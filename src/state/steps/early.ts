@@ -1,7 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import { fileOfStream, parentOf } from "../../wire/paths.js";
 import { type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { EffectRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
@@ -9,8 +8,6 @@ import type { Tx } from "../tx.js";
 // An early effect is one whose owner may respond as soon as it is performed, before the outcome is committed (semantics.md C7).
 // The intent blocks its names until then, and resolving it can only complete it. So it is enough that the outcome has nothing
 // to tell another client, and that nothing comes between which the intent does not block.
-
-export const EARLY_LEVEL = 5;
 
 const { EFFECT_CREATE, EFFECT_DELETE, EFFECT_MKDIR, EFFECT_RENAME } = v1.EffectKind;
 
@@ -24,7 +21,7 @@ const KINDS: ReadonlySet<v1.EffectKind> = new Set([
 
 /** Marks an effect that has just been announced as early, if it can be. `parentKey`: the directory lease that it leaves alone. */
 export function allowEarly(tx: Tx, { r }: EffectRow, parentKey = r.parentKey): void {
-  if (levelOf(tx.store.cluster.r) < EARLY_LEVEL || !KINDS.has(r.kind)) return;
+  if (!tx.has("earlyResponses") || !KINDS.has(r.kind)) return;
   const { handles } = tx.store;
   const isQuiet = (path: string): boolean => {
     const parent = parentOf(path);

@@ -1,6 +1,5 @@
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import { EffectRow, effectRecord } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
@@ -10,7 +9,7 @@ export function addEffect(tx: Tx, record: v1.IEffectRecord): EffectRow {
   row.r.id = tx.store.nextEffectId();
   row.r.begunRevision = tx.revision;
   const session = tx.store.sessions.byId.get(row.r.sessionId);
-  if (session !== undefined && levelOf(tx.store.cluster.r) >= 4) row.r.clientGuid = session.r.clientGuid;
+  if (session !== undefined && tx.has("replaysByName")) row.r.clientGuid = session.r.clientGuid;
   tx.store.effects.add(row);
   tx.store.touch(row);
   return row;

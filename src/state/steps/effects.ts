@@ -5,7 +5,6 @@ import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { parentOf } from "../../wire/paths.js";
 import { bytesOf, type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
@@ -15,7 +14,7 @@ import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
-import { followsFsa, parentKeyOf, passDelete } from "./changes.js";
+import { parentKeyOf, passDelete } from "./changes.js";
 import { recallBeforeEffect } from "./delegations.js";
 import { allowEarly } from "./early.js";
 import { effectBefore, effectText } from "./effect-conflicts.js";
@@ -113,7 +112,7 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
 
 /** A handle that was closed on the way may have taken its file along: that removal comes first. */
 function removalFirst(tx: Tx, effect: v1.IEffectRecord): Step {
-  const removal = levelOf(tx.store.cluster.r) >= 4 ? effectBefore(tx, effect) : null;
+  const removal = tx.has("removalFirst") ? effectBefore(tx, effect) : null;
   return removal === null ? null : { waitFor: effectText(removal) };
 }
 
@@ -194,11 +193,9 @@ function needs(attempt: EffectAttempt, rights: number, name: string): Step {
   return refuse(ErrorCode.ACCESS_DENIED, `${where(attempt.effect)}: the handle has no right to ${name}`);
 }
 
-/** From level 5 on the effect may change a security descriptor instead; the file node knows which right that takes. */
+/** The effect may change a security descriptor instead; the file node knows which right that takes. */
 function rightsToSetAttributes(tx: Tx): number {
-  return (
-    Access.writeAttributes | (levelOf(tx.store.cluster.r) >= 5 ? Access.writeDac | Access.writeOwner : 0)
-  );
+  return Access.writeAttributes | (tx.has("acls") ? Access.writeDac | Access.writeOwner : 0);
 }
 
 function actorOf(attempt: EffectAttempt): Actor {
@@ -239,7 +236,7 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
  * handle are asked to close it first.
  */
 function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
-  if (levelOf(tx.store.cluster.r) < 2) return null;
+  if (!tx.has("targetDirectoryCheck")) return null;
   const { share, targetPath } = attempt.effect;
   const directory = parentOf(targetPath ?? "");
   const deleters = tx.store.handles.paths
@@ -247,7 +244,7 @@ function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
     .filter((other) => other.holds && (other.grantedAccess & Access.delete) !== 0)
     .sort(byHandleId);
   if (deleters.length === 0) return null;
-  if (followsFsa(tx) && deleters.every((other) => canGiveUp(tx, other, actorOf(attempt)))) {
+  if (tx.has("fsaDirectoryLeases") && deleters.every((other) => canGiveUp(tx, other, actorOf(attempt)))) {
     const leases = new Set(deleters.flatMap((other) => tx.store.leases.of(other) ?? []));
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
@@ -373,7 +370,7 @@ function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
   if (attempt.handle === null)
     return refuse(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
   // A handle that may write may also set the sparse attribute (semantics.md F7).
-  const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && levelOf(tx.store.cluster.r) >= 5;
+  const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && tx.has("sparseFiles");
   return needs(
     attempt,
     rightsToSetAttributes(tx) | (isSparse ? Access.writeData | Access.appendData : 0),

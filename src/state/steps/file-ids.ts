@@ -1,7 +1,6 @@
 import { ErrorCode } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
-import { levelOf } from "../level.js";
 import { fail, type Tx } from "../tx.js";
 import { finishPending } from "./parking.js";
 
@@ -23,7 +22,7 @@ export function chooseFileIds(tx: Tx, share: string, wanted: v1.FileIds): v1.Fil
 /** What a file's id is today. A node may have seen the file just before the share went over to numbers alone. */
 export function presentFileId(tx: Tx, share: string, fileId: string): string {
   const byNumber = tx.store.share(share)?.fileIds === v1.FileIds.FILE_IDS_NUMBER;
-  return byNumber && levelOf(tx.store.cluster.r) >= 4 ? withoutBirth(fileId) : fileId;
+  return byNumber && tx.has("fileIdsByNumber") ? withoutBirth(fileId) : fileId;
 }
 
 function isServed(tx: Tx, share: string): boolean {

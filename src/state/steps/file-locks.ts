@@ -1,15 +1,12 @@
 import { decodeCommand } from "../../wire/decoded.js";
-import { v1 } from "../../wire/index.js";
-import { EventKind } from "../events.js";
-import { bytesOf, type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
+import type { v1 } from "../../wire/index.js";
+import { type Id, idOf } from "../ids.js";
 import { blocksIo, type HeldLock, heldLock, type Range, rangesMeet } from "../rules/lock-conflict.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
 import { byId } from "../tables/pending.js";
 import type { Tx } from "../tx.js";
-import { byHandleId } from "./order.js";
 
 /** Other nodes that serve open handles of the file, each once, in the order of their names. */
 export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
@@ -41,17 +38,6 @@ export function upNodes(tx: Tx, names: readonly string[]): v1.INodeIncarnation[]
     if (node?.up) nodes.push({ node: name, incarnation: node.r.incarnation });
   }
   return nodes;
-}
-
-/** All locks on the file but those of `except`. */
-function locksOn(tx: Tx, share: string, fileId: string, except: HandleRow | null): v1.IFileLock[] {
-  const locks: v1.IFileLock[] = [];
-  const handles = tx.store.handles.among(share, fileId).filter((other) => other !== except && other.hasLocks);
-  for (const handle of handles.sort(byHandleId)) {
-    const handleId = bytesOf(handle.id);
-    for (const lock of handle.locks) locks.push({ handleId, ...lock.toRecord() });
-  }
-  return locks;
 }
 
 /** Locks that were announced to nodes and are not granted yet. */
@@ -104,38 +90,4 @@ export function lockAgainst(store: Store, io: FileIo): HeldLock | undefined {
     .filter(({ r }) => r.prepared && idOf(r.handleId) !== handleId)
     .flatMap((pending) => announcedLocks(pending).map(heldLock))
     .find((lock) => rangesMeet(lock, io) && blocksIo(lock, false, write));
-}
-
-/** Below cluster level 7, results and events list the locks of a file: a file node of such a level may keep a copy. */
-function listsLocks(tx: Tx): boolean {
-  return levelOf(tx.store.cluster.r) < 7;
-}
-
-/** The locks of other handles, held or announced, for the result of an open. */
-export function locksBeside(tx: Tx, handle: HandleRow): v1.IFileLock[] {
-  if (!listsLocks(tx)) return [];
-  const { share, fileId } = handle;
-  return [...locksOn(tx, share, fileId, handle), ...preparingOn(tx.store, share, fileId, handle)];
-}
-
-/** Tells every other node that has the file open which locks there are now. */
-export function announceLocks(tx: Tx, handle: HandleRow): void {
-  if (!listsLocks(tx)) return;
-  const nodes = otherNodesOn(tx, handle);
-  if (nodes.length === 0) return;
-  const fileLocks: v1.IFileLocks = {
-    share: handle.share,
-    fileId: handle.fileId,
-    locks: locksOn(tx, handle.share, handle.fileId, null),
-    preparing: preparingOn(tx.store, handle.share, handle.fileId, null),
-  };
-  for (const node of nodes)
-    tx.emit(
-      EventKind.fileLocks,
-      node,
-      `${handle.share}:${handle.path}: ${fileLocks.locks?.length ?? 0} locks`,
-      {
-        fileLocks,
-      },
-    );
 }

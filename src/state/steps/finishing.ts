@@ -11,7 +11,7 @@ import { DOOMS } from "./doomed.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
-import { endHold } from "./folder-hold.js";
+import { endHold } from "../legacy/directory-hold.js";
 import { appendMark, noteLinked, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";

@@ -61,7 +61,7 @@ export function lockIdentity(command: Decoded<v1.ILock>): Uint8Array {
   copy.elements = command.elements.map(asIfItWaited);
   copy.fence = null;
   copy.channelSequence = 0;
-  // A node sets it only once it knows of cluster level 7, which may be between a call and its retry.
+  // A node sets it only once the cluster has lock records, which may be between a call and its retry.
   copy.omitHeld = false;
   return v1.Lock.encode(copy).finish();
 }

@@ -2,7 +2,6 @@ import type { Decoded } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { bytesOf, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { accessGroups, touchesContent } from "../rules/access.js";
 import { type GrantSituation, grantLease } from "../rules/lease-grant.js";
 import { toLeaseState } from "../../wire/lease-state.js";
@@ -38,9 +37,9 @@ function isDeletePending(lease: LeaseRow): boolean {
   return false;
 }
 
-/** False for an open for attributes alone. Which rights are that was told more exactly since cluster level 2. */
+/** False for an open for attributes alone. */
 export function disturbsLeases(tx: Tx, access: number): boolean {
-  return levelOf(tx.store.cluster.r) >= 2 ? touchesContent(access) : accessGroups(access) !== 0;
+  return tx.has("exactLeaseGrants") ? touchesContent(access) : accessGroups(access) !== 0;
 }
 
 /** The most that a lease on this share may get: a scale-out share has no owner that could be asked to give back more. */
@@ -108,7 +107,7 @@ function noteKey(handle: HandleRow, request: v1.ILeaseRequest): void {
 }
 
 function isOplock(tx: Tx, request: v1.ILeaseRequest): boolean {
-  return levelOf(tx.store.cluster.r) >= 2 && (request.oplock ?? false);
+  return tx.has("oplocks") && (request.oplock ?? false);
 }
 
 function situation(
@@ -136,7 +135,7 @@ function situation(
     otherLocks: handles.some((other) => isOther(other) && other.hasLocks),
     deleteMarked: handles.some((other) => other.deleteSet),
     oplock,
-    wholeUpgrades: levelOf(store.cluster.r) >= 2,
+    wholeUpgrades: tx.has("exactLeaseGrants"),
     otherOplocks: leases.some((lease) => lease !== known && lease.r.oplock && comingState(lease) !== 0),
   };
 }

@@ -5,7 +5,6 @@ import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { type HeldLock, heldLock, isValidRange, keepsOut } from "../rules/lock-conflict.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { LockRow } from "../tables/locks.js";
@@ -13,7 +12,8 @@ import type { PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
-import { announcedLocks, announceLocks, nodesToPrepare } from "./file-locks.js";
+import { announceLocks } from "../legacy/lock-lists.js";
+import { announcedLocks, nodesToPrepare } from "./file-locks.js";
 import { waitingText } from "./holders.js";
 import { addLocks, removeLock } from "./lock-rows.js";
 import { finishPending, park } from "./parking.js";
@@ -69,8 +69,7 @@ export function bucketAnswers(tx: Tx, handle: HandleRow, command: Decoded<v1.ILo
 
 function hasBucket(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): boolean {
   const index = command.sequenceIndex;
-  // A plain handle has none before cluster level 2.
-  const has = handle.kind !== v1.HandleKind.PLAIN || levelOf(tx.store.cluster.r) >= 2;
+  const has = handle.kind !== v1.HandleKind.PLAIN || tx.has("nonDurableLockSequences");
   return has && index >= 1 && index <= 64;
 }
 
@@ -144,12 +143,12 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
 }
 
 function limitProblem(tx: Tx, handle: HandleRow, more: number): v1.ICommandResult | null {
-  const level = levelOf(tx.store.cluster.r);
-  const perHandle = level < 7 ? limits.locksPerHandleMax : limits.lockRecordsPerFileMax;
+  const areRecords = tx.has("lockRecords");
+  const perHandle = areRecords ? limits.lockRecordsPerFileMax : limits.locksPerHandleMax;
   if (handle.locks.size + more > perHandle)
     return fail(ErrorCode.LIMIT_EXCEEDED, `a handle has at most ${perHandle} locks`);
-  const perFile = level < 7 ? limits.locksPerFileMax : limits.lockRecordsPerFileMax;
-  if (level >= 4 && tx.store.handles.fileLocks.of(handle).size + more > perFile)
+  const perFile = areRecords ? limits.lockRecordsPerFileMax : limits.locksPerFileMax;
+  if (tx.has("lockLimits") && tx.store.handles.fileLocks.of(handle).size + more > perFile)
     return fail(ErrorCode.LIMIT_EXCEEDED, `a file has at most ${perFile} locks`);
   return null;
 }
@@ -158,7 +157,7 @@ function limitProblem(tx: Tx, handle: HandleRow, more: number): v1.ICommandResul
 function queueLock(tx: Tx, attempt: LockAttempt, waitsFor: string): v1.ICommandResult {
   const { share, fileId } = attempt.handle;
   const isFull = tx.store.pending.ofFile(share, fileId).length >= limits.waitingLocksPerFileMax;
-  if (attempt.parked === null && isFull && levelOf(tx.store.cluster.r) >= 4)
+  if (attempt.parked === null && isFull && tx.has("lockLimits"))
     return fail(ErrorCode.LIMIT_EXCEEDED, `at most ${limits.waitingLocksPerFileMax} calls wait for one file`);
   return parkLock(tx, attempt, waitsFor);
 }
@@ -257,7 +256,7 @@ export function lockResult(
   command: Decoded<v1.ILock>,
   replayed = false,
 ): v1.ICommandResult {
-  const omitsHeld = command.omitHeld && levelOf(tx.store.cluster.r) >= 7;
+  const omitsHeld = command.omitHeld && tx.has("lockRecords");
   return { lock: { held: omitsHeld ? [] : handle.lockRecords(), replayed } };
 }
 

@@ -2,7 +2,6 @@ import { copyOf } from "../../wire/copy.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { directoryOf } from "../../wire/paths.js";
-import { levelOf } from "../level.js";
 import { type EffectRecord, NameChangeRow, nameChangeRecord } from "../tables/records.js";
 import type { Tx } from "../tx.js";
 
@@ -69,7 +68,7 @@ export function appendMark(fileId: string): string {
 
 /** A lease holder has flushed the writes that it cached: the size that a waiting call saw is out of date. */
 export function noteFlushed(tx: Tx, share: string, fileId: string): void {
-  if (levelOf(tx.store.cluster.r) >= 4) noteNameChange(tx, share, flushMark(fileId), false);
+  if (tx.has("flushedSizes")) noteNameChange(tx, share, flushMark(fileId), false);
 }
 
 /** True when cached writes may have reached the file after an observation at this revision. */
@@ -83,7 +82,7 @@ function flushMark(fileId: string): string {
 
 /** A file has got another name: a node that saw it with one must not open it under a delegation. */
 export function noteLinked(tx: Tx, share: string, fileId: string): void {
-  if (levelOf(tx.store.cluster.r) >= 6) noteNameChange(tx, share, linkMark(fileId), false);
+  if (tx.has("delegations")) noteNameChange(tx, share, linkMark(fileId), false);
 }
 
 export function linkedSince(tx: Tx, share: string, fileId: string, revision: number): boolean {

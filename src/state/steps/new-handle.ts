@@ -4,13 +4,12 @@ import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
-import { levelOf } from "../level.js";
 import { accessGroups, accessOf } from "../rules/access.js";
 import { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { shareBits } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
-import { locksBeside } from "./file-locks.js";
+import { locksBeside } from "../legacy/lock-lists.js";
 import { endsNoLease } from "./breaks.js";
 import { firstLease, grantTo } from "./lease-grants.js";
 import { closedTail } from "./tails.js";
@@ -44,7 +43,7 @@ export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
   handle.state = v1.HandleState.HANDLE_PENDING;
   handle.kind = kindFor(tx, command, share);
   handle.deleteInitial = command.deleteOnClose;
-  handle.putsOnly = levelOf(store.cluster.r) >= 2 && command.putsOnly;
+  handle.putsOnly = tx.has("puts") && command.putsOnly;
   handle.timeoutMs = timeoutFor(command, share, handle.kind);
   handle.leaseKey = "";
   handle.channelSequence = command.channelSequence & 0xffff;
@@ -69,7 +68,7 @@ function kindFor(
 ): v1.HandleKind {
   const asked = command.kind || v1.HandleKind.PLAIN;
   // A WebDAV lock: it ends by its own timeout, and no client could ask for it again after a failover.
-  if (command.putsOnly && levelOf(tx.store.cluster.r) >= 4) return asked;
+  if (command.putsOnly && tx.has("persistentPutHandles")) return asked;
   return asked === v1.HandleKind.PERSISTENT && !share?.continuouslyAvailable ? v1.HandleKind.DURABLE : asked;
 }
 

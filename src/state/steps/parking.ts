@@ -4,7 +4,7 @@ import { bytesOf, idOf } from "../ids.js";
 import { type PendingRecord, PendingRow, pendingRecord } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
-import { announceLocks } from "./file-locks.js";
+import { announceLocks } from "../legacy/lock-lists.js";
 import { storeFinalAnswer } from "./reply-cache.js";
 
 /** What is parked: a call of a session that waits for something to happen to a file. */

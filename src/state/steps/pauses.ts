@@ -1,7 +1,6 @@
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import {
   NO_LEAD_US,
   type Pause,
@@ -14,7 +13,7 @@ import {
 import type { FailoverRecord, FailoverRow, OperationRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
-import { fittedMove, fitTakeover } from "./fitted-pauses.js";
+import { fittedMove, fitTakeover } from "../legacy/fitted-pauses.js";
 import { noteReturn } from "./ownership.js";
 
 /** Beyond an hour it was no pause; also keeps sums of hostile figures exact. */
@@ -61,7 +60,7 @@ function noteMove(
   // Measured already: a later return of its client to the same owner is another matter.
   if (item === undefined || (pause.reclaimUs > 0 && item.reclaimUs)) return;
   if (pause.reclaimUs > 0) record.sessionsMeasured++;
-  const phases = levelOf(tx.store.cluster.r) >= 2 ? moved(item, pause) : fittedMove(item, pause);
+  const phases = tx.has("measuredPauses") ? moved(item, pause) : fittedMove(item, pause);
   const { fenceUs, reassignUs, reclaimUs, betweenUs } = phases;
   const clientGapUs = item.reclaimUs ? (item.clientGapUs ?? 0) : pause.clientGapUs;
   const measured = { fenceUs, reassignUs, reclaimUs, betweenUs, clientGapUs };
@@ -87,7 +86,7 @@ function moved(item: v1.IOperationItem, pause: Pause): Phases {
 }
 
 function noteTakeover(tx: Tx, record: FailoverRecord, session: SessionRow, pause: Pause): void {
-  const measured = levelOf(tx.store.cluster.r) >= 2;
+  const measured = tx.has("measuredPauses");
   if (!measured) fitTakeover(record, session, pause);
   if (pause.reclaimUs === 0) return;
   record.sessionsMeasured++;
@@ -108,7 +107,7 @@ function noteTakeover(tx: Tx, record: FailoverRecord, session: SessionRow, pause
  * back with that, and its pause ends with the new session's first answered call.
  */
 export function inheritPause(tx: Tx, session: SessionRow, replaced: readonly SessionRow[]): void {
-  if (levelOf(tx.store.cluster.r) < 4) return;
+  if (!tx.has("inheritedPauses")) return;
   const awaited = tx.store.sessions
     .ofClient(session.client)
     .filter(({ r }) => r.failoverId !== 0 && r.principal === session.r.principal && isNeverResumed(r));
@@ -125,7 +124,7 @@ export function inheritPause(tx: Tx, session: SessionRow, replaced: readonly Ses
 export function noteExpiry(tx: Tx, session: SessionRow): void {
   const row = tx.store.failovers.get(session.r.failoverId);
   const isIdle = isNeverResumed(session.r) && session.r.handleTimeoutMaxMs === 0;
-  if (row !== undefined && isIdle && levelOf(tx.store.cluster.r) >= 4) row.r.sessionsIdle++;
+  if (row !== undefined && isIdle && tx.has("inheritedPauses")) row.r.sessionsIdle++;
   noteReturn(tx, session, "lost");
 }
 

@@ -4,12 +4,11 @@ import { v1 } from "../../wire/index.js";
 import { fileOfStream, parentOf } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { fail, type Tx } from "../tx.js";
 import type { Actor } from "./breaks.js";
-import { EARLY_LEVEL, isAwaited } from "./early.js";
+import { isAwaited } from "./early.js";
 import type { Step } from "./holders.js";
 import { byHandleId } from "./order.js";
 import { openStreams } from "./streams.js";
@@ -20,7 +19,7 @@ import { openStreams } from "./streams.js";
 
 /** Whether a handle that is being granted, on an existing file or by creating one, is sole. */
 export function mayBeSole(tx: Tx, handle: HandleRow, command: Decoded<v1.IOpenHandle>): boolean {
-  if (!command.sole || levelOf(tx.store.cluster.r) < EARLY_LEVEL) return false;
+  if (!command.sole || !tx.has("earlyResponses")) return false;
   if (handle.isProtected || command.appInstance?.id.length) return false;
   const { share, path } = handle;
   const { handles } = tx.store;

@@ -1,6 +1,6 @@
 /**
  * What ties a named stream to its file (MS-FSA 2.1.5.1.2, 2.1.5.5). In all else a stream is a file of its own, whose path lies
- * below its file's. Nodes send such paths from level 5 on.
+ * below its file's.
  */
 import { fileOfStream, streamsDirectory } from "../../wire/paths.js";
 import type { v1 } from "../../wire/index.js";

@@ -1,7 +1,6 @@
 import { decodeCommand, orEmpty } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
 import { tailFrom } from "../rules/tail.js";
@@ -129,7 +128,7 @@ export function noteFileSize(tx: Tx, waiting: PendingRow, fileSize: number): voi
     if (effect.offset >= fileSize) return;
     effect.offset = fileSize;
     effect.sizeBefore = fileSize;
-  } else if (levelOf(tx.store.cluster.r) < 4) return;
+  } else if (!tx.has("flushedSizes")) return;
   else if (effect) effect.sizeBefore = Math.max(effect.sizeBefore, fileSize);
   else if (observed) observed.size = Math.max(observed.size, fileSize);
   waiting.r.command = v1.Command.encode(command).finish();

@@ -292,6 +292,7 @@ export class ClusterNode {
       runtime,
       coordinator: client,
       lockAgainst: (io) => replica.state.lockAgainst(io),
+      cluster: () => replica.state.cluster(),
       lease,
       shares: served,
       deferMs: DEFER_MS,

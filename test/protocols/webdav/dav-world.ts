@@ -158,6 +158,7 @@ export class DavWorld {
       runtime: this.runtime,
       coordinator,
       lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
+      cluster: () => this.coordinator.state.cluster(),
       lease,
       shares,
     });

@@ -1,26 +1,25 @@
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import { levelOf } from "../level.js";
 import { Access } from "../rules/access.js";
 import type { EffectRow } from "../tables/records.js";
 import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
-import { firstProblem, pathProblem, shareProblem } from "../validate.js";
-import { addEffect } from "./effect-rows.js";
-import { enterSession } from "./fence.js";
-import { noteNameChange } from "./names.js";
-import { completeOpen, newHandle } from "./new-handle.js";
-
-/** Below it a cluster may have members that do not know EFFECT_HOLD. */
-const HOLD_LEVEL = 3;
+import { firstProblem, pathProblem, type Problem, shareProblem } from "../validate.js";
+import { addEffect } from "../steps/effect-rows.js";
+import { enterSession } from "../steps/fence.js";
+import { noteNameChange } from "../steps/names.js";
+import { completeOpen, newHandle } from "../steps/new-handle.js";
+import { parentOf } from "../../wire/paths.js";
+import { openProblem } from "../commands/opens.js";
+import { type Id, idOf, shortHex } from "../ids.js";
 
 /**
  * Gives a node a folder in which nobody has anything open: it alone decides about new files there. A call that names the folder or
- * anything in it waits until the node has given it back (semantics.md C7).
+ * anything in it waits until the node has given it back. No node asks for that any more.
  */
 export function beginHold(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.ICommandResult {
-  if (levelOf(tx.store.cluster.r) < HOLD_LEVEL)
+  if (!tx.has("directoryHolds"))
     return fail(ErrorCode.INVALID_ARGUMENT, "not every member of the cluster knows holds of folders yet");
   const session = enterSession(tx, command.fence);
   if (!(session instanceof SessionRow)) return failed(session);
@@ -70,4 +69,21 @@ export function endHold(tx: Tx, { r }: EffectRow, outcome: v1.IFinishEffect): v1
       });
     }
   return { effect: { status: v1.EffectResult.Status.DONE, effect: { ...r } } };
+}
+
+/** What a node says that it has open in a folder that it held: each must be an open that it could have been asked for. */
+export function heldProblem(tx: Tx, effect: EffectRow, held: readonly Decoded<v1.IHeldFile>[]): Problem {
+  const session = tx.store.sessions.byId.get(effect.r.sessionId);
+  if (session === undefined) return null;
+  const ids = new Set<Id>();
+  for (const { open } of held) {
+    const problem = open === null ? null : openProblem(tx, session, open);
+    if (problem !== null) return problem;
+    const id = idOf(open?.handleId);
+    const stray = open?.share !== effect.r.share || parentOf(open.path) !== effect.r.path;
+    if (stray || ids.has(id) || tx.store.handles.byId.has(id))
+      return fail(ErrorCode.INVALID_ARGUMENT, `handle ${shortHex(id)} is not one of effect ${effect.r.id}`);
+    ids.add(id);
+  }
+  return null;
 }

@@ -1,6 +1,5 @@
 import type { Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
-import { levelOf } from "../level.js";
 import { Access, accessOf } from "../rules/access.js";
 import { sharesConflict } from "../rules/share-mode.js";
 import type { HandleRow } from "../tables/handle-row.js";
@@ -10,8 +9,6 @@ import type { Tx } from "../tx.js";
 
 // Clients open what they have open already, to stat it or to list it: Linux does so with every directory that it caches. Such an
 // open breaks no lease and changes nothing, so a delegation covers it too (semantics.md C9).
-
-const FURTHER_HANDLE_LEVEL = 9;
 
 const STATS = Access.readAttributes | Access.readControl | Access.synchronize;
 const LISTS = STATS | Access.readData | Access.readEa | Access.execute;
@@ -23,7 +20,7 @@ export function mayBeFurther(
   open: Decoded<v1.IOpenHandle>,
   fileId: string,
 ): boolean {
-  if (levelOf(tx.store.cluster.r) < FURTHER_HANDLE_LEVEL) return false;
+  if (!tx.has("furtherHandles")) return false;
   const { share, path, observed, lease } = open;
   const mode = { access: accessOf(open), share: shareBits(open.shareMode) };
   if (!observed?.exists || lease?.key.length) return false;

@@ -1,0 +1,100 @@
+/**
+ * The cluster version that each feature needs. Whatever makes a log entry do something that older programs do not know (a new
+ * command, a new field, another effect) is a feature, and waits until every member can apply it. Version 1 is all that has no
+ * line here. A release adds one version; docs/upgrades.md says what each brings to users.
+ */
+const FEATURES = {
+  puts: 2,
+  oplocks: 2,
+  /** Commands carry the path as the client spelled it. */
+  askedPaths: 2,
+  /** Attributes and times change in one request. */
+  basicInformation: 2,
+  reconnectById: 2,
+  /** A client reclaims a handle that is still connected at another node. */
+  reconnectElsewhere: 2,
+  chosenSessionIds: 2,
+  previousSessionOfPrincipal: 2,
+  unarySessions: 2,
+  /** A parked call whose caller has gone may be sent again. */
+  abandonedCalls: 2,
+  /** An open for attributes alone breaks no lease, and an upgrade comes whole or not at all. */
+  exactLeaseGrants: 2,
+  nonDurableLockSequences: 2,
+  /** Nothing is renamed into a directory that is open with delete access. */
+  targetDirectoryCheck: 2,
+  deletePendingEvents: 2,
+  measuredPauses: 2,
+  pausedTakeovers: 2,
+  replicatedShareSettings: 2,
+  stateComparison: 2,
+  eventDates: 2,
+
+  directoryHolds: 3,
+
+  users: 4,
+  /** A session ends when its password or token is revoked. */
+  sessionLogins: 4,
+  /** A cordoned node takes the sessions of clients that know one address. */
+  oneAddressSessions: 4,
+  orphanedHandles: 4,
+  /** Name changes keep their client, which tells a replay without a request id. */
+  replaysByName: 4,
+  /** A size that was seen before a lease holder flushed is out of date. */
+  flushedSizes: 4,
+  /** An effect waits for the delete that closing a handle in its way has caused. */
+  removalFirst: 4,
+  /** A delete on close asks other clients to close the handles that they cache. */
+  deleteBreaksHandles: 4,
+  batchedCloses: 4,
+  lockLimits: 4,
+  persistentPutHandles: 4,
+  inheritedPauses: 4,
+  fileIdsByNumber: 4,
+  recordedFences: 4,
+  archiveAttribute: 4,
+
+  /** Also sole handles. */
+  earlyResponses: 5,
+  /** A create or mkdir works at its final name. */
+  createsInPlace: 5,
+  /** Directory leases follow MS-FSA. */
+  fsaDirectoryLeases: 5,
+  acls: 5,
+  /** Also snapshots. */
+  streams: 5,
+  sparseFiles: 5,
+  userSids: 5,
+  shareDefinitions: 5,
+
+  delegations: 6,
+
+  /** Each byte-range lock is a record of its own, and results and events list none. */
+  lockRecords: 7,
+
+  unloggedWriteTimes: 8,
+
+  furtherHandles: 9,
+
+  /** A node keeps its temporary names in a directory of its own, where the next owner of an effect finds them. */
+  nodeDirectories: 10,
+} as const;
+
+export type Feature = keyof typeof FEATURES;
+
+/** The newest cluster version that this program can apply. */
+export const NEWEST_LEVEL: number = Math.max(...Object.values(FEATURES));
+
+/** A cluster, or a member's program. */
+interface Versioned {
+  readonly level?: number | null;
+}
+
+/** One that names no version is from before there were any. */
+export function levelOf({ level }: Versioned): number {
+  return level || 1;
+}
+
+export function supports(cluster: Versioned, feature: Feature): boolean {
+  return levelOf(cluster) >= FEATURES[feature];
+}
