@@ -10,7 +10,7 @@ const ENTRIES = {
   holdfast: "cli/main.js",
   companion: "node/companion/main.js",
   // Threads and child processes keep their names: their parents look for them beside themselves.
-  "launcher-main": "node/fence/launcher-main.js",
+  "launcher-main": "fence/launcher-main.js",
   "kerberos-worker": "auth/domain/kerberos-worker.js",
   "stat-worker": "vfs/stat-worker.js",
   "tables-thread": "storage/journal/tables-thread.js",

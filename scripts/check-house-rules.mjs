@@ -31,6 +31,7 @@ const FLOORS = {
   transport: ["raft", "rpc", "runtime", "wire"],
   replica: ["raft", "runtime", "state", "storage", "transport", "wire"],
   coordinator: ["access", "raft", "replica", "runtime", "state", "wire"],
+  fence: ["coordinator", "replica", "runtime", "state", "vfs", "wire"],
   filenode: ["access", "acl", "auth", "coordinator", "rpc", "runtime", "vfs", "wire"],
   protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "wire"],
   client: ["rpc", "runtime", "wire"],
@@ -65,7 +66,7 @@ const graph = new Map();
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
 const WORLD =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime|setTimeout|setInterval|setImmediate|randomBytes|randomUUID)\b/;
-const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|node)\//;
+const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|fence|node)\//;
 
 /** What can hold the event loop until a share or the network responds. `opendir` stats entries of unknown type there. */
 const BLOCKING = {
@@ -87,8 +88,8 @@ const MAY_BLOCK = {
   "node/recovery/": "all",
   // Threads and processes of their own, and what starts them.
   "auth/": "all",
-  "node/fence/launcher.ts": "all",
-  "node/fence/program.ts": "all",
+  "fence/launcher.ts": "all",
+  "fence/program.ts": "all",
   "vfs/stat-worker.ts": "all",
   // The data directory, the package and /proc are local.
   "storage/": "all",
@@ -118,7 +119,7 @@ const MAY_BLOCK = {
   "vfs/linux-calls.ts": "closeSync koffi",
   "vfs/posix-walk.ts": "closeSync",
   // These call `koffi` on a thread of the pool.
-  "node/fence/ceph.ts": "koffi",
+  "fence/ceph.ts": "koffi",
   "vfs/exact-times.ts": "koffi",
   "vfs/system-call.ts": "koffi",
 };

@@ -27,7 +27,7 @@ import type { NodeConfig } from "./config.js";
 import { consoleLabels } from "./console.js";
 import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
-import { type NodeFence, nodeFence } from "./fence/node-fence.js";
+import { type NodeFence, nodeFence } from "./node-fence.js";
 import type { Companionship } from "./companion/of-node.js";
 import type { GrpcServer } from "../rpc/server/server.js";
 import { keeperMaker, startShares } from "./shares/open-shares.js";

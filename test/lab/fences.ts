@@ -1,6 +1,6 @@
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
-import { CEPH_CAPS } from "../../src/node/fence/ceph-cli.js";
-import { GLUSTERD_SOCKET } from "../../src/node/fence/glusterd.js";
+import { CEPH_CAPS } from "../../src/fence/ceph-cli.js";
+import { GLUSTERD_SOCKET } from "../../src/fence/glusterd.js";
 import { SERVICE_ID } from "../service-user.js";
 import { GLUSTER_VOLUME, joinPool, startGlusterd } from "./gluster.js";
 import type { Lab, LabOptions } from "./lab.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { fenceCommand } from "../../src/node/fence-command.js";
+import { fenceCommand } from "../../src/fence/command.js";
 import { memoryLog } from "../../src/testing/memory-runtime.js";
 import { HoldfastError } from "../../src/wire/errors.js";
 

@@ -1,10 +1,10 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
-import { CEPH_CAPS, CEPH_CAPS_QUOTED } from "../../node/fence/ceph-cli.js";
-import { mountOf } from "../../node/fence/check.js";
-import { usesLocalGlusterd } from "../../node/fence/gluster.js";
-import { GLUSTERD_SOCKET } from "../../node/fence/glusterd.js";
+import { CEPH_CAPS, CEPH_CAPS_QUOTED } from "../../fence/ceph-cli.js";
+import { mountOf } from "../../node/configured-fence.js";
+import { usesLocalGlusterd } from "../../fence/gluster.js";
+import { GLUSTERD_SOCKET } from "../../fence/glusterd.js";
 import { glusterCaches } from "../../node/preflight/gluster-caches.js";
 import { FENCE_KEYRING } from "./bundle.js";
 import { type Account, type Change, file, put, systemctl } from "./changes.js";

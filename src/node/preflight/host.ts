@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
 import { prepareDataFolder } from "../data-folder.js";
-import { checkFence } from "../fence/check.js";
+import { checkFence } from "../configured-fence.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
 import { checkShare, type Finding } from "./share.js";

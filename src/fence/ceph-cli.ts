@@ -1,11 +1,14 @@
 import { readFile } from "node:fs/promises";
 import { z } from "zod";
-import { parseAddress } from "../../wire/address.js";
-import type { NodeConfig } from "../config.js";
+import { parseAddress } from "../wire/address.js";
 import type { Run } from "./program.js";
 import { notUnderstood, type Tool, tool } from "./storage-fence.js";
 
-export type CephSettings = NonNullable<NodeConfig["fence"]["ceph"]>;
+export interface CephSettings {
+  readonly user: string;
+  readonly keyring?: string | undefined;
+  readonly conf?: string | undefined;
+}
 
 /** The caps of the fence's key. The MDS takes `tell` only with `allow *`. */
 export const CEPH_CAPS = ["mon", 'allow r, allow command "osd blocklist"', "mds", "allow *"] as const;

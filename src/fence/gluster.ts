@@ -1,12 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { NodeConfig } from "../config.js";
 import { colocated } from "./colocation.js";
 import { clientsIn, type Volume, volumeIn } from "./gluster-output.js";
 import { type Glusterd, localGlusterd } from "./glusterd.js";
 import type { Run } from "./program.js";
 import { type StorageFence, tool, Unfenceable } from "./storage-fence.js";
 
-type Settings = NonNullable<NodeConfig["fence"]["gluster"]>;
+interface Settings {
+  readonly volume: string;
+  readonly command: readonly string[];
+}
 
 const RETRY_MS = 100;
 /** glusterd runs one command on a volume at a time, and rejects the others. One also fails when a peer is dropped under it. */

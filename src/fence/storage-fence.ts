@@ -1,4 +1,4 @@
-import type { Mount } from "../../vfs/shares/mounts.js";
+import type { Mount } from "../vfs/shares/mounts.js";
 import { type Run, said, TIMED_OUT } from "./program.js";
 
 /** A fence that evicts a host's mounts at the storage. Errors and warnings are one line for an operator. */

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { callLater } from "../../vfs/system-call.js";
+import { callLater } from "../vfs/system-call.js";
 import { CEPH_CAPS_QUOTED, CephCli, type CephSettings, type Rank, type Session } from "./ceph-cli.js";
 import { colocated } from "./colocation.js";
 import type { Run } from "./program.js";

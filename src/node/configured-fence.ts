@@ -1,12 +1,12 @@
 import { open, readFile } from "node:fs/promises";
-import { type Mount, mountWith } from "../../vfs/shares/mounts.js";
-import { parseAddress } from "../../wire/address.js";
-import type { NodeConfig } from "../config.js";
-import type { Finding } from "../preflight/share.js";
-import { cephFence } from "./ceph.js";
-import { glusterFence } from "./gluster.js";
-import { type Run, runProgram } from "./program.js";
-import type { StorageFence } from "./storage-fence.js";
+import { type Mount, mountWith } from "../vfs/shares/mounts.js";
+import { parseAddress } from "../wire/address.js";
+import type { NodeConfig } from "./config.js";
+import type { Finding } from "./preflight/share.js";
+import { cephFence } from "../fence/ceph.js";
+import { glusterFence } from "../fence/gluster.js";
+import { type Run, runProgram } from "../fence/program.js";
+import type { StorageFence } from "../fence/storage-fence.js";
 
 /** The built-in fence of a configuration; null: it has none. */
 export function storageFenceOf(config: NodeConfig, run: Run): StorageFence | null {

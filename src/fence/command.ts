@@ -1,7 +1,7 @@
 import type { Fence } from "../coordinator/index.js";
 import type { Log } from "../runtime/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { type Run, runProgram, said } from "./fence/program.js";
+import { type Run, runProgram, said } from "./program.js";
 
 /** How a fence command is run. */
 export interface FenceCommandOptions {

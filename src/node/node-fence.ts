@@ -1,14 +1,14 @@
-import type { CoordinatorDeps } from "../../coordinator/index.js";
-import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
-import { Standstill } from "../../filenode/lease/standstill.js";
-import type { Replica } from "../../replica/api.js";
-import type { Runtime } from "../../runtime/index.js";
-import type { NodeConfig } from "../config.js";
-import { fenceCommand } from "../fence-command.js";
-import { hostsOf, mountOf, storageFenceOf } from "./check.js";
-import { Evictions } from "./evictions.js";
-import { Launcher } from "./launcher.js";
-import { OwnMounts } from "./own-mounts.js";
+import type { CoordinatorDeps } from "../coordinator/index.js";
+import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
+import { Standstill } from "../filenode/lease/standstill.js";
+import type { Replica } from "../replica/api.js";
+import type { Runtime } from "../runtime/index.js";
+import type { NodeConfig } from "./config.js";
+import { fenceCommand } from "../fence/command.js";
+import { hostsOf, mountOf, storageFenceOf } from "./configured-fence.js";
+import { Evictions } from "../fence/evictions.js";
+import { Launcher } from "../fence/launcher.js";
+import { OwnMounts } from "../fence/own-mounts.js";
 
 /** What a node's fence stands on. */
 interface FenceParts {

@@ -1,6 +1,6 @@
-import type { Fence, Unfence } from "../../coordinator/index.js";
-import type { StateView } from "../../state/index.js";
-import { v1 } from "../../wire/index.js";
+import type { Fence, Unfence } from "../coordinator/index.js";
+import type { StateView } from "../state/index.js";
+import { v1 } from "../wire/index.js";
 import type { StorageFence } from "./storage-fence.js";
 
 /** How the reason in a failover's record begins when a built-in fence has run. */

@@ -1,8 +1,8 @@
 import { constants } from "node:fs";
-import { closeFd, O_PATH, openFd, statFd } from "../../vfs/posix-calls.js";
-import type { Runtime } from "../../runtime/index.js";
-import { sleep } from "../../runtime/wait.js";
-import { errnoOf } from "../../wire/errno.js";
+import { closeFd, O_PATH, openFd, statFd } from "../vfs/posix-calls.js";
+import type { Runtime } from "../runtime/index.js";
+import { sleep } from "../runtime/wait.js";
+import { errnoOf } from "../wire/errno.js";
 import type { StorageFence } from "./storage-fence.js";
 
 const LOOK_MS = 1_000;

@@ -1,9 +1,9 @@
-import type { Mount } from "../../vfs/shares/mounts.js";
-import type { Replica } from "../../replica/api.js";
-import type { Runtime } from "../../runtime/index.js";
-import { sleep } from "../../runtime/wait.js";
-import { v1 } from "../../wire/index.js";
-import { limits } from "../../wire/limits.js";
+import type { Mount } from "../vfs/shares/mounts.js";
+import type { Replica } from "../replica/api.js";
+import type { Runtime } from "../runtime/index.js";
+import { sleep } from "../runtime/wait.js";
+import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 import { evictIfCrashed } from "./crashed-mount.js";
 import { labelOf, lastEviction } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
