@@ -8,7 +8,7 @@ const ENTRIES = {
   raft: "raft/index.js",
   testing: "testing/index.js",
   holdfast: "cli/main.js",
-  companion: "node/companion/main.js",
+  companion: "watchdog/main.js",
   // Threads and child processes keep their names: their parents look for them beside themselves.
   "launcher-main": "fence/launcher-main.js",
   "kerberos-worker": "auth/domain/kerberos-worker.js",

@@ -26,6 +26,7 @@ const FLOORS = {
   acl: ["wire"],
   auth: ["runtime", "wire"],
   rpc: ["access", "runtime", "wire"],
+  watchdog: ["runtime", "wire"],
   vfs: ["runtime", "wire"],
   storage: ["raft", "runtime", "wire"],
   transport: ["raft", "rpc", "runtime", "wire"],
@@ -41,7 +42,19 @@ const FLOORS = {
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
-FLOORS.cli = ["acl", "admin", "auth", "client", "console", "node", "protocols", "runtime", "vfs", "wire"];
+FLOORS.cli = [
+  "acl",
+  "admin",
+  "auth",
+  "client",
+  "console",
+  "node",
+  "protocols",
+  "runtime",
+  "vfs",
+  "watchdog",
+  "wire",
+];
 
 /** The files that a file imports, types included, relative to src. */
 function importsOf(path, text) {
@@ -66,7 +79,7 @@ const graph = new Map();
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
 const WORLD =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime|setTimeout|setInterval|setImmediate|randomBytes|randomUUID)\b/;
-const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|fence|node)\//;
+const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|fence|node|watchdog)\//;
 
 /** What can hold the event loop until a share or the network responds. `opendir` stats entries of unknown type there. */
 const BLOCKING = {
@@ -82,8 +95,8 @@ const MAY_BLOCK = {
   "cli/": "all",
   "testing/": "all",
   "node/check-config.ts": "all",
-  "node/companion/companion.ts": "all",
-  "node/companion/report.ts": "all",
+  "watchdog/watchdog.ts": "all",
+  "watchdog/report.ts": "all",
   "node/preflight/": "all",
   "node/recovery/": "all",
   // Threads and processes of their own, and what starts them.
@@ -94,8 +107,8 @@ const MAY_BLOCK = {
   // The data directory, the package and /proc are local.
   "storage/": "all",
   "console/server.ts": "readFileSync",
-  "node/companion/link.ts": "rmSync",
-  "node/companion/word.ts": "openSync",
+  "watchdog/link.ts": "rmSync",
+  "watchdog/protocol.ts": "openSync",
   "node/data-folder.ts": "all",
   "node/open-storage.ts": "existsSync",
   "node/open-users.ts": "chmodSync statSync",

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import type { Server } from "node:net";
 import { packagePath } from "../runtime/package-path.js";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
-import { startCompanion } from "../node/companion/companion.js";
+import { startCompanion } from "../watchdog/watchdog.js";
 import type { CliContext } from "./context.js";
 import { askHttp, type LocalNode } from "./local-cluster.js";
 

@@ -7,7 +7,7 @@ import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
-import type { Companionship } from "./companion/of-node.js";
+import type { Companionship } from "./watchdog.js";
 import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";

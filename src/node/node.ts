@@ -4,7 +4,7 @@ import { NodeNotes } from "../admin-server/node-notes.js";
 import { adminHandlers } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
-import { companionship } from "./companion/of-node.js";
+import { companionship } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";

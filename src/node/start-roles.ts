@@ -28,7 +28,7 @@ import { consoleLabels } from "./console.js";
 import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./node-fence.js";
-import type { Companionship } from "./companion/of-node.js";
+import type { Companionship } from "./watchdog.js";
 import type { GrpcServer } from "../rpc/server/server.js";
 import { keeperMaker, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";

@@ -17,14 +17,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Server, ServerCredentials, status, type UntypedServiceImplementation } from "@grpc/grpc-js";
-import { startCompanion } from "../../src/node/companion/companion.js";
-import { CompanionLink } from "../../src/node/companion/link.js";
-import { companionSocket, endedFile, type NodeWord } from "../../src/node/companion/word.js";
+import { startCompanion } from "../../src/watchdog/watchdog.js";
+import { CompanionLink } from "../../src/watchdog/link.js";
+import { companionSocket, endedFile, type NodeWord } from "../../src/watchdog/protocol.js";
 import type { v1 } from "../../src/wire/index.js";
 import { services } from "../../src/wire/services.js";
 import { until } from "../until.js";
 
-const LINK = new URL("../../src/node/companion/link.js", import.meta.url).href;
+const LINK = new URL("../../src/watchdog/link.js", import.meta.url).href;
 const WITHIN_MS = 60_000;
 /** Longer than from one look of a node at its companion to the next. */
 const REST_MS = 2_500;

@@ -1,8 +1,8 @@
 import { rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
-import { realScheduler } from "../../runtime/scheduler.js";
-import { every } from "../../runtime/wait.js";
-import { companionSocket, endedFile, type NodeWord } from "./word.js";
+import { realScheduler } from "../runtime/scheduler.js";
+import { every } from "../runtime/wait.js";
+import { companionSocket, endedFile, type NodeWord } from "./protocol.js";
 
 /** How often a node looks for a companion that is not there, and whether what it knows has changed. */
 const LOOK_MS = 2_000;

@@ -1,11 +1,11 @@
 import { createHash } from "node:crypto";
 import { statfs } from "node:fs/promises";
-import { LOCAL_TYPES } from "../../vfs/local-storage.js";
-import type { Replica } from "../../replica/api.js";
-import type { Random } from "../../runtime/api.js";
-import type { NodeConfig } from "../config.js";
-import { CompanionLink } from "./link.js";
-import type { NodeWord } from "./word.js";
+import { LOCAL_TYPES } from "../vfs/local-storage.js";
+import type { Replica } from "../replica/api.js";
+import type { Random } from "../runtime/api.js";
+import type { NodeConfig } from "./config.js";
+import { CompanionLink } from "../watchdog/link.js";
+import type { NodeWord } from "../watchdog/protocol.js";
 
 /** What lets a companion report the end of this process. */
 export interface Companionship {

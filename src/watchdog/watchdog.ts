@@ -1,7 +1,7 @@
 import { chmodSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { rehearse, reportEnd } from "./report.js";
-import { companionSocket, endedFile, type NodeWord } from "./word.js";
+import { companionSocket, endedFile, type NodeWord } from "./protocol.js";
 
 /** A word is a few addresses; what is longer is none. */
 const WORD_BYTES_MAX = 64 * 1024;

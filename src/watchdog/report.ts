@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { connect, constants } from "node:http2";
-import type { NodeWord } from "./word.js";
+import type { NodeWord } from "./protocol.js";
 
 /** A coordinator that does not answer is asked again, for longer than a lease lasts. */
 const AGAIN_MS = 50;

@@ -1,4 +1,4 @@
-import { startCompanion } from "./companion.js";
+import { startCompanion } from "./watchdog.js";
 
 // `holdfast-companion FOLDER`, FOLDER being the data folder of a node of this host. It runs beside the node, not below it: what ends the
 // node must not end it.
