@@ -42,6 +42,7 @@ const FLOORS = {
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);
+FLOORS.recovery = ["filenode", "node", "replica", "runtime", "state", "storage", "wire"];
 FLOORS.cli = [
   "acl",
   "admin",
@@ -49,7 +50,9 @@ FLOORS.cli = [
   "client",
   "console",
   "node",
+  "node",
   "protocols",
+  "recovery",
   "runtime",
   "vfs",
   "watchdog",
@@ -79,7 +82,7 @@ const graph = new Map();
 // Time, chance and timers belong to the runtime, so that the simulation owns them.
 const WORLD =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|process\.hrtime|setTimeout|setInterval|setImmediate|randomBytes|randomUUID)\b/;
-const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|fence|node|watchdog)\//;
+const MAY_TOUCH_WORLD = /^src\/(runtime|rpc|admin|admin-server|cli|console|fence|node|recovery|watchdog)\//;
 
 /** What can hold the event loop until a share or the network responds. `opendir` stats entries of unknown type there. */
 const BLOCKING = {
@@ -98,7 +101,7 @@ const MAY_BLOCK = {
   "watchdog/watchdog.ts": "all",
   "watchdog/report.ts": "all",
   "node/preflight/": "all",
-  "node/recovery/": "all",
+  "recovery/": "all",
   // Threads and processes of their own, and what starts them.
   "auth/": "all",
   "fence/launcher.ts": "all",

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { NodeConfig } from "../../node/config.js";
-import type { Survivor } from "../../node/recovery/recover.js";
+import type { Survivor } from "../../recovery/recover.js";
 import { useTls } from "../../admin/endpoint.js";
 import { askEach } from "../../admin/ask.js";
 import { consent } from "../ask.js";
@@ -21,7 +21,7 @@ export async function recover(
   options: { readonly config: string; readonly yes?: boolean },
 ): Promise<number> {
   const config = await nodeConfig(options.config);
-  const { Survivor } = await import("../../node/recovery/recover.js");
+  const { Survivor } = await import("../../recovery/recover.js");
   const { storageExit } = await import("../../node/storage-exits.js");
   const survivor = await inOurWords(() =>
     Survivor.open(config).catch((error: unknown) => {

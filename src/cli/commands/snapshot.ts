@@ -1,5 +1,5 @@
 import { constants, setPriority } from "node:os";
-import type { SnapshotFile } from "../../node/recovery/snapshot-file.js";
+import type { SnapshotFile } from "../../recovery/snapshot-file.js";
 import { consent } from "../ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -44,7 +44,7 @@ export async function saveSnapshot(
 
 /** `holdfast snapshot status`: reads it whole, checks it, and loads it as a node would. */
 export async function snapshotStatus(context: CliContext, file: string): Promise<number> {
-  const { loadSnapshot, openSnapshot } = await import("../../node/recovery/snapshot-file.js");
+  const { loadSnapshot, openSnapshot } = await import("../../recovery/snapshot-file.js");
   const snapshot = await openSnapshot(file);
   const { sessions, handles, locks, keys } = (await loadSnapshot(snapshot)).counts();
   const { bytes, digest: sha256 } = snapshot;
@@ -91,8 +91,8 @@ export async function restoreSnapshot(
   options: RestoreOptions,
 ): Promise<number> {
   const config = await nodeConfig(options.config);
-  const { openSnapshot } = await import("../../node/recovery/snapshot-file.js");
-  const restore = await import("../../node/recovery/restore.js");
+  const { openSnapshot } = await import("../../recovery/snapshot-file.js");
+  const restore = await import("../../recovery/restore.js");
   const snapshot = await openSnapshot(file);
   restore.mustBeFree(config);
   if (options.beside !== true) {

@@ -1,5 +1,5 @@
 import type { ServiceError } from "@grpc/grpc-js";
-import { SnapshotFileWriter } from "../../node/recovery/snapshot-file.js";
+import { SnapshotFileWriter } from "../../recovery/snapshot-file.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { digestOf } from "../../../src/filenode/effects/append.js";
-import { abandonDestructive } from "../../../src/node/recovery/half-done.js";
+import { abandonDestructive } from "../../../src/recovery/half-done.js";
 import { v1 } from "../../../src/wire/index.js";
 import { World } from "../../state/harness.js";
 import { conf } from "../../storage/fixtures.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { loadDirectory, renew } from "../../../src/node/recovery/begin.js";
+import { loadDirectory, renew } from "../../../src/recovery/begin.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { createStateMachine } from "../../../src/state/index.js";
 import { NodeStorage } from "../../../src/storage/index.js";

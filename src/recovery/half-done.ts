@@ -1,12 +1,12 @@
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { digestOf } from "../../filenode/effects/append.js";
-import { closing } from "../../runtime/closing.js";
-import type { EffectRecord } from "../../state/api.js";
-import type { WholeState } from "../../replica/index.js";
-import { wholeCommand } from "../../wire/decoded.js";
-import { ErrorCode, errorDetail, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
+import { digestOf } from "../filenode/effects/append.js";
+import { closing } from "../runtime/closing.js";
+import type { EffectRecord } from "../state/api.js";
+import type { WholeState } from "../replica/index.js";
+import { wholeCommand } from "../wire/decoded.js";
+import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
+import { v1 } from "../wire/index.js";
 
 type Shares = readonly { readonly name: string; readonly path: string }[];
 

@@ -1,11 +1,11 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { StateCounts } from "../../state/view.js";
-import type { NodeStorage } from "../../storage/index.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
-import type { WholeState } from "../../replica/index.js";
-import type { NodeConfig } from "../config.js";
+import type { StateCounts } from "../state/view.js";
+import type { NodeStorage } from "../storage/index.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import type { WholeState } from "../replica/index.js";
+import type { NodeConfig } from "../node/config.js";
 import { loadDirectory, membersOf, offline, openDirectory, renew } from "./begin.js";
 import { abandonDestructive } from "./half-done.js";
 import { ownedLike } from "./owner.js";

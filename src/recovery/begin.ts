@@ -1,16 +1,16 @@
 import { createHash } from "node:crypto";
-import { loadWhole, type WholeState } from "../../replica/index.js";
-import type { Runtime } from "../../runtime/api.js";
-import { liveScheduler } from "../../runtime/live-scheduler.js";
-import { realClock, realRandom } from "../../runtime/index.js";
-import { nullLog, nullMeter } from "../../runtime/null.js";
-import { createStateMachine, NEWEST_LEVEL } from "../../state/index.js";
-import { type AppliedPosition, type NodeStorage, openStore, type StateChange } from "../../storage/index.js";
-import { wholeCommand } from "../../wire/decoded.js";
-import { HoldfastError } from "../../wire/errors.js";
-import type { v1 } from "../../wire/index.js";
-import type { NodeConfig } from "../config.js";
-import { claimStorage } from "../open-storage.js";
+import { loadWhole, type WholeState } from "../replica/index.js";
+import type { Runtime } from "../runtime/api.js";
+import { liveScheduler } from "../runtime/live-scheduler.js";
+import { realClock, realRandom } from "../runtime/index.js";
+import { nullLog, nullMeter } from "../runtime/null.js";
+import { createStateMachine, NEWEST_LEVEL } from "../state/index.js";
+import { type AppliedPosition, type NodeStorage, openStore, type StateChange } from "../storage/index.js";
+import { wholeCommand } from "../wire/decoded.js";
+import { HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
+import type { NodeConfig } from "../node/config.js";
+import { claimStorage } from "../node/open-storage.js";
 
 /** The runtime for work on the data directory of a stopped node. */
 export const offline: Runtime = {

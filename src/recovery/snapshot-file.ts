@@ -3,10 +3,10 @@ import { createReadStream } from "node:fs";
 import { type FileHandle, open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { createStateMachine, type StateMachine } from "../../state/index.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
-import { limits } from "../../wire/limits.js";
+import { createStateMachine, type StateMachine } from "../state/index.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { v1 } from "../wire/index.js";
+import { limits } from "../wire/limits.js";
 
 /**
  * The format of a snapshot file: a first line, then the pieces from the Admin service, each after its length (32 bits,
