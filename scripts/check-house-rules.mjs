@@ -37,7 +37,17 @@ const FLOORS = {
   protocols: ["access", "acl", "auth", "filenode", "rpc", "runtime", "wire"],
   client: ["rpc", "runtime", "wire"],
   admin: ["client", "wire"],
-  "admin-server": ["access", "coordinator", "filenode", "replica", "runtime", "state", "storage", "wire"],
+  "admin-server": [
+    "access",
+    "auth",
+    "coordinator",
+    "filenode",
+    "replica",
+    "runtime",
+    "state",
+    "storage",
+    "wire",
+  ],
   console: ["access", "admin", "auth", "client", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);

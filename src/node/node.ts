@@ -28,7 +28,7 @@ import { Rights } from "./rights.js";
 import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
 import { describeMetrics, metricsText } from "./telemetry.js";
-import { userHandlers } from "./users-admin.js";
+import { userHandlers } from "../admin-server/users.js";
 import { version } from "../runtime/version.js";
 import { tellWaiting } from "./waiting.js";
 import {

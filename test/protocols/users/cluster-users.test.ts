@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { followUsers, ignoredUsers } from "../../../src/node/open-users.js";
-import { UsersAdmin, type UsersAdminParts } from "../../../src/node/users-admin.js";
+import { UsersAdmin, type UsersAdminParts } from "../../../src/admin-server/users.js";
 import { byNtlm, loginRecord } from "../../../src/auth/users/logins.js";
 import { formatHash, hashPassword, ntHash, tokenDigest } from "../../../src/auth/users/passwords.js";
 import { recordOf } from "../../../src/auth/users/records.js";

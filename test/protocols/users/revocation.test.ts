@@ -3,7 +3,7 @@ import type { Identity } from "../../../src/auth/identity.js";
 import type { ShareRight } from "../../../src/filenode/api.js";
 import { followUsers } from "../../../src/node/open-users.js";
 import { Revocation } from "../../../src/node/revocation.js";
-import { UsersAdmin } from "../../../src/node/users-admin.js";
+import { UsersAdmin } from "../../../src/admin-server/users.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import { SMB2_READ, SMB2_WRITE } from "../../../src/protocols/smb/wire/header.js";
 import {

@@ -20,7 +20,7 @@ import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { unary } from "../admin-server/service.js";
+import { unary } from "./service.js";
 
 /** What the calls about users stand on. */
 export interface UsersAdminParts {
