@@ -59,7 +59,7 @@ FLOORS.cli = [
   "auth",
   "client",
   "console",
-  "node",
+  "fence",
   "node",
   "protocols",
   "recovery",
