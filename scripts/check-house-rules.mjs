@@ -86,7 +86,7 @@ const PAST_RESOLVE =
   /\.\s*vfs\(|\bshares\s*\.\s*(get|values|entries|forEach)\(|\bof [\w.]*\bshares\)|\bcaseIndex\s*\.\s*find\(/;
 
 /** Directories in which no file may import itself through others. */
-const ACYCLIC = ["filenode/", "protocols/smb/", "vfs/"];
+const ACYCLIC = ["filenode/", "protocols/smb/", "replica/", "vfs/"];
 const graph = new Map();
 
 // Time, chance and timers belong to the runtime, so that the simulation owns them.

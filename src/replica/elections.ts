@@ -1,4 +1,4 @@
-import type { RaftId, Role, RoleChange, Term } from "../raft/index.js";
+import type { RaftId, RoleChange, Term } from "../raft/index.js";
 import { rememberCommitted } from "./forgotten.js";
 import { leadershipOver } from "./forwarding.js";
 import { giveAway, leaderSeen } from "./leadership.js";
@@ -17,21 +17,6 @@ const AGAIN_SPREAD_MS = 20;
 const ELECTION_MS = 150;
 /** After that long the election timeout is left to it. */
 const GIVE_UP_MS = 1_000;
-
-/** What this member knows of elections. */
-export class Elections {
-  /** Why it last took part in one, in words for operators. */
-  cause = "none since this process started";
-  /** Why it begins the next one on purpose. */
-  plannedFor = "";
-  lastRole: Role = "follower";
-  /** The leader whose link broke, while this member tries to follow it; zero: none. */
-  lost: RaftId = 0;
-  lostSinceMs = 0;
-  /** The latest term that was seen since then. */
-  lostTerm: Term = 0;
-  candidateSinceMs = 0;
-}
 
 // ---- a new role ------------------------------------------------------------------------------------------------------
 

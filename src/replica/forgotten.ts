@@ -1,25 +1,10 @@
-import { type Index, type Message, MessageKind, type RaftId } from "../raft/index.js";
+import { type Message, MessageKind } from "../raft/index.js";
 import { FOUNDED_AT } from "../storage/index.js";
 import type { Member } from "./member.js";
 import { nameOf } from "./membership.js";
 
 /** Long enough to be seen in `status`, and to be kept among the node's events. */
 const SHOWN_MS = 60_000;
-
-/**
- * A new leader compares what it knows to be committed with how far the others' logs reach when they first answer. Committed
- * means on the disks of a majority: where fewer have it, older copies of their folders were put back. They catch up from this
- * leader; what they alone had beyond its log is lost, and no other member will ever say so.
- */
-export class Forgotten {
-  /** Known to be committed when this leadership began; zero: there is nothing to find out. */
-  known: Index = 0;
-  voters: readonly RaftId[] = [];
-  answered = new Set<RaftId>();
-  lacking: RaftId[] = [];
-  said = "";
-  shownUntilMs = 0;
-}
 
 /** This member leads from now on. */
 export function rememberCommitted({ forgotten, raft, position }: Member): void {

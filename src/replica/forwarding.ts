@@ -1,8 +1,9 @@
-import type { Index, RaftId, Term } from "../raft/index.js";
+import type { RaftId, Term } from "../raft/index.js";
 import type { v1 } from "../wire/index.js";
 import { diskFull, overloaded } from "./health.js";
 import { growsState } from "./log-record.js";
 import type { Member } from "./member.js";
+import { type Incoming, Passed } from "./member-state.js";
 import type { Proposal } from "./proposals.js";
 
 /** Bytes of commands in one forward frame. */
@@ -13,31 +14,8 @@ export const FORWARD_RETRY_MS = 300;
 const REFUSED_HOLD_MS = 20;
 /** Forwards repeated in one tick. */
 const REPEATS_MAX = 256;
-/** How far behind the newest number of an origin a repeat is still told from something new. */
-const WINDOW = 32_768;
 
 const NO_BYTES = new Uint8Array(0);
-
-/** A command that another member has passed on. */
-export interface Incoming {
-  readonly from: RaftId;
-  readonly boot: number;
-  readonly number: number;
-  readonly command: Uint8Array;
-}
-
-/** Commands that go from member to member, in the present term. */
-export class Passed {
-  /** Passed on to this one, and not in its log yet. */
-  incoming: Incoming[] = [];
-  readonly filter = new ForwardFilter();
-  /** The leader has refused something: it is asked again from then on. */
-  refusedUntilMs = -Infinity;
-  /** The last entry that this leadership has appended. */
-  lastIndex: Index = 0;
-  /** The last one for each member that passed a command on. */
-  readonly lastOf = new Map<RaftId, Index>();
-}
 
 /** Passes commands on to the leader of the present term. */
 export function forward(member: Member, proposals: readonly Proposal[]): void {
@@ -126,43 +104,4 @@ export function leadershipOver(member: Member, term: Term): void {
   const { incoming } = member.passed;
   member.passed = new Passed();
   refuse(member, term, incoming);
-}
-
-interface Seen {
-  readonly origin: number;
-  readonly boot: number;
-  readonly numbers: Set<number>;
-  highest: number;
-}
-
-/**
- * At the leader, for one leadership: which forwarded proposals were taken up or refused already. A forward is repeated
- * under the same number when its answer stays away, and a network may deliver it twice; it is appended once. What was
- * refused stays refused, because its origin has gone on under a new number.
- */
-export class ForwardFilter {
-  /** As many as members have passed something on in this leadership: a handful. */
-  private readonly seen: Seen[] = [];
-
-  /** True when this number is new; from then on it is not. Numbers too old to tell are never new. */
-  admit(origin: number, boot: number, number: number): boolean {
-    const seen = this.of(origin, boot);
-    if (number <= seen.highest - WINDOW || seen.numbers.has(number)) return false;
-    seen.numbers.add(number);
-    if (number > seen.highest) seen.highest = number;
-    if (seen.numbers.size > 2 * WINDOW) this.prune(seen);
-    return true;
-  }
-
-  private of(origin: number, boot: number): Seen {
-    for (const seen of this.seen) if (seen.origin === origin && seen.boot === boot) return seen;
-    const seen: Seen = { origin, boot, numbers: new Set(), highest: 0 };
-    this.seen.push(seen);
-    return seen;
-  }
-
-  private prune(seen: Seen): void {
-    const floor = seen.highest - WINDOW;
-    for (const number of seen.numbers) if (number <= floor) seen.numbers.delete(number);
-  }
 }

@@ -55,13 +55,6 @@ export function waitedFor({ role }: Member, what: string): v1.IErrorDetail {
 
 // ---- fit to lead -----------------------------------------------------------------------------------------------------
 
-/** What speaks against this member as a leader. */
-export class Fitness {
-  /** When its event loop was blocked. */
-  stallsMs: number[] = [];
-  lastDemotionMs = -Infinity;
-}
-
 /**
  * Why a leader should hand over now; null when it need not. One whose disk hangs or whose event loop keeps stalling answers
  * heartbeats and nothing else; it is worse than an election. At most once in a window, so that a cluster whose disks are all

@@ -7,7 +7,8 @@ import { lookForLoss } from "./forgotten.js";
 import { forwardReceived, forwardRefused } from "./forwarding.js";
 import { muted, peerAccepted, peerRefused } from "./meetings.js";
 import type { Member } from "./member.js";
-import { receiveSnapshot, type StagedSnapshot } from "./snapshot-receiver.js";
+import type { StagedSnapshot } from "./member-state.js";
+import { receiveSnapshot } from "./snapshot-receiver.js";
 import { digestReceived, ignores } from "./state-comparison.js";
 import { drain, hasWork } from "./turn.js";
 

@@ -3,4 +3,4 @@ export type * from "./api.js";
 export { EXIT_STORAGE_FAILED, type ReplicaConfig, type ReplicaDeps, replicaDefaults } from "./deps.js";
 export { loadWhole, type WholeState } from "./load-whole.js";
 export { createReplica } from "./replica.js";
-export { Ticker } from "./ticks.js";
+export { Ticker } from "./ticker.js";

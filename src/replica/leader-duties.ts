@@ -12,54 +12,6 @@ const DATE_OFF_MS = 1_000;
 const ADVANCE_TIME_MS = 1_000;
 
 /**
- * Cluster time: milliseconds that never go back and stand still without a leader. Only a leader that has applied an
- * entry of its own term advances it: by then it has seen the last stamp that was given out.
- */
-export class ClusterTime {
-  private lastStampMs = 0;
-  private leading: { readonly baseMs: number; readonly sinceMs: number } | null = null;
-
-  /** The last stamp that was applied: the same on every member at the same applied index. */
-  get lastStamp(): number {
-    return this.lastStampMs;
-  }
-
-  /** An entry with this stamp was applied. */
-  applied(stampMs: number): void {
-    if (stampMs > this.lastStampMs) this.lastStampMs = stampMs;
-  }
-
-  /** This member leads and has applied all that came before. */
-  startLeading(nowMs: number): void {
-    this.leading = { baseMs: this.lastStampMs, sinceMs: nowMs };
-  }
-
-  stopLeading(): void {
-    this.leading = null;
-  }
-
-  /** Present cluster time at the leader; the last applied stamp elsewhere. */
-  now(nowMs: number): number {
-    if (this.leading === null) return this.lastStampMs;
-    const ahead = this.leading.baseMs + Math.floor(nowMs - this.leading.sinceMs);
-    return ahead > this.lastStampMs ? ahead : this.lastStampMs;
-  }
-
-  /** Another state is in use: its time is what the cluster had reached, whatever this member thought. */
-  reset(stampMs: number): void {
-    this.lastStampMs = stampMs;
-    this.leading = null;
-  }
-}
-
-/** What a leader has to do unasked. */
-export class Duties {
-  underWay = false;
-  /** An idle log is one in which nothing was stamped for a while. */
-  lastStampedMs = 0;
-}
-
-/**
  * What a ready leader does unasked, at each tick: writes the first record of a fresh cluster, raises its level as soon as all
  * members can apply a newer one, proposes what time has made due, and keeps cluster time in the log while something waits for
  * it. Every command names the incarnation of what it ends, so one that comes late, from a leader that has been replaced

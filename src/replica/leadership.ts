@@ -3,32 +3,10 @@ import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { MemberChange } from "./api.js";
 import type { Member } from "./member.js";
+import type { Handover, Spreading } from "./member-state.js";
 import { changeProblem, takesVote, toConfChange } from "./membership.js";
 import { outcomeUnknown } from "./proposals.js";
 import { readBarrier } from "./reads.js";
-
-type Answer = (error: v1.IErrorDetail | null) => void;
-
-interface Handover {
-  readonly to: RaftId;
-  readonly deadlineMs: number;
-  readonly done: Answer;
-}
-
-/** A change that takes a vote away and is applied here, while the voters that remain may not know that yet. */
-interface Spreading {
-  readonly index: Index;
-  readonly deadlineMs: number;
-  readonly done: Answer;
-}
-
-/** Operators' wishes that are under way: each ends as done, refused with a reason, or at its deadline. */
-export class Waits {
-  handovers: Handover[] = [];
-  /** Changes of members that are in the log and not applied. */
-  changes: { readonly index: Index; readonly done: Answer }[] = [];
-  spreading: Spreading[] = [];
-}
 
 // ---- who leads -------------------------------------------------------------------------------------------------------
 

@@ -3,10 +3,10 @@ import type { StateMachine } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { applyEntry } from "./apply.js";
 import type { ReplicaConfig, ReplicaStorage } from "./deps.js";
-import { ClusterTime } from "./leader-duties.js";
+import { ClusterTime } from "./cluster-time.js";
+import { TermStarts } from "./term-starts.js";
 import { loadState } from "./load-state.js";
 import type { AppliedPosition } from "./member.js";
-import { TermStarts } from "./writing.js";
 
 /** Entries that are applied between two looks at the loop. */
 const SLICE = 500;

@@ -6,20 +6,6 @@ import { DISK_REFUSED } from "../transport/handshake.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Member } from "./member.js";
 import { membersOf, others } from "./membership.js";
-import { Refusals } from "./refusals.js";
-
-/** What members said at their handshakes. */
-export class Met {
-  readonly refusals = new Refusals();
-  /** Whether a peer's log is empty. */
-  readonly empty = new Map<RaftId, boolean>();
-  /** The own log holds something: the founding is over for this member. */
-  founded = false;
-  /** The level that was heard last in a peer's name; the speaker may be refused for another reason yet. */
-  readonly heardLevel = new Map<RaftId, number>();
-  /** What the peers' programs can apply, as they said when this one was last linked to them. */
-  readonly level = new Map<RaftId, number>();
-}
 
 /** What this member says at each handshake, and how it answers what others say. */
 export function introductions(member: Member): Introductions {

@@ -2,29 +2,33 @@ import type { ConfState, Index, RaftId, RaftMember, Term } from "../raft/index.j
 import type { Clock, Log, Meter, Random, Scheduler } from "../runtime/api.js";
 import { afterThis } from "../runtime/wait.js";
 import type { StateMachine } from "../state/index.js";
-import type { Transport } from "../transport/api.js";
+import type { Introductions, PeerEvents, Transport } from "../transport/api.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { LeaderInfo } from "./api.js";
-import { ApplyQueue } from "./apply.js";
+import { ApplyQueue } from "./apply-queue.js";
+import { ClusterTime } from "./cluster-time.js";
+import {
+  Arrivals,
+  Comparison,
+  Duties,
+  Elections,
+  Fitness,
+  Forgotten,
+  Met,
+  type Outstanding,
+  Passed,
+  Rest,
+  Sending,
+  StateWrites,
+  type Transfer,
+  Waits,
+} from "./member-state.js";
+import { ReadBarriers } from "./read-barriers.js";
+import type { TermStarts } from "./term-starts.js";
+import { Ticker } from "./ticker.js";
 import type { ReplicaConfig, ReplicaDeps, ReplicaStorage } from "./deps.js";
-import { Elections } from "./elections.js";
-import { Forgotten } from "./forgotten.js";
-import { Passed } from "./forwarding.js";
-import { Fitness } from "./health.js";
-import { peerEvents } from "./inbox.js";
-import { ClusterTime, Duties } from "./leader-duties.js";
-import { Waits } from "./leadership.js";
-import { introductions, Met } from "./meetings.js";
 import { ProposalBook } from "./proposals.js";
-import { ReadBarriers } from "./reads.js";
-import { Sending } from "./sending.js";
-import { Arrivals } from "./snapshot-receiver.js";
-import type { Transfer } from "./snapshot-sender.js";
-import { Comparison } from "./state-comparison.js";
-import { Rest, stalled, tick, Ticker, untilNextTick } from "./ticks.js";
-import { type Outstanding, turn } from "./turn.js";
-import { StateWrites, type TermStarts } from "./writing.js";
 
 /** Up to where the state in memory has applied, and the configuration there. */
 export interface AppliedPosition {
@@ -43,6 +47,16 @@ export interface Restored {
   readonly terms: TermStarts;
   /** Boundary of the log: entries up to here are gone. */
   readonly cutIndex: Index;
+}
+
+/** What a member does when its turn comes, time passes or a link brings something. */
+export interface Driver {
+  turn(member: Member): void;
+  tick(member: Member): void;
+  untilNextTick(member: Member): number;
+  stalled(member: Member, lateMs: number): void;
+  peerEvents(member: Member): PeerEvents;
+  introductions(member: Member): Introductions;
 }
 
 /**
@@ -119,6 +133,7 @@ export class Member {
   constructor(
     readonly deps: ReplicaDeps,
     restored: Restored,
+    private readonly driver: Driver,
   ) {
     const { runtime, config } = deps;
     this.config = config;
@@ -139,15 +154,15 @@ export class Member {
     this.reads = new ReadBarriers(this.boot);
     this.stateWrites = new StateWrites(restored.position.index, restored.cutIndex);
     const lateMs = config.tickMs * config.heartbeatTicks;
-    this.ticker = new Ticker(this.clock, this.scheduler, () => untilNextTick(this), lateMs, {
+    this.ticker = new Ticker(this.clock, this.scheduler, () => driver.untilNextTick(this), lateMs, {
       tick: (ms) => {
         deps.onTick?.(ms);
-        tick(this);
+        driver.tick(this);
       },
-      stalled: (ms) => stalled(this, ms),
+      stalled: (ms) => driver.stalled(this, ms),
       isExact: () => this.rest.ticks === 1,
     });
-    this.transport = deps.createTransport(peerEvents(this), introductions(this));
+    this.transport = deps.createTransport(driver.peerEvents(this), driver.introductions(this));
   }
 
   /** Why this member takes nothing new; null when it does. */
@@ -165,7 +180,7 @@ export class Member {
     this.turnDue = true;
     this.scheduler.soon(() => {
       this.turnDue = false;
-      if (this.dead === null) turn(this);
+      if (this.dead === null) this.driver.turn(this);
     });
   }
 
@@ -175,7 +190,7 @@ export class Member {
     this.turnDueNow = true;
     afterThis(() => {
       this.turnDueNow = false;
-      if (this.dead === null) turn(this);
+      if (this.dead === null) this.driver.turn(this);
     });
   }
 }

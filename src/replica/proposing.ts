@@ -1,6 +1,7 @@
 import { v1 } from "../wire/index.js";
 import type { ProposeOptions } from "./api.js";
-import { forward, refuse, type Incoming } from "./forwarding.js";
+import type { Incoming } from "./member-state.js";
+import { forward, refuse } from "./forwarding.js";
 import { diskFull, overloaded } from "./health.js";
 import { encodeLogRecord, growsState, RecordSpace } from "./log-record.js";
 import type { Member } from "./member.js";

@@ -8,22 +8,28 @@ import type { LeaderInfo, MemberChange, ProposeOptions, Replica, ReplicaStatus }
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
 import { answerAll, problemsOf } from "./health.js";
+import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";
 import { loadState } from "./load-state.js";
-import { meetingProblems, waitsFor } from "./meetings.js";
-import { Member } from "./member.js";
+import { introductions, meetingProblems, waitsFor } from "./meetings.js";
+import { type Driver, Member } from "./member.js";
 import { linkMembers } from "./membership.js";
 import type { ProposalDone } from "./proposals.js";
 import { propose, proposeEncoded } from "./proposing.js";
 import { readBarrier } from "./reads.js";
 import { cancelSnapshots } from "./snapshot-sender.js";
 import { differences } from "./state-comparison.js";
-import { flushState, TermStarts } from "./writing.js";
+import { stalled, tick, untilNextTick } from "./ticks.js";
+import { turn } from "./turn.js";
+import { TermStarts } from "./term-starts.js";
+import { flushState } from "./writing.js";
 
 /** How long a stopping member waits for answers to what it has taken. */
 const ANSWER_MS = 500;
 /** Deadline of a read that names none. */
 const READ_TIMEOUT_MS = 5_000;
+
+export const driver: Driver = { turn, tick, untilNextTick, stalled, peerEvents, introductions };
 
 /** The core's settings as the replica wants them. */
 export function raftOptions(config: ReplicaConfig, runtime: Runtime): RaftOptions {
@@ -65,7 +71,11 @@ export async function createReplica(deps: ReplicaDeps): Promise<ReplicaNode> {
     confIndex: durable.confIndex ?? confIndex ?? 0,
   };
   deps.onLoaded?.();
-  const member = new Member(deps, { raft, machine, position, cutIndex: durable.snapshotIndex, terms });
+  const member = new Member(
+    deps,
+    { raft, machine, position, cutIndex: durable.snapshotIndex, terms },
+    driver,
+  );
   linkMembers(member);
   if (index > 0) raft.offerSnapshot({ ...position });
   member.ticker.start();

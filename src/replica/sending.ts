@@ -1,9 +1,9 @@
 import { type Index, type Message, MessageKind, type RaftId, type Term } from "../raft/index.js";
-import type { Timer } from "../runtime/api.js";
 import { EventKind } from "../state/index.js";
 import { toWire } from "../transport/raft-codec.js";
 import type { v1 } from "../wire/index.js";
 import type { Member } from "./member.js";
+import type { Peer, Sending } from "./member-state.js";
 
 /** A frame is closed when it holds about this much, far below what a peer accepts. */
 const FRAME_BYTES = 256 * 1024;
@@ -11,26 +11,6 @@ const FRAME_BYTES = 256 * 1024;
 export const COMMIT_HOLD_MS = 2;
 /** And this long where nobody waits for what it commits: a short timer wakes a busy leader for every other call. */
 export const QUIET_COMMIT_HOLD_MS = 10;
-
-/** What a peer knows in the present term, and what is kept from it. */
-interface Peer {
-  /** The highest commit index that it was sent. */
-  told: Index;
-  /** How much of the leader's log it knows to be on the leader's disk. */
-  noticed: Index;
-  held: Message | null;
-  sinceMs: number;
-}
-
-/** Appends that are kept back, and what the peers were told. */
-export class Sending {
-  readonly peers = new Map<RaftId, Peer>();
-  term: Term = 0;
-  /** The last entry that was applied with an urgent event. */
-  newsIndex: Index = 0;
-  timer: Timer | null = null;
-  timerDueMs = Infinity;
-}
 
 /**
  * Sends the core's messages, but for a commit index that would go alone: the next append has it anyway, and alone it costs

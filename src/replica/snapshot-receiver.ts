@@ -7,31 +7,13 @@ import type { ReplicaStorage } from "./deps.js";
 import { fail } from "./health.js";
 import { loadState } from "./load-state.js";
 import type { Member } from "./member.js";
+import type { StagedSnapshot } from "./member-state.js";
 import { linkMembers } from "./membership.js";
 import { outcomeUnknown } from "./proposals.js";
 import { stateReplaced } from "./state-comparison.js";
 
-/** A snapshot whose data lies complete on this disk. */
-export interface StagedSnapshot {
-  readonly meta: SnapshotMeta;
-  /** True: it is the state now. False: it was not wanted. */
-  readonly settle: (installed: boolean) => void;
-}
-
 /** Gives the core its snapshot message, when the data is complete. */
 export type GiveToCore = (member: Member, message: Message, snapshot: StagedSnapshot) => void;
-
-/** Received snapshots, from their first chunk to the state in use. */
-export class Arrivals {
-  /** One is taken in at a time. */
-  current: IncomingSnapshot | null = null;
-  /** Complete on disk, and in the hands of the core. */
-  offered: StagedSnapshot | null = null;
-  /** Taken by the core, by the number of the batch that installs them. */
-  readonly accepted = new Map<number, StagedSnapshot>();
-  /** How many were; the latest one wins. */
-  count = 0;
-}
 
 /**
  * A sink for the transfer that begins with this chunk, or null: it makes no sense, or another one is being installed. The data

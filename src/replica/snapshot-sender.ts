@@ -7,12 +7,7 @@ import { toSnapshotMeta } from "../wire/snapshot-meta.js";
 import type { ReplicaStorage } from "./deps.js";
 import { fail } from "./health.js";
 import type { Member } from "./member.js";
-
-/** A snapshot on its way to a follower. */
-export interface Transfer {
-  source: SnapshotSource | null;
-  cancelled: boolean;
-}
+import type { Transfer } from "./member-state.js";
 
 /**
  * Sends a snapshot to a follower that is too far behind for the log, at most one to each (lesson L45). The core pins the

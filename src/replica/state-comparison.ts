@@ -3,25 +3,12 @@ import { supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { stepAside } from "./elections.js";
 import type { Member } from "./member.js";
+import type { Comparison } from "./member-state.js";
 import { others } from "./membership.js";
 import { propose } from "./proposing.js";
 
 /** How often the members compare, and how often one that is wrong asks for the right state. */
 const EVERY_MS = 1_000;
-
-/** What the members said of their states. */
-export class Comparison {
-  lookMs = -Infinity;
-  /** The entry at which this member has to tell the digest of its state; zero: none. */
-  wanted: Index = 0;
-  /** The entry that is compared, and the digests of that moment. */
-  at: Index = 0;
-  digests = new Map<RaftId, number>();
-  /** Why this member's state is not to be used; empty when it is. */
-  wrong = "";
-  /** In words: members differ, and no majority shows which of them are right. */
-  disagreement = "";
-}
 
 /**
  * Equal logs give equal states. Where they do not (a damaged disk, memory, a bug) the member that differs from the majority

@@ -4,6 +4,7 @@ import { roleChanged } from "./elections.js";
 import { fail } from "./health.js";
 import { transferEnded } from "./leadership.js";
 import type { Member } from "./member.js";
+import type { Outstanding } from "./member-state.js";
 import { proposeWaiting } from "./proposing.js";
 import { askForReads } from "./reads.js";
 import { sendMessages } from "./sending.js";
@@ -60,12 +61,6 @@ function carryOut(member: Member, effects: Effects): boolean {
   for (const { request } of effects.failedReads) reads.failed(request);
   if (effects.transferEnded !== null) transferEnded(member, effects.transferEnded);
   return sent;
-}
-
-/** A batch of the core that is not durable yet. */
-export interface Outstanding {
-  readonly batch: PersistBatch;
-  written: boolean;
 }
 
 /**

@@ -1,4 +1,3 @@
-import type { Index, Term } from "../raft/index.js";
 import { fail } from "./health.js";
 import type { Member } from "./member.js";
 
@@ -6,51 +5,6 @@ import type { Member } from "./member.js";
 const WRITE_ENTRIES = 1_000;
 /** The log is cut before its time when it holds so many bytes. */
 const CUT_BYTES = 64 * 1024 * 1024;
-
-/** The term of each applied index, as the few places where it changes. */
-export class TermStarts {
-  private starts: { readonly index: Index; readonly term: Term }[] = [];
-
-  /** Indices ascend; a term that is already known changes nothing. */
-  note(index: Index, term: Term): void {
-    const last = this.starts[this.starts.length - 1];
-    if (last === undefined || term > last.term) this.starts.push({ index, term });
-  }
-
-  at(index: Index): Term {
-    for (let i = this.starts.length - 1; i >= 0; i--) {
-      const start = this.starts[i] as { index: Index; term: Term };
-      if (start.index <= index) return start.term;
-    }
-    throw new Error(`invariant: the term of applied index ${index} is known`);
-  }
-
-  forgetBefore(index: Index): void {
-    while (this.starts.length > 1 && (this.starts[1] as { index: Index }).index <= index) this.starts.shift();
-  }
-
-  reset(index: Index, term: Term): void {
-    this.starts = [{ index, term }];
-  }
-}
-
-/** How far the state on disk is. */
-export class StateWrites {
-  underWay = false;
-  lastStartMs = -Infinity;
-  bytesSinceCut = 0;
-  /** A snapshot is about to replace the state on disk: nothing of the old one may be written after it. */
-  suspended = false;
-  /** Told when everything that is applied is on disk. */
-  waiting: (() => void)[] = [];
-
-  constructor(
-    /** Index of the newest state on disk. */
-    public written: Index,
-    /** Boundary of the log: entries up to here are gone. */
-    public cut: Index,
-  ) {}
-}
 
 /**
  * Carries what was applied to the disk if it is time to, off the way of the answers; called after each slice of applying and

@@ -2,7 +2,8 @@ import type { RaftMember } from "../../src/raft/index.js";
 import type { ReplicaConfig, ReplicaStorage } from "../../src/replica/deps.js";
 import { replicaDefaults } from "../../src/replica/index.js";
 import { Member } from "../../src/replica/member.js";
-import { TermStarts } from "../../src/replica/writing.js";
+import { driver } from "../../src/replica/replica.js";
+import { TermStarts } from "../../src/replica/term-starts.js";
 import { nullLog, nullMeter, type Runtime } from "../../src/runtime/index.js";
 import type { StateMachine } from "../../src/state/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
@@ -55,5 +56,6 @@ export function bareMember(parts: BareParts = {}): Member {
       terms: new TermStarts(),
       cutIndex: 0,
     },
+    driver,
   );
 }

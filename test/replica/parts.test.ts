@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { realClock, realScheduler } from "../../src/runtime/index.js";
-import { ApplyQueue } from "../../src/replica/apply.js";
-import { ForwardFilter } from "../../src/replica/forwarding.js";
-import { ClusterTime } from "../../src/replica/leader-duties.js";
+import { ApplyQueue } from "../../src/replica/apply-queue.js";
+import { ClusterTime } from "../../src/replica/cluster-time.js";
+import { ForwardFilter } from "../../src/replica/forward-filter.js";
+import { Ticker } from "../../src/replica/ticker.js";
 import {
   commandKind,
   decodeLogRecord,
@@ -10,7 +11,6 @@ import {
   growsState,
   RecordSpace,
 } from "../../src/replica/log-record.js";
-import { Ticker } from "../../src/replica/ticks.js";
 import { Entry, EntryKind } from "../../src/raft/index.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { v1 } from "../../src/wire/index.js";

@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import type { Entry } from "../../src/raft/index.js";
 import { applyEntry } from "../../src/replica/apply.js";
-import { ClusterTime } from "../../src/replica/leader-duties.js";
-import { TermStarts } from "../../src/replica/writing.js";
+import { ClusterTime } from "../../src/replica/cluster-time.js";
+import { TermStarts } from "../../src/replica/term-starts.js";
 import { nullLog, realClock, realRandom, realScheduler } from "../../src/runtime/index.js";
 import { nullMeter } from "../../src/runtime/null.js";
 import { createStateMachine, NEWEST_LEVEL, type StateMachine } from "../../src/state/index.js";

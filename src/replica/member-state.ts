@@ -1,0 +1,200 @@
+/** What a member remembers for each of its jobs. The functions that work on it are in the file of that job. */
+import type { Index, Message, PersistBatch, RaftId, Role, SnapshotMeta, Term } from "../raft/index.js";
+import type { Timer } from "../runtime/api.js";
+import type { SnapshotSink, SnapshotSource } from "../transport/api.js";
+import type { v1 } from "../wire/index.js";
+import { ForwardFilter } from "./forward-filter.js";
+import { Refusals } from "./refusals.js";
+
+/** A command that another member has passed on. */
+export interface Incoming {
+  readonly from: RaftId;
+  readonly boot: number;
+  readonly number: number;
+  readonly command: Uint8Array;
+}
+
+/** Commands that go from member to member, in the present term. */
+export class Passed {
+  /** Passed on to this one, and not in its log yet. */
+  incoming: Incoming[] = [];
+  readonly filter = new ForwardFilter();
+  /** The leader has refused something: it is asked again from then on. */
+  refusedUntilMs = -Infinity;
+  /** The last entry that this leadership has appended. */
+  lastIndex: Index = 0;
+  /** The last one for each member that passed a command on. */
+  readonly lastOf = new Map<RaftId, Index>();
+}
+
+/** What a peer knows in the present term, and what is kept from it. */
+export interface Peer {
+  /** The highest commit index that it was sent. */
+  told: Index;
+  /** How much of the leader's log it knows to be on the leader's disk. */
+  noticed: Index;
+  held: Message | null;
+  sinceMs: number;
+}
+
+/** Appends that are kept back, and what the peers were told. */
+export class Sending {
+  readonly peers = new Map<RaftId, Peer>();
+  term: Term = 0;
+  /** The last entry that was applied with an urgent event. */
+  newsIndex: Index = 0;
+  timer: Timer | null = null;
+  timerDueMs = Infinity;
+}
+
+/** A batch of the core that is not durable yet. */
+export interface Outstanding {
+  readonly batch: PersistBatch;
+  written: boolean;
+}
+
+/** How far the state on disk is. */
+export class StateWrites {
+  underWay = false;
+  lastStartMs = -Infinity;
+  bytesSinceCut = 0;
+  /** A snapshot is about to replace the state on disk: nothing of the old one may be written after it. */
+  suspended = false;
+  /** Told when everything that is applied is on disk. */
+  waiting: (() => void)[] = [];
+
+  constructor(
+    /** Index of the newest state on disk. */
+    public written: Index,
+    /** Boundary of the log: entries up to here are gone. */
+    public cut: Index,
+  ) {}
+}
+
+/** A snapshot on its way to a follower. */
+export interface Transfer {
+  source: SnapshotSource | null;
+  cancelled: boolean;
+}
+
+/** A snapshot whose data lies complete on this disk. */
+export interface StagedSnapshot {
+  readonly meta: SnapshotMeta;
+  /** True: it is the state now. False: it was not wanted. */
+  readonly settle: (installed: boolean) => void;
+}
+
+/** Received snapshots, from their first chunk to the state in use. */
+export class Arrivals {
+  /** One is taken in at a time. */
+  current: (SnapshotSink & { readonly transferId: string; finishing: boolean; over: boolean }) | null = null;
+  /** Complete on disk, and in the hands of the core. */
+  offered: StagedSnapshot | null = null;
+  /** Taken by the core, by the number of the batch that installs them. */
+  readonly accepted = new Map<number, StagedSnapshot>();
+  /** How many were; the latest one wins. */
+  count = 0;
+}
+
+/** What this member knows of elections. */
+export class Elections {
+  /** Why it last took part in one, in words for operators. */
+  cause = "none since this process started";
+  /** Why it begins the next one on purpose. */
+  plannedFor = "";
+  lastRole: Role = "follower";
+  /** The leader whose link broke, while this member tries to follow it; zero: none. */
+  lost: RaftId = 0;
+  lostSinceMs = 0;
+  /** The latest term that was seen since then. */
+  lostTerm: Term = 0;
+  candidateSinceMs = 0;
+}
+
+type Answer = (error: v1.IErrorDetail | null) => void;
+
+export interface Handover {
+  readonly to: RaftId;
+  readonly deadlineMs: number;
+  readonly done: Answer;
+}
+
+/** A change that takes a vote away and is applied here, while the voters that remain may not know that yet. */
+export interface Spreading {
+  readonly index: Index;
+  readonly deadlineMs: number;
+  readonly done: Answer;
+}
+
+/** Operators' wishes that are under way: each ends as done, refused with a reason, or at its deadline. */
+export class Waits {
+  handovers: Handover[] = [];
+  /** Changes of members that are in the log and not applied. */
+  changes: { readonly index: Index; readonly done: Answer }[] = [];
+  spreading: Spreading[] = [];
+}
+
+/** What a leader has to do unasked. */
+export class Duties {
+  underWay = false;
+  /** An idle log is one in which nothing was stamped for a while. */
+  lastStampedMs = 0;
+}
+
+/** What speaks against this member as a leader. */
+export class Fitness {
+  /** When its event loop was blocked. */
+  stallsMs: number[] = [];
+  lastDemotionMs = -Infinity;
+}
+
+/** What members said at their handshakes. */
+export class Met {
+  readonly refusals = new Refusals();
+  /** Whether a peer's log is empty. */
+  readonly empty = new Map<RaftId, boolean>();
+  /** The own log holds something: the founding is over for this member. */
+  founded = false;
+  /** The level that was heard last in a peer's name; the speaker may be refused for another reason yet. */
+  readonly heardLevel = new Map<RaftId, number>();
+  /** What the peers' programs can apply, as they said when this one was last linked to them. */
+  readonly level = new Map<RaftId, number>();
+}
+
+/** What the members said of their states. */
+export class Comparison {
+  lookMs = -Infinity;
+  /** The entry at which this member has to tell the digest of its state; zero: none. */
+  wanted: Index = 0;
+  /** The entry that is compared, and the digests of that moment. */
+  at: Index = 0;
+  digests = new Map<RaftId, number>();
+  /** Why this member's state is not to be used; empty when it is. */
+  wrong = "";
+  /** In words: members differ, and no majority shows which of them are right. */
+  disagreement = "";
+}
+
+/**
+ * A new leader compares what it knows to be committed with how far the others' logs reach when they first answer. Committed
+ * means on the disks of a majority: where fewer have it, older copies of their folders were put back. They catch up from this
+ * leader; what they alone had beyond its log is lost, and no other member will ever say so.
+ */
+export class Forgotten {
+  /** Known to be committed when this leadership began; zero: there is nothing to find out. */
+  known: Index = 0;
+  voters: readonly RaftId[] = [];
+  answered = new Set<RaftId>();
+  lacking: RaftId[] = [];
+  said = "";
+  shownUntilMs = 0;
+}
+
+/** The ticks of the consensus core that pass at one tick of the member. */
+export class Rest {
+  /** How many were to pass at the next one. */
+  ticks = 1;
+  /** When the leader was last heard, and when this member last looked. */
+  heardMs = 0;
+  lookedMs = 0;
+}
