@@ -194,7 +194,7 @@ export const STATE_BUGS = {
     patches: [
       [
         "state/steps/breaks.js",
-        'if (parentKey !== "" && lease.key === parentKey && (lease.client === client || followsFsa(tx)))',
+        'if (parentKey !== "" && lease.key === parentKey && (lease.client === client || tx.has("fsaDirectoryLeases")))',
         "if (false)",
       ],
     ],
