@@ -85,6 +85,10 @@ const SHARED_RULES = /^state\/(rules\/|versions\.ts|tables\/small-fields\.ts)/;
 const PAST_RESOLVE =
   /\.\s*vfs\(|\bshares\s*\.\s*(get|values|entries|forEach)\(|\bof [\w.]*\bshares\)|\bcaseIndex\s*\.\s*find\(/;
 
+/** What the commit policy decides by. Others tell a handle's `commitState` what has happened, and ask `modeOf`. */
+const PAST_POLICY =
+  /\bcommitState\b(?!\.\w+\(| = new )|\.(hasCapacity|isUnsent|isFree)\(|\bdeferCommits\b(?!\?:)/;
+
 /** Directories in which no file may import itself through others. */
 const ACYCLIC = ["filenode/", "protocols/smb/", "replica/", "vfs/"];
 const graph = new Map();
@@ -180,6 +184,8 @@ for (const path of sources(join(root, "src"))) {
     problems.push(
       `${name}: a call reaches a share through resolve.ts, or through a handle that came from it`,
     );
+  if (floor === "filenode" && !name.startsWith("src/filenode/commit/") && PAST_POLICY.test(text))
+    problems.push(`${name}: only filenode/commit decides whether a response waits for a commit; ask modeOf`);
   if (name !== "src/wire/channels.ts" && /\bnew Client\(/.test(text))
     problems.push(`${name}: makes a gRPC client; take openChannel, whose options hold for all`);
   for (const call of blockingCalls(name, text))

@@ -13,8 +13,8 @@ import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
 import { EffectRuns } from "./effects/table.js";
 import type { KnownWorkspaces } from "./effects/workspace.js";
-import { DeferredCommands } from "./sessions/deferred.js";
-import { Delegations } from "./sessions/delegations.js";
+import { DeferredCommands } from "./commit/queue.js";
+import { Delegations } from "./commit/delegations.js";
 import { KernelGate } from "../vfs/kernel-gate.js";
 import { Listings } from "./files/listings.js";
 import { OpenFiles } from "./files/open-file.js";
@@ -44,6 +44,8 @@ export interface FileNodeOptions {
    * late writes of the old owner land in a file without a name. Default "none".
    */
   readonly fence?: "none" | "copy-on-takeover";
+  /** False: every response waits for its commits (`commit/policy.ts`). Default: true. */
+  readonly deferCommits?: boolean;
   /** How long a deferred command waits for another to share its entry. Default 0: it is sent at once. */
   readonly deferMs?: number;
   /** After how many opens in a directory a session requests its delegation (semantics.md C9). Default: never. */
@@ -251,9 +253,7 @@ export class NodeCore {
     return this.applied((taken) => this.options.coordinator.execute(command, deadlineMs, taken), take);
   }
 
-  /**
-   * The same for a command that the response does not wait for. The caller has asked `deferred.hasCapacity`.
-   */
+  /** The same for a command whose mode is "defer" (`commit/policy.ts`). */
   defer(session: OwnedSession, command: v1.ICommand, take?: Take): Promise<v1.ICommandResult> {
     return this.applied((taken) => this.deferred.defer(session.id, command, taken), take);
   }

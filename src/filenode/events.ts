@@ -8,7 +8,7 @@ import { dropHandle } from "./files/handles.js";
 import { idKey } from "./ids.js";
 import { dropSession } from "./sessions/load-session.js";
 import { handleMoved, movesSoon, sessionMoved } from "./sessions/moves.js";
-import { releaseSole } from "./sessions/sole.js";
+import { releaseSole } from "./commit/sole.js";
 import { sessionFrozen } from "./sessions/release.js";
 import type { OpenHandle } from "./sessions/sessions.js";
 import { sweep } from "./effects/sweep.js";

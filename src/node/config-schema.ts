@@ -88,7 +88,7 @@ export const configSchema = z.strictObject({
         .describe("The address advertised to clients and peers, if it differs from the member's."),
       http: address
         .optional()
-        .describe("The listen address of health checks and metrics, if it differs from the member's."),
+        .describe("The advertised address of health checks and metrics, if it differs from the member's."),
     })
     .default({}),
   data: z
@@ -134,6 +134,12 @@ export const configSchema = z.strictObject({
     .default("tcp")
     .describe(
       "`grpc` turns the [raw TCP transport](protocol.md#the-raw-tcp-transport) off: this node neither offers nor dials it. Nodes may differ.",
+    ),
+  deferCommits: z
+    .boolean()
+    .default(true)
+    .describe(
+      "`false` makes each response of this node wait for its commits, and requests no [delegations](semantics.md#c-effects-outside-the-state). It is slower, and promises no more. Nodes may differ.",
     ),
   insecure: z.boolean().default(false).describe("Allows listening beyond loopback without `tls`."),
   labels: z

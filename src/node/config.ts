@@ -115,6 +115,7 @@ function settablePaths(): string[] {
     "data",
     "store",
     "audit.file",
+    "deferCommits",
     "insecure",
     "logLevel",
     "users",

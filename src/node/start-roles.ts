@@ -242,6 +242,7 @@ async function startFileNode(
     );
   const { replica, security, users, domain, rights } = parts;
   const fileNode = createFileNode({
+    deferCommits: config.deferCommits,
     deferMs: DEFER_MS,
     delegateAfter: DELEGATE_AFTER,
     node: config.name,

@@ -52,7 +52,7 @@ const HANDLES: Record<string, (at: Started) => Promise<v1.IOpenReply>> = {
     await pass();
     const open = await alice.openFile(PATH, plain());
     const [handle] = n1.node.core.sessions.get(alice.info.sessionId ?? 0)?.handles.values() ?? [];
-    assert.ok(handle?.delegated, "it was opened under a delegation");
+    assert.ok(handle?.commitState.delegated, "it was opened under a delegation");
     return open;
   },
   durable: ({ alice }) => alice.openFile(PATH, durable(PATH)),

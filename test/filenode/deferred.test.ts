@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
-import { DeferredCommands, LINGER_MS } from "../../src/filenode/sessions/deferred.js";
+import { DeferredCommands, LINGER_MS } from "../../src/filenode/commit/queue.js";
 import type { v1 } from "../../src/wire/index.js";
 import { limits } from "../../src/wire/limits.js";
 import { DEFER_MS } from "./early-world.js";

@@ -1,5 +1,5 @@
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
-import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
+import { LINGER_MS } from "../../src/filenode/commit/queue.js";
 import { v1 } from "../../src/wire/index.js";
 import { DEFER_MS, leased, PLAIN } from "./early-world.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";

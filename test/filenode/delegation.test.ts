@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { CoordinatorClient } from "../../src/coordinator/api.js";
 import type { ShareChange } from "../../src/filenode/api.js";
 import { filenodeLimits } from "../../src/filenode/options.js";
-import { LINGER_MS } from "../../src/filenode/sessions/deferred.js";
+import { LINGER_MS } from "../../src/filenode/commit/queue.js";
 import { createStateMachine } from "../../src/state/index.js";
 import { access } from "../../src/wire/access.js";
 import { Attribute } from "../../src/wire/attributes.js";

@@ -44,12 +44,12 @@ class Run {
 
   /** Opens that the log has not granted. */
   delegated = 0;
-  /** Those of them beside another handle. */
-  further = 0;
+  /** Responses that left before one of their commands was committed. */
+  deferred = 0;
 
   constructor(
     private readonly seed: number,
-    private readonly settings: { readonly deferMs: number; readonly delegateAfter?: number },
+    private readonly settings: Parameters<World["start"]>[1],
   ) {
     this.prng = new Prng([seed, 1, 2, 3]);
   }
@@ -82,6 +82,7 @@ class Run {
     for (let waits = 0; ; waits++) {
       const response = await Promise.race([asked, quiet()]);
       if (response) {
+        if (this.players.some(({ node }) => node.node.core.deferred.commandsOf().length > 0)) this.deferred++;
         const { error, open, stat, read } = response;
         const { size, path, deletePending, attributes, modifiedMs } =
           stat?.info ?? open?.info ?? response.close?.info ?? {};
@@ -170,10 +171,7 @@ class Run {
       lease,
       isPersistent: open.kind === K.PERSISTENT,
     });
-    if (this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0)) !== undefined)
-      return;
-    this.delegated++;
-    if (player.node.node.core.files.find(share, open.info?.fileId ?? "")?.handles !== 1) this.further++;
+    if (!this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0))) this.delegated++;
   }
 
   private async onHandle(player: Player): Promise<void> {
@@ -234,7 +232,7 @@ describe("deferred commands against a cluster that awaits each one", function ()
 
   it("clients get the same responses", async () => {
     const first = Number(process.env["SEED"] ?? 1);
-    let [delegated, further] = [0, 0];
+    let delegated = 0;
     for (let seed = first; seed < first + RUNS; seed++) {
       const expected = await new Run(seed, { deferMs: DEFER_MS }).play(4);
       const run = new Run(seed, { deferMs: DEFER_MS, ...(seed % 5 > 0 && { delegateAfter: 1 }) });
@@ -243,9 +241,15 @@ describe("deferred commands against a cluster that awaits each one", function ()
       const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
       assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
       delegated += run.delegated;
-      further += run.further;
     }
     assert.ok(RUNS < 10 || delegated >= RUNS / 2, `${delegated} opens under a delegation`);
-    assert.ok(RUNS < 10 || further >= RUNS / 5, `${further} of them beside another handle`);
+  });
+
+  it("so they do with deferCommits: false, and no command follows its response", async () => {
+    for (let seed = 1; seed <= RUNS / 3; seed++) {
+      const run = new Run(seed, { deferCommits: false, deferMs: DEFER_MS, delegateAfter: 1 });
+      assert.deepEqual(await run.play(NEWEST_LEVEL), await new Run(seed, {}).play(4), `seed ${seed}`);
+      assert.deepEqual([run.deferred, run.delegated], [0, 0], `seed ${seed}`);
+    }
   });
 });

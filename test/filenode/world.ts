@@ -112,6 +112,7 @@ export class World {
       otherShares?: Record<string, Vfs>;
       features?: ShareFeatures;
       fence?: "copy-on-takeover";
+      deferCommits?: boolean;
       deferMs?: number;
       delegateAfter?: number;
       coordinator?: CoordinatorClient;
@@ -141,6 +142,7 @@ export class World {
       lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
       cluster: () => this.coordinator.state.cluster(),
       lease,
+      deferCommits: options.deferCommits ?? true,
       deferMs: options.deferMs ?? 0,
       ...(options.delegateAfter ? { delegateAfter: options.delegateAfter } : {}),
       shares: new Map(Object.entries({ ...options.otherShares, demo: vfs })),

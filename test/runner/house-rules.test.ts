@@ -41,6 +41,20 @@ describe("the house rules", () => {
     );
   });
 
+  it("reject a handler that decides by itself whether a response waits for a commit", () => {
+    const problems = problemsOf({
+      "filenode/calls/a.ts": "if (handle.commitState.sole) respond();",
+      "filenode/calls/b.ts": "const { commitState } = handle;",
+      "filenode/calls/c.ts": "if (core.deferred.hasCapacity(id)) respond();",
+      "filenode/calls/good.ts": 'handle.commitState.endSole(); modeOf(core, "close", handle);',
+      "filenode/commit/policy.ts": "handle.commitState.sole && core.deferred.hasCapacity(id);",
+    });
+    assert.deepEqual(
+      problems.map((line) => /(\w+)\.ts: only filenode\/commit decides/.exec(line)?.[1]),
+      ["a", "b", "c"],
+    );
+  });
+
   it("keep protocols from the share, and the file node from all of the state but its rules", () => {
     const problems = problemsOf({
       "filenode/bad.ts": 'import { x } from "../state/store.js";',

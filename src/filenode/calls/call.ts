@@ -6,7 +6,8 @@ import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { type Caller, closeDirectories } from "../resolve.js";
 import { idKey } from "../ids.js";
-import { mayDeferUse, unsentUse } from "../sessions/sole.js";
+import { useLocally } from "../commit/local.js";
+import { modeOf } from "../commit/policy.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
@@ -212,7 +213,7 @@ export async function onHandle<T>(
   try {
     ticket = await enter(core, call, handle, rules.modifying);
     const result = await (rules.recorded
-      ? whileInDoubt(handle, operation)
+      ? handle.commitState.whileInDoubt(operation)
       : withFirstUse(core, handle, operation));
     core.admitReply(call.session);
     return result;
@@ -240,14 +241,6 @@ async function enter(
   return admission.ticket;
 }
 
-/** After a failure the command may still be applied, so the count stays. */
-async function whileInDoubt<T>(handle: OpenHandle, operation: () => Promise<T>): Promise<T> {
-  handle.inDoubt += 1;
-  const result = await operation();
-  handle.inDoubt -= 1;
-  return result;
-}
-
 async function withFirstUse<T>(core: NodeCore, handle: OpenHandle, operation: () => Promise<T>): Promise<T> {
   if (!handle.record.replayEligible) return operation();
   const [result] = await Promise.all([operation(), firstUse(core, handle)]);
@@ -257,10 +250,10 @@ async function withFirstUse<T>(core: NodeCore, handle: OpenHandle, operation: ()
 /** The first use of a handle shows that the client saw its create's reply: it cannot be replayed any more. */
 export function firstUse(core: NodeCore, handle: OpenHandle): Promise<void> {
   if (!handle.record.replayEligible) return NOTHING_TO_RECORD;
-  if (mayDeferUse(core, handle)) {
+  const mode = modeOf(core, "firstUse", handle);
+  if (mode !== "await") {
     handle.record = { ...handle.record, replayEligible: false };
-    const use = unsentUse(core, handle);
-    if (use) use.used = true;
+    if (mode === "local") useLocally(core, handle);
     else core.deferFor(handle, useCommand(handle)).catch(() => {});
     return NOTHING_TO_RECORD;
   }

@@ -4,9 +4,9 @@ import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { dropHandle, entryInfo } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { mayDefer, unsentUse } from "../sessions/sole.js";
+import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
-import { closeUnrecorded, noteWritten } from "./delegated.js";
+import { closeLocally, noteWritten } from "../commit/local.js";
 import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
 import { flush } from "./io.js";
 import { statOfHandle } from "./open-reply.js";
@@ -27,19 +27,9 @@ export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRe
   }
 }
 
-/** True if nothing depends on the close: no other client's handle, no lock, no delete, and no client after a failover. */
-function closesEarly(core: NodeCore, handle: OpenHandle): boolean {
-  const concernsNobody = mayDefer(core, handle) || unsentUse(core, handle) !== null;
-  return concernsNobody && !handle.mayDelete && !handle.record.deleteOnCloseInitial;
-}
-
 /** Without a request id, so that the state cannot reject it: a repeat gets its result from the tombstone. */
 function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHandle): void {
   const { session, key } = handle;
-  // If it is rejected, the request is retried and has to find the handle.
-  core.admitReply(session);
-  dropHandle(core, handle);
-  if (closeUnrecorded(core, handle)) return;
   session.closesInFlight.add(key);
   const forget = () => session.closesInFlight.delete(key);
   core.deferFor(handle, { closeHandle }).then(forget, forget);
@@ -49,12 +39,9 @@ function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHa
  * A delete-on-close file stays while other clients cache a handle of it: their handle leases are broken first
  * (semantics.md F4).
  */
-async function recallHandles(
-  core: NodeCore,
-  call: Call,
-  { record, openFile, sole }: OpenHandle,
-): Promise<void> {
-  if (!record.deleteOnCloseInitial || sole || !openFile.leasesPossible(record.leaseKey)) return;
+async function recallHandles(core: NodeCore, call: Call, handle: OpenHandle): Promise<void> {
+  const { record, openFile } = handle;
+  if (!record.deleteOnCloseInitial || isSole(handle) || !openFile.leasesPossible(record.leaseKey)) return;
   const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
   await executeToEnd(core, call, { breakLeases });
 }
@@ -125,11 +112,17 @@ async function closeOnce(
     closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
     unmodified: handle?.unmodified ?? false,
   };
-  if (handle !== undefined && closesEarly(core, handle)) {
-    deferClose(core, handle, closeHandle);
+  const mode = handle ? modeOf(core, "close", handle) : "await";
+  if (handle && mode !== "await") {
+    // If it is rejected, the request is retried and has to find the handle.
+    core.admitReply(call.session);
+    dropHandle(core, handle);
+    if (mode === "local") closeLocally(core, handle);
+    else deferClose(core, handle, closeHandle);
     return { close: { info } };
   }
-  const early = handle?.respondsEarly ? { early: true } : {};
+  const removal = { kind: v1.EffectKind.EFFECT_DELETE, handle };
+  const early = handle && modeOf(core, "effect", removal) === "defer" ? { early: true } : {};
   const result = await core.execute(
     { closeHandle: { request: call.request, ...early, ...closeHandle } },
     call.deadlineMs,

@@ -8,7 +8,8 @@ import { gatedVfs, perform, performEarly } from "../effects/runs.js";
 import { effectReply } from "../effects/outcome.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, type Reply, executeToEnd } from "./call.js";
-import { changeDelegated } from "./delegated.js";
+import { changeLocally } from "../commit/local.js";
+import { modeOf } from "../commit/policy.js";
 
 /** The file system operation that a call requests. */
 export interface EffectRequest {
@@ -27,9 +28,7 @@ export interface EffectRequest {
   readonly data?: Uint8Array;
   readonly dataDigest?: Uint8Array;
   readonly replace?: boolean;
-  /** The response need not wait for the outcome, if the state agrees (semantics.md C7). */
-  readonly early?: boolean;
-  /** It needs no intent under a delegation (semantics.md C9). */
+  /** Doing it twice does no harm. */
   readonly isIdempotent?: boolean;
   readonly directory?: boolean;
   readonly description?: Uint8Array;
@@ -89,22 +88,23 @@ export function overtaken(error: unknown): error is HoldfastError {
 /** One attempt: commits the intent, performs the effect and responds. */
 export async function effectOnce(core: NodeCore, call: Call, requested: EffectRequest): Promise<Reply> {
   const { handle } = requested;
-  if (handle?.delegated) {
-    handle.delegated.stat = null;
-    const change = () =>
+  const mode = modeOf(core, "effect", requested);
+  if (handle && mode === "local") {
+    await changeLocally(core, handle, () =>
       performEffect(
         gatedVfs(core, handle.share, handle.vfs, () => core.admit(call.session)),
         effectRecord(call, requested),
-      );
-    if (requested.isIdempotent && (await changeDelegated(core, handle, change))) return { done: {} };
-    handle.delegated.hasEffects = true;
+      ),
+    );
+    return { done: {} };
   }
+  handle?.commitState.effectLogged();
   const beginEffect: v1.IBeginEffect = {
     fence: call.session.fence(),
     request: call.request,
     channelSequence: call.channelSequence,
     effect: effectRecord(call, requested),
-    ...(requested.early && core.has("earlyResponses") ? { early: true } : {}),
+    ...(mode === "defer" ? { early: true } : {}),
     ...(requested.asked && core.has("askedPaths")
       ? { askedPath: requested.asked.path ?? "", askedTargetPath: requested.asked.targetPath ?? "" }
       : {}),
@@ -122,7 +122,7 @@ export async function effectOnce(core: NodeCore, call: Call, requested: EffectRe
       vfs: requested.vfs,
       acknowledge: () => noteRenamed(requested),
     };
-    const finished = await (requested.early && !result.repeated ? performEarly : perform)(
+    const finished = await (mode === "defer" && !result.repeated ? performEarly : perform)(
       core,
       effect.effect,
       call.session,

@@ -7,7 +7,8 @@ import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
-import { mayDefer } from "../sessions/sole.js";
+import { modeOf } from "../commit/policy.js";
+import { deletePendingCommitted } from "../commit/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import {
   type Call,
@@ -57,9 +58,12 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
 }
 
 /** Any handle of the file, at any node, may have set delete pending. */
-async function isDeletePending(core: NodeCore, { record, session, mayDelete }: OpenHandle): Promise<boolean> {
-  if (mayDelete) await core.deferred.committed(session.id);
-  const { deletePending } = await core.options.coordinator.query({ stale: true, fileOf: record.id ?? null });
+async function isDeletePending(core: NodeCore, handle: OpenHandle): Promise<boolean> {
+  await deletePendingCommitted(core, handle);
+  const { deletePending } = await core.options.coordinator.query({
+    stale: true,
+    fileOf: handle.record.id ?? null,
+  });
   return deletePending ?? false;
 }
 
@@ -119,30 +123,19 @@ async function setDisposition(
   const isEmpty = async () =>
     !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
-  const directoryEmpty = await isEmpty();
-  const command = {
-    setDisposition: copyOf(target, {
-      request: call.request,
-      delete: pending,
-      observed: observed(stat, revision),
-      directoryEmpty,
-    }),
-  };
-  handle.mayDelete ||= pending;
-  // The state cannot reject it. Its request id keeps a late copy from undoing what follows.
-  if (
-    pending &&
-    directoryEmpty &&
-    !stat?.readOnly &&
-    call.request?.sequence &&
-    !call.replay &&
-    mayDefer(core, handle, 1)
-  ) {
-    core.defer(call.session, command).catch(() => {});
+  const command = copyOf(target, {
+    request: call.request,
+    delete: pending,
+    observed: observed(stat, revision),
+    directoryEmpty: await isEmpty(),
+  });
+  if (pending) handle.commitState.deletePendingSet();
+  if (modeOf(core, "deletePending", { handle, replay: call.replay, command }) === "defer") {
+    core.defer(call.session, { setDisposition: command }).catch(() => {});
     return { done: {} };
   }
   // It may have to wait for lease breaks: until then delete pending is not set.
-  await executeToEnd(core, call, command);
+  await executeToEnd(core, call, { setDisposition: command });
   if (!pending || !call.wasApart || (await isEmpty())) return { done: {} };
   // A file was made in it during the wait. The delete would fail at the close, of which no client hears.
   await core.execute({ setDisposition: { ...target, delete: false } }, call.deadlineMs);

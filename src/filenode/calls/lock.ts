@@ -11,7 +11,7 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, { modifying: false, recorded: true }, async () => {
     // Its close frees ranges that other nodes may enforce.
-    handle.sole = false;
+    handle.commitState.endSole();
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
     const omitHeld = !!request.omitHeld && core.has("lockRecords");
     const lock: v1.ILock = {

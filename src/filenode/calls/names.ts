@@ -24,7 +24,6 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
     return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
       effectCall(core, call, async (seenRevision) => ({
         kind: v1.EffectKind.EFFECT_RENAME,
-        early: handle.respondsEarly,
         handle,
         share: handle.share,
         path: handle.path,
@@ -46,7 +45,6 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
     });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
-      early: true,
       share,
       path,
       fileId: source?.fileId ?? "",
@@ -190,7 +188,6 @@ export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveReques
     if (there !== null) await checkRemovable(vfs, share, path, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
-      early: true,
       share,
       path,
       fileId: there?.fileId ?? "",
@@ -253,7 +250,7 @@ export async function makeDirectoryCall(
       directory: true,
       fileId: stat?.fileId ?? "",
       descriptor: await permissions?.attributeOfNew({ path, directory: true }),
-      ...(staged === null ? { early: true } : { description: staged }),
+      ...(staged === null ? {} : { description: staged }),
     };
   });
 }

@@ -6,7 +6,7 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, fileInfo, openDescriptor } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { unsentUse } from "../sessions/sole.js";
+import { statWhileLocal } from "../commit/local.js";
 
 /**
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
@@ -66,11 +66,11 @@ const DATA = CONTENT | access.delete;
 
 /** The file of an open handle. A sole one that was opened a moment ago under a delegation knows all but what it has written. */
 export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
-  const { delegated } = handle;
-  if (!delegated?.stat || !handle.sole || !unsentUse(core, handle)) return handle.vfs.stat(handle.path);
-  if (handle.unmodified || delegated.stat.directory) return delegated.stat;
+  const kept = statWhileLocal(core, handle);
+  if (kept === null) return handle.vfs.stat(handle.path);
+  if (handle.unmodified || kept.directory) return kept;
   const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
-  return copyOf(delegated.stat, { size, modifiedMs, modifiedTicks, archived: false });
+  return copyOf(kept, { size, modifiedMs, modifiedTicks, archived: false });
 }
 
 /** A client that took one of these for the outcome would give up a handle that the state has connected. */

@@ -14,6 +14,7 @@ import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { EffectRuns, Performed } from "./table.js";
 import { interceptVfs } from "../../vfs/intercept.js";
+import { modeOf } from "../commit/policy.js";
 
 const FINISHED_KEPT = 10_000;
 
@@ -186,11 +187,8 @@ async function run(
   crashPoint("intent.recorded");
   const performed = performedBefore(core, record) ?? (await performNow(core, record, session, vfs, act));
   crashPoint("effect.performed");
-  // A new file with a descriptor has a second, temporary link until it is cleaned up.
-  const isComplete = performed.failure === null && !record.descriptor?.length;
-  const mayRespond = acknowledge !== undefined && record.early === true && isComplete;
-  const deferredFor =
-    mayRespond && session !== null && core.deferred.hasCapacity(session.id) ? session : null;
+  const mayRespond = acknowledge !== undefined && session !== null && performed.failure === null;
+  const deferredFor = mayRespond && modeOf(core, "outcome", { session, record }) === "defer" ? session : null;
   if (deferredFor !== null) acknowledge?.(performed);
   const result = await commitOutcome(core, record, performed, takers, deferredFor);
   noteFinished(core.effects, record.id ?? 0);

@@ -36,8 +36,8 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
   const { openFile } = handle;
   if (!open.reconnected && !open.replayed && !result.repeated) {
     handle.sinceOpen = true;
-    handle.sole = record.sole ?? false;
-    if (handle.sole) openFile.sole = handle;
+    handle.commitState.granted(record);
+    if (record.sole) openFile.sole = handle;
     if (open.unleased) {
       openFile.leasesBroken(record.leaseKey);
       core.files.unlisted.add(openFile);

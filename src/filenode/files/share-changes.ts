@@ -1,7 +1,7 @@
 import { access } from "../../wire/access.js";
 import { v1 } from "../../wire/index.js";
 import type { ChangeScope, ShareChange } from "../api.js";
-import type { DeferredCommands } from "../sessions/deferred.js";
+import type { DeferredCommands } from "../commit/queue.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { ChangeListeners } from "./change-listeners.js";

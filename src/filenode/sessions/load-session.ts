@@ -6,8 +6,9 @@ import { resolve } from "../effects/runs.js";
 import { fenceTakenOver } from "./fence-takeover.js";
 import { dropHandle, dropHandles } from "../files/handles.js";
 import { idKey } from "../ids.js";
-import { type OpenHandle, OwnedSession } from "./sessions.js";
-import { releaseSole } from "./sole.js";
+import { OwnedSession } from "./sessions.js";
+import { releaseSole } from "../commit/sole.js";
+import { isUnrecorded } from "../commit/local.js";
 
 const TAKEOVER_RETRY_MS = 200;
 
@@ -53,9 +54,7 @@ export function connectedSession(core: NodeCore, id: number, connection: number)
  */
 export async function dropClosed(core: NodeCore, session: OwnedSession): Promise<void> {
   if (session.handles.size === 0 && session.channels.size === 0) return;
-  const isUnrecorded = ({ delegated }: OpenHandle) =>
-    !!delegated && core.deferred.isWaiting(delegated.command);
-  const unrecorded = new Set([...session.handles.values()].filter(isUnrecorded));
+  const unrecorded = new Set([...session.handles.values()].filter((handle) => isUnrecorded(core, handle)));
   const result = await core.options.coordinator.query({ stale: true, sessionId: session.id });
   for (const delegation of result.sessions?.[0]?.delegations ?? [])
     core.delegations.recalled(session.id, delegation);
@@ -64,7 +63,8 @@ export async function dropClosed(core: NodeCore, session: OwnedSession): Promise
   const keys = new Set(open.map(({ id }) => idKey(id)));
   for (const handle of session.handles.values()) {
     handle.openFile.leaseGrants += 1;
-    if (!keys.has(handle.key) && !unrecorded.has(handle) && !isUnrecorded(handle)) dropHandle(core, handle);
+    if (!keys.has(handle.key) && !unrecorded.has(handle) && !isUnrecorded(core, handle))
+      dropHandle(core, handle);
   }
 }
 

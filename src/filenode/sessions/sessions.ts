@@ -2,13 +2,14 @@ import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
-import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import type { Vfs, VfsFile } from "../../vfs/api.js";
 import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
 import type { OpenFile } from "../files/open-file.js";
 import { UnsyncedWrites } from "../files/unsynced-writes.js";
 import type { WritePipe } from "../files/write-pipe.js";
+import { CommitState } from "../commit/handle-state.js";
 
 /** A connection of a session's client. */
 export interface SessionChannel extends FileChannel {
@@ -53,31 +54,6 @@ export class Running {
   }
 }
 
-/** A directory that is delegated to a session here (semantics.md C9). */
-export interface Delegation {
-  readonly id: number;
-  /** Share and path. */
-  readonly key: string;
-  nextNumber: number;
-  /** False from the moment that the node begins to return it. */
-  isHeld: boolean;
-  /** The node has found that it can fsync the directory. */
-  isSyncable: boolean;
-}
-
-/** How a handle came about that the log has not granted. */
-export interface DelegatedOpen {
-  readonly under: Delegation;
-  /** Records the handle. Until it is sent, it follows what happens to that. */
-  readonly command: { readonly useDelegation: v1.IUseDelegation };
-  /** For a repeat of the call. */
-  readonly result: v1.IOpenResult;
-  /** An effect of the handle has gone through the log, so its later ones do too. */
-  hasEffects: boolean;
-  /** As the client was told; null: attributes or times may have been set since. */
-  stat: VfsStat | null;
-}
-
 /** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
 export class OpenHandle {
   readonly key: string;
@@ -100,18 +76,7 @@ export class OpenHandle {
   /** Each write is fsynced before its response. Otherwise a flush fsyncs, and so may the close. */
   writeThrough: boolean;
   readonly unsynced = new UnsyncedWrites();
-  /** Its rename and its delete need not wait for their outcomes (semantics.md C7). */
-  respondsEarly = false;
-  /** This node may defer its commands (semantics.md C8). It never becomes true again. */
-  sole = false;
-  /** Requests that may still change it in the state: those in flight, and those that failed. */
-  inDoubt = 0;
-  /** A delete pending was set through it at some time. */
-  mayDelete = false;
-  /** Set if it was opened under a delegation. */
-  delegated: DelegatedOpen | null = null;
-  /** The id of the effect that created its file; zero: none, or not at this node. */
-  createdBy = 0;
+  readonly commitState = new CommitState();
 
   constructor(
     readonly session: OwnedSession,

@@ -164,8 +164,7 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   if (session === undefined || delegation === undefined || delegation.recalled) return null;
   if (openProblem(tx, session, open) !== null || !concernsNobody(tx, session, open)) return null;
   const fileId = open.observed?.fileId ?? "";
-  const isSole = !hasHandles(tx, open, fileId);
-  if (!isSole && !mayBeFurther(tx, session, open, fileId)) return null;
+  if (hasHandles(tx, open, fileId)) return null;
   const outcome = outcomeOf(open);
   const refusal = plainRules(tx, session, open, outcome);
   if (refusal !== null) return refusal;
@@ -183,7 +182,7 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   if (handle.isProtected) return null;
   handle.fileId = fileId;
   handle.createAction = creates ? v1.CreateAction.CREATED : v1.CreateAction.OPENED;
-  handle.sole = isSole;
+  handle.sole = true;
   return { open: openAlone(tx, handle, isDirectory, open.lease?.key.length ? open.lease : null) };
 }
 

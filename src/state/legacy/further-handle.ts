@@ -7,8 +7,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import { shareBits } from "../tables/small-fields.js";
 import type { Tx } from "../tx.js";
 
-// Clients open what they have open already, to stat it or to list it: Linux does so with every directory that it caches. Such an
-// open breaks no lease and changes nothing, so a delegation covers it too (semantics.md C9).
+// An open of what its session has open already, to stat it or to list it. Nodes of an earlier release decide it under a delegation.
 
 const STATS = Access.readAttributes | Access.readControl | Access.synchronize;
 const LISTS = STATS | Access.readData | Access.readEa | Access.execute;

@@ -100,6 +100,8 @@ export class ClusterNode {
   /** Watches the disk of the present process; it declares a full one before or after a write has failed. */
   guard: DiskGuard | null = null;
   paused = false;
+  /** Nodes of one cluster may differ in it. */
+  private readonly defersCommits: boolean;
   /** Of the present process, for its companion. */
   private secret: Uint8Array | null = null;
   private inKernel: InKernel = { changes: 0 };
@@ -121,6 +123,7 @@ export class ClusterNode {
     this.name = `n${id}`;
     this.disk = this.newDisk(`disk ${id}`);
     this.clock = new SimClock(sim, rate, 1_000 * id);
+    this.defersCommits = !sim.seeds.stream(`commit policy ${id}`).chance(0.15);
   }
 
   private newDisk(stream: string): SimDisk {
@@ -295,6 +298,7 @@ export class ClusterNode {
       cluster: () => replica.state.cluster(),
       lease,
       shares: served,
+      deferCommits: this.defersCommits,
       deferMs: DEFER_MS,
       delegateAfter: 2,
     });

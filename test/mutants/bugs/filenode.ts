@@ -125,11 +125,11 @@ export const FILENODE_BUGS = {
   deferredOvertaken: {
     rule: "C7",
     breaks: "a command of a session goes to the log without the deferred ones that came before it",
-    patches: [["filenode/sessions/deferred.js", "if (riders.length === 0)", "if (true)"]],
+    patches: [["filenode/commit/queue.js", "if (riders.length === 0)", "if (true)"]],
   },
   soleAfterRecall: {
     rule: "C8",
     breaks: "a node goes on acknowledging closes early after it has released the handle",
-    patches: [["filenode/sessions/sole.js", "handle.sole = false;", ";"]],
+    patches: [["filenode/commit/sole.js", "session.handles.get(idKey(id))?.commitState.endSole();", ";"]],
   },
 } as const satisfies Bugs;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ShareChanges } from "../../../src/filenode/files/share-changes.js";
-import { DeferredCommands } from "../../../src/filenode/sessions/deferred.js";
+import { DeferredCommands } from "../../../src/filenode/commit/queue.js";
 import { Watch } from "../../../src/protocols/smb/watch.js";
 import { v1 } from "../../../src/wire/index.js";
 import { quiet, World } from "../../filenode/world.js";

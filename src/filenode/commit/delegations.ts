@@ -7,8 +7,9 @@ import { limits } from "../../wire/limits.js";
 import { isBelow, parentOf } from "../../wire/paths.js";
 import { fateOf } from "../effects/outcome.js";
 import { filenodeLimits } from "../options.js";
-import type { DeferredCommands } from "./deferred.js";
-import type { Delegation, OwnedSession } from "./sessions.js";
+import type { DeferredCommands } from "./queue.js";
+import type { OwnedSession } from "../sessions/sessions.js";
+import type { Delegation } from "./handle-state.js";
 
 /** What delegations need of their file node. */
 interface Host {
@@ -62,9 +63,9 @@ export class Delegations {
 
   /**
    * The delegation that covers a path. Without one, the open counts towards requesting it. A session that holds another is
-   * walking a tree: one open that `hastens` is enough.
+   * walking a tree: its first open of a file is enough.
    */
-  forOpen(session: OwnedSession, { share, path }: Name, hastens: boolean): Delegation | undefined {
+  forOpen(session: OwnedSession, { share, path }: Name, isFile: boolean): Delegation | undefined {
     const delegate = this.delegateOf(session);
     session.generation ||= 1;
     delegate.wasUsed = true;
@@ -84,7 +85,7 @@ export class Delegations {
     const count = (before?.count ?? 0) + (before?.last === path ? 0 : 1);
     delegate.opens.set(key, { count, last: path });
     keepLast(delegate.opens, filenodeLimits.delegationsPerSessionMax);
-    if ((hastens && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
+    if ((isFile && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
       this.request(session, delegate, share, parentOf(path));
     return undefined;
   }

@@ -1,51 +1,40 @@
 /** What a node does under a directory delegation, without waiting for the log (semantics.md C9). */
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
-import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import { isInSnapshot } from "../../wire/paths.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
 import { fateOf, outcomeOpen } from "../effects/outcome.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
-import type { Delegation, OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { mayDefer, releaseOwn, unsentUse } from "../sessions/sole.js";
-import type { Call } from "./call.js";
+import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
+import type { DelegatedOpen, Delegation } from "./handle-state.js";
+import { unsentUse } from "./policy.js";
 
-/**
- * Decides an open by the local state, as the log would; throws where that would refuse it. Null: it has to go through the log.
- * The client must have chosen the handle id: a repeat of its call is known by that.
- */
-export async function openDelegated(
+/** The first result of an open that was decided here, for a repeat of its call. */
+export function repeatedOpen(
+  session: OwnedSession,
+  { replay, handleId }: v1.IOpenHandle,
+): v1.ICommandResult | null {
+  const first = replay ? session.handles.get(idKey(handleId))?.commitState.delegated : null;
+  return first ? { open: first.result, repeated: true } : null;
+}
+
+/** Decides an open by the local state, as the log would; throws where that would reject it. Null: it has to go through the log. */
+export async function openLocally(
   core: NodeCore,
-  { session, replay }: Call,
+  session: OwnedSession,
   open: v1.IOpenHandle,
   { share, path, stat, vfs }: Resolved,
 ): Promise<v1.ICommandResult | null> {
-  if (replay) {
-    const first = session.handles.get(idKey(open.handleId))?.delegated;
-    return first ? { open: first.result, repeated: true } : null;
-  }
-  // Another name of the file may be in a directory that is not delegated.
-  const hasOneName = stat === null || stat.directory || stat.linkCount === 1;
-  if (!open.sole || !hasOneName || PROTECTED.has(open.kind ?? 0) || open.blob?.length) return null;
-  if (path === "" || Buffer.byteLength(path) > PATH_BYTES_MAX || isInSnapshot(path)) return null;
-  if (core.options.delegateAfter === undefined || !core.has("delegations")) return null;
-  const isFile =
-    stat === null ? open.disposition !== v1.Disposition.OPEN && !open.wantDirectory : !stat.directory;
-  const isReopened = stat !== null && core.files.find(share, stat.fileId) !== undefined;
-  const under = core.delegations.forOpen(session, { share, path }, isFile || isReopened);
+  const creates = stat === null && open.disposition !== v1.Disposition.OPEN;
+  const isFile = stat === null ? creates && !open.wantDirectory : !stat.directory;
+  const under = core.delegations.forOpen(session, { share, path }, isFile);
   open.fence = session.fence();
-  if (under === undefined) return null;
-  if (
-    stat === null &&
-    open.disposition !== v1.Disposition.OPEN &&
-    !(await isSimpleCreate(core, under, open, vfs))
-  )
+  if (under === undefined || (creates && !under.isSyncable && !(await probeSync(under, vfs, path))))
     return null;
   const { preview, revision } = await core.options.coordinator.query({ stale: true, preview: open });
   // From here on nothing is awaited until the name is taken.
@@ -56,8 +45,8 @@ export async function openDelegated(
     !core.delegations.isFree(session, under, { share, path })
   )
     return null;
-  if (meetsUnrecorded(core, session, open)) return null;
-  if (stat !== null && !makeWay(core, session, share, stat.fileId, preview)) return null;
+  if ((stat !== null && core.files.find(share, stat.fileId)) || meetsUnrecorded(core, session, open))
+    return null;
   if (preview.error) throw HoldfastError.fromDetail(preview.error);
   const granted = preview.open ?? {};
   if (stat !== null) return grant(core, session, under, open, granted, stat.fileId, null);
@@ -75,33 +64,9 @@ export async function openDelegated(
   });
 }
 
-/** If the file is open here, only a further handle can be granted. No handle of the file is sole from then on. */
-function makeWay(
-  core: NodeCore,
-  session: OwnedSession,
-  share: string,
-  fileId: string,
-  { open }: v1.ICommandResult,
-): boolean {
-  const file = core.files.find(share, fileId);
-  if (file === undefined) return true;
-  if (!open?.handle || open.handle.sole) return false;
-  releaseOwn(core, session, share, fileId);
-  return !file.sole?.sole;
-}
-
-/** One system call makes the file: it gets no attributes, and is not fsynced. */
-async function isSimpleCreate(
-  core: NodeCore,
-  under: Delegation,
-  open: v1.IOpenHandle,
-  vfs: Vfs,
-): Promise<boolean> {
-  const { share, path = null, kind, fileAttributes } = open;
-  if (((fileAttributes ?? 0) & KEPT_ATTRIBUTES) !== 0) return false;
-  if (kind === v1.HandleKind.DURABLE && core.isContinuouslyAvailable(share ?? "")) return false;
-  // A flush has to fsync the name.
-  under.isSyncable ||= await checkSyncable(vfs, { kind: v1.EffectKind.EFFECT_CREATE, path }).then(
+/** A flush of a new file has to fsync its name. */
+async function probeSync(under: Delegation, vfs: Vfs, path: string): Promise<boolean> {
+  under.isSyncable = await checkSyncable(vfs, { kind: v1.EffectKind.EFFECT_CREATE, path }).then(
     () => true,
     () => false,
   );
@@ -132,10 +97,6 @@ async function create(
   }
 }
 
-/** A full batch of deferred commands has to fit in one entry. */
-const PATH_BYTES_MAX = 1024;
-const PROTECTED: ReadonlySet<v1.HandleKind> = new Set([v1.HandleKind.PERSISTENT, v1.HandleKind.RESILIENT]);
-
 /** The local state does not know yet that a handle has this name, lease key or create guid. */
 function meetsUnrecorded(core: NodeCore, session: OwnedSession, open: v1.IOpenHandle): boolean {
   const isSame = (a?: Uint8Array | null, b?: Uint8Array | null) => !!a?.length && sameBytes(a, b);
@@ -160,7 +121,7 @@ function grant(
   fileId: string,
   created: Created | null,
 ): v1.ICommandResult {
-  const { kind = null, timeoutMs = 0, sole = false } = granted.handle ?? {};
+  const { kind = null, timeoutMs = 0 } = granted.handle ?? {};
   const result = { ...granted, handle: { ...granted.handle, fileId, volatileId: under.nextNumber } };
   takeHandle(core, session, { open: result, revision: core.revision });
   const handle = session.handles.get(idKey(open.handleId));
@@ -177,10 +138,11 @@ function grant(
     fileId,
     parentKey,
     created: created !== null,
-    open: handle ? { ...open, request: null, askedPath: "", createGuid, kind, timeoutMs, lease, sole } : null,
+    open: handle ? { ...open, request: null, askedPath: "", createGuid, kind, timeoutMs, lease } : null,
   };
   const command = record(core, session, under, use, handle);
-  if (handle) handle.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };
+  if (handle)
+    handle.commitState.delegated = { under, command, result, hasEffects: false, stat: created?.stat ?? null };
   if (handle && created) keepDescriptor(core, handle, created.file);
   // The session has left meanwhile.
   else void created?.file.close().catch(() => {});
@@ -206,28 +168,20 @@ function record(
   return command;
 }
 
-/**
- * Truncates a file, or sets its attributes or times, if nobody else can have it. Both may be done twice, and the handle ends with
- * its node, so they need no intent. False: it has to go through the log.
- */
-export async function changeDelegated(
+/** Makes a change of a handle's file that is "local", and records it for watchers. */
+export async function changeLocally<T>(
   core: NodeCore,
   handle: OpenHandle,
-  change: () => Promise<unknown>,
-): Promise<boolean> {
-  const { session, delegated, share, path, openFile } = handle;
-  if (delegated === null || delegated.hasEffects || !mayDefer(core, handle, 1)) return false;
+  change: () => Promise<T>,
+): Promise<T> {
+  const { session, share, path } = handle;
+  const delegated = handle.commitState.delegated as DelegatedOpen;
   const { under } = delegated;
-  if (
-    openFile.leasesPossible(handle.record.leaseKey) ||
-    !core.delegations.isFree(session, under, { share, path })
-  )
-    return false;
   const { fileId, parentKey } = delegated.command.useDelegation;
   delegated.stat = null;
-  await core.delegations.alone(session, under, { share, path }, async () => {
+  return core.delegations.alone(session, under, { share, path }, async () => {
     try {
-      await change();
+      return await change();
     } finally {
       const use = unsentUse(core, handle);
       if (use) use.modified = true;
@@ -240,7 +194,6 @@ export async function changeDelegated(
         });
     }
   });
-  return true;
 }
 
 /** Tells watchers that a file was written. They must not hear of that before its creation. */
@@ -250,11 +203,35 @@ export function noteWritten(core: NodeCore, handle: OpenHandle): void {
   else core.changes.written(handle.record);
 }
 
-/** Closes a handle that the log has not heard of, so that it never does. False: it is too late for that. */
-export function closeUnrecorded(core: NodeCore, handle: OpenHandle): boolean {
-  const use = unsentUse(core, handle);
-  if (!use || !handle.delegated) return false;
-  use.open = null;
-  if (!use.created && !use.modified) core.deferred.withdraw(handle.delegated.command);
-  return true;
+/** A first use that is "local". */
+export function useLocally(core: NodeCore, handle: OpenHandle): void {
+  (unsentUse(core, handle) as v1.IUseDelegation).used = true;
+}
+
+/** A close that is "local": the log never hears of the handle. */
+export function closeLocally(core: NodeCore, { commitState }: OpenHandle): void {
+  const { command } = commitState.delegated as DelegatedOpen;
+  const { created, modified } = command.useDelegation;
+  command.useDelegation.open = null;
+  if (!created && !modified) core.deferred.withdraw(command);
+}
+
+/** True while the state may lack a handle that was opened here. */
+export function isUnrecorded(core: NodeCore, { commitState: { delegated } }: OpenHandle): boolean {
+  return delegated !== null && core.deferred.isWaiting(delegated.command);
+}
+
+/** The stat for the response to an open. That of a handle which was opened here is kept, and a create has it already. */
+export function keptStat(
+  { commitState: { delegated } }: OpenHandle,
+  read: () => Promise<VfsStat | null>,
+): Promise<VfsStat | null> | VfsStat {
+  if (delegated === null) return read();
+  return delegated.stat ?? read().then((stat) => (delegated.stat = stat));
+}
+
+/** That stat, while only the handle's own writes can have changed the file. */
+export function statWhileLocal(core: NodeCore, handle: OpenHandle): VfsStat | null {
+  const { sole, delegated } = handle.commitState;
+  return sole && unsentUse(core, handle) ? (delegated?.stat ?? null) : null;
 }

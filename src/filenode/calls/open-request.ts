@@ -1,0 +1,84 @@
+/** What an open request means: the access that it needs, the dispositions that a file forbids, and its command. */
+import { writeProtected } from "../../vfs/previous-versions.js";
+import { access } from "../../wire/access.js";
+import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { isInSnapshot } from "../../wire/paths.js";
+import type { Resolved, Wanted } from "../resolve.js";
+import type { Call } from "./call.js";
+import { useOf } from "./rights.js";
+
+const { CREATE, OPEN, OPEN_IF, OVERWRITE, OVERWRITE_IF, SUPERSEDE } = v1.Disposition;
+
+export function truncates({ disposition }: v1.IOpenRequest): boolean {
+  return disposition === OVERWRITE || disposition === OVERWRITE_IF;
+}
+
+export function wantedBy(request: v1.IOpenRequest): Wanted {
+  const { disposition, wantDirectory } = request;
+  const wanted = { use: useOf(request), opens: true, allowsStream: true, access: accessNeeded(request) };
+  if (disposition === OPEN) return { allowsRoot: true, ...wanted };
+  return { creates: wantDirectory ? "directory" : "file", ...wanted };
+}
+
+/** Of a file that exists (MS-FSA 2.1.5.1.2). A CREATE fails there for another reason. */
+function accessNeeded(request: v1.IOpenRequest): number {
+  const { disposition } = request;
+  const asked = request.desiredAccess ?? 0;
+  if (disposition === CREATE) return 0;
+  if (disposition === OPEN || disposition === OPEN_IF) return asked;
+  return asked | access.writeData | (truncates(request) ? 0 : access.delete);
+}
+
+/** Rejects an open that would change a snapshot, delete what a symbolic link leads to, or overwrite a hidden file unawares. */
+export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOpenRequest): void {
+  const { deleteOnClose, disposition, fileAttributes, sparesMarked } = request;
+  if (isInSnapshot(path) && (deleteOnClose || truncates(request) || disposition === SUPERSEDE))
+    throw writeProtected(path);
+  if (link !== undefined && deleteOnClose)
+    throw new HoldfastError(
+      ErrorCode.ACCESS_DENIED,
+      `${link} is a symbolic link: delete it without access to the data`,
+    );
+  if (sparesMarked && truncates(request) && (stat?.marks ?? 0) & KEPT_ATTRIBUTES & ~(fileAttributes ?? 0))
+    throw new HoldfastError(
+      ErrorCode.ACCESS_DENIED,
+      `${path} is hidden or a system file: name that to overwrite it`,
+    );
+}
+
+export function openCommand(
+  call: Call,
+  request: v1.IOpenRequest,
+  path: string,
+  handleId: Uint8Array,
+  seen: v1.IObservedFile,
+): v1.IOpenHandle {
+  return {
+    fence: call.session.fence(),
+    request: call.request,
+    createGuid: request.createGuid ?? null,
+    replay: call.replay,
+    kind: request.kind ?? null,
+    timeoutMs: request.timeoutMs ?? 0,
+    share: request.share ?? "",
+    path,
+    desiredAccess: request.desiredAccess ?? 0,
+    shareMode: request.shareMode ?? null,
+    disposition: request.disposition ?? null,
+    deleteOnClose: request.deleteOnClose ?? false,
+    fileAttributes: request.fileAttributes ?? 0,
+    wantDirectory: request.wantDirectory ?? false,
+    wantFile: request.wantFile ?? false,
+    lease: request.lease ?? null,
+    appInstance: request.appInstance ?? null,
+    channelSequence: call.channelSequence,
+    observed: seen,
+    blob: request.blob ?? null,
+    maximalAccess: access.all,
+    closeMyOrphans: request.closeMyOrphans ?? false,
+    handleId,
+    ...(request.putsOnly && { putsOnly: true }),
+  };
+}
