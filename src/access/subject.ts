@@ -1,6 +1,8 @@
 import type { Audit } from "../runtime/audit.js";
 import { provenName } from "../wire/caller.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { ipOfGrpcPeer } from "../wire/networks.js";
+import type { Exposure } from "./exposure.js";
 import type { Who } from "./table.js";
 
 /** Who is who, at this moment. It is asked at each call, so that a change needs no restart. */
@@ -12,6 +14,7 @@ export interface Policy {
   /** False too for a share that this node has no rules of. */
   mayUse(principal: string, share: string): boolean;
   hasAcls?(share: string): boolean;
+  exposureOf?(share: string): Exposure | undefined;
 }
 
 /** The caller of an RPC. */
@@ -38,12 +41,21 @@ export class Subject {
 
   /** Operators see all shares: they close what is open there, and a snapshot has it all. */
   sees(share: string): boolean {
-    return this.is("operator") || this.policy.mayUse(this.principal, share);
+    if (this.is("operator")) return true;
+    const { policy, address, proven } = this;
+    const exposure = policy.exposureOf?.(share);
+    const rejection = exposure?.rejection({ address: ipOfGrpcPeer(address), encrypted: proven !== null });
+    return !rejection && policy.mayUse(this.principal, share);
   }
 
-  /** What others have open may be in a directory whose ACL keeps the caller out. */
+  /** The same for what would tell the caller that the share exists. */
+  lists(share: string): boolean {
+    return this.is("operator") || (this.sees(share) && !this.policy.exposureOf?.(share)?.hidden);
+  }
+
+  /** What others have open may be in a directory whose ACL keeps the caller out, or in a hidden share. */
   seesPaths(share: string): boolean {
-    return this.is("operator") || (this.sees(share) && !this.policy.hasAcls?.(share));
+    return this.is("operator") || (this.lists(share) && !this.policy.hasAcls?.(share));
   }
 
   /** Why it may not use `what`, which is for `who`; null when it may. */

@@ -56,7 +56,7 @@ export class View {
   /** The shares of a foreign file server are not ours. */
   readonly node = (node: v1.INodeRecord): v1.INodeRecord => {
     if (node.foreign) return node;
-    const shares = (node.shares ?? []).filter((share) => this.subject.sees(share));
+    const shares = (node.shares ?? []).filter((share) => this.subject.lists(share));
     return { ...node, shares, reason: this.text(node.reason) };
   };
 
@@ -91,7 +91,7 @@ export class View {
     const { sessions, handles, leases, effects, pending, nodes, cluster } = answer;
     // A definition names paths and users. Operators get it from ListShares.
     const shares = (cluster?.shares ?? [])
-      .filter(({ name }) => this.subject.sees(name ?? ""))
+      .filter(({ name }) => this.subject.lists(name ?? ""))
       .map((share) => (share.definition ? { ...share, definition: "" } : share));
     return {
       ...answer,

@@ -58,7 +58,7 @@ export class ConsoleServer {
   private readonly watchers = new Set<ServerResponse>();
   private readonly collector: Collector;
   private readonly open: OpenFiles;
-  /** By person. */
+  /** By address and person: a share may be served to some networks only. */
   private readonly files = new Map<string, ShareFiles>();
   private latest: Picture | null = null;
   private looking = false;
@@ -81,14 +81,15 @@ export class ConsoleServer {
     await Promise.all([...this.files.values()].map((files) => files.close()));
   }
 
-  private filesOf(person: string): ShareFiles {
-    const known = this.files.get(person);
+  private filesOf({ person, address }: Served): ShareFiles {
+    const key = `${address} ${person}`;
+    const known = this.files.get(key);
     if (known !== undefined) return known;
     const files = new ShareFiles(
-      () => this.parts.openSession(person),
+      () => this.parts.openSession(person, address),
       (pause) => this.send("pause", pause),
     );
-    this.files.set(person, files);
+    this.files.set(key, files);
     return files;
   }
 
@@ -130,7 +131,7 @@ export class ConsoleServer {
   ): Promise<void> {
     const { person, url } = served;
     const { context } = this.parts;
-    const files = this.filesOf(person);
+    const files = this.filesOf(served);
     const path = url.searchParams.get("path") ?? "";
     switch (route) {
       case "GET /": {

@@ -7,8 +7,8 @@ import { ReopenedFile } from "./reopened-file.js";
 
 const ENTRIES_SHOWN = 1_000;
 
-/** Opens a session with the cluster for a person. */
-export type OpenSession = (person: string) => Promise<Session>;
+/** Opens a session with the cluster for a person whose browser is at `address`. */
+export type OpenSession = (person: string, address: string) => Promise<Session>;
 
 /** Told when a transfer went on at another node. */
 export type OnPause = (pause: { readonly node: string; readonly pauseMs: number }) => void;

@@ -1,3 +1,4 @@
+import type { Exposure, Ingress } from "../access/exposure.js";
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { PathProperties } from "../vfs/metadata.js";
@@ -29,6 +30,8 @@ export interface FileNode {
   readonly accounts: Accounts;
   /** What an identity, or a local principal, may do with a share here. Calls check it themselves: this is for telling clients. */
   rightOf(who: Identity | string, share: string): ShareRight;
+  /** Calls that come with an `Ingress` check it themselves. */
+  exposureOf(share: string): Exposure;
   /**
    * Reports each session that moves to this node before its client, which uses unary RPCs, knows that: with
    * the client's identity, and the request that would resume session and handles.
@@ -71,6 +74,8 @@ export interface PeerInfo {
   /** Of a domain user, whose groups come with the login. Read at each use. Absent: the node looks the principal up. */
   readonly identity?: Identity | undefined;
   readonly address: string;
+  /** Absent: it comes with each call, the protocol checks the share's `Exposure` itself, or the node acts on its own. */
+  readonly ingress?: Ingress | undefined;
   /** For the audit log. Absent: the protocol notes its requests itself. */
   readonly protocol?: string;
   /** The principal is one person, who has proved it: a new session may replace a previous one that another client of theirs had. */
@@ -81,12 +86,14 @@ export interface PeerInfo {
   readonly singleCalls?: boolean;
 }
 
+export type CallOrigin = Pick<PeerInfo, "address" | "ingress">;
+
 /** One client connection. */
 export interface FileChannel {
   /** The attached session, as far as needed to prove a right to it; null before Attach. */
   readonly session: v1.ISessionRecord | null;
-  /** Never rejects: errors are in the response. `address`: of this call, where it is not that of the connection. */
-  call(request: v1.IFileRequest, address?: string): Promise<v1.IFileResponse>;
+  /** Never rejects: errors are in the response. `from`: of this call, where it differs from the connection. */
+  call(request: v1.IFileRequest, from?: CallOrigin): Promise<v1.IFileResponse>;
   /** The connection is gone: waiting calls are cancelled, the session becomes disconnected. */
   close(): void;
 }

@@ -1,9 +1,10 @@
+import type { Ingress } from "../access/exposure.js";
 import { copyOf } from "../wire/copy.js";
 import { BusyMap } from "../runtime/busy-map.js";
 import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { PeerInfo } from "./api.js";
+import type { CallOrigin, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
@@ -43,23 +44,23 @@ export class Channel implements SessionChannel {
     return this.owned?.record ?? null;
   }
 
-  call(asked: v1.IFileRequest, address = this.peer.address): Promise<v1.IFileResponse> {
+  call(asked: v1.IFileRequest, { address, ingress }: CallOrigin = this.peer): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);
     const { audit } = this.core.options.runtime;
     const { protocol, principal: user } = this.peer;
-    if (audit === undefined || protocol === undefined) return this.respond(request);
+    if (audit === undefined || protocol === undefined) return this.respond(request, ingress);
     const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
-    return this.respond(request).then((response) => {
+    return this.respond(request, ingress).then((response) => {
       if (target !== null) auditCall(audit, { protocol, user, address }, target, request, response);
       return response;
     });
   }
 
-  private async respond(request: v1.IFileRequest): Promise<v1.IFileResponse> {
+  private async respond(request: v1.IFileRequest, ingress: Ingress | undefined): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {
-      return copyOf(await this.run(request, id), { id });
+      return copyOf(await this.run(request, id, ingress), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
       if (this.owned !== null) this.core.rejectedOpens.note(this.owned.id, request, error);
@@ -100,7 +101,7 @@ export class Channel implements SessionChannel {
     });
   }
 
-  private run(request: v1.IFileRequest, id: number): Promise<Reply> | Reply {
+  private run(request: v1.IFileRequest, id: number, ingress: Ingress | undefined): Promise<Reply> | Reply {
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     if (request.ping) return this.ping();
     if (request.attach) return this.attach(request.attach);
@@ -118,7 +119,7 @@ export class Channel implements SessionChannel {
           retryAfterMs: 20,
         },
       );
-    return this.runCall(session, request, id);
+    return this.runCall(session, request, id, ingress);
   }
 
   // With a session it checks that session: a client that hears "alive" from a node which has lost it would
@@ -145,7 +146,7 @@ export class Channel implements SessionChannel {
     this.owned = session;
     session.peer = this.peer;
     session.channels.add(this);
-    return { session: { ...(await sessionInfo(this.core, session)), reconnected } };
+    return { session: { ...(await sessionInfo(this.core, session, this.peer)), reconnected } };
   }
 
   private async sessionOf(request: v1.IAttachRequest): Promise<Resumed> {
@@ -199,8 +200,13 @@ export class Channel implements SessionChannel {
     return session;
   }
 
-  private async runCall(session: OwnedSession, request: v1.IFileRequest, id: number): Promise<Reply> {
-    const call = this.begin(session, request, id);
+  private async runCall(
+    session: OwnedSession,
+    request: v1.IFileRequest,
+    id: number,
+    ingress: Ingress | undefined,
+  ): Promise<Reply> {
+    const call = this.begin(session, request, id, ingress);
     try {
       const running = dispatch(this.core, call, request);
       const reply = call.deadlineMs === undefined ? await running : await this.before(call, running);
@@ -213,12 +219,18 @@ export class Channel implements SessionChannel {
     }
   }
 
-  private begin(session: OwnedSession, request: v1.IFileRequest, id: number): Call {
+  private begin(
+    session: OwnedSession,
+    request: v1.IFileRequest,
+    id: number,
+    ingress: Ingress | undefined,
+  ): Call {
     const context = request.context;
     const deadline = request.deadlineMs ?? 0;
     const call: Call = {
       session,
       channel: this,
+      ingress,
       request: context?.request ?? null,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,

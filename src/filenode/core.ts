@@ -1,3 +1,4 @@
+import { type Exposure, UNRESTRICTED } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
 import type { ClusterView, CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
@@ -52,6 +53,8 @@ export interface FileNodeOptions {
   readonly delegateAfter?: number;
   /** Share permissions; absent: all users may write. Read at each use. */
   readonly rights?: ((identity: Identity, share: string) => ShareRight) | undefined;
+  /** By share; absent: none has `networks`, `encrypt` or `hidden`. Read at each use. */
+  readonly exposures?: ReadonlyMap<string, Exposure> | undefined;
   /** The SIDs and groups of a principal whose peer brings none. Default: a derived SID, and no groups. */
   readonly identify?: (principal: string) => Identity;
   /** Read at each use. Default: "off". */
@@ -118,9 +121,12 @@ export class NodeCore {
     this.options = {
       ...options,
       coordinator,
-      // It changes while the node runs; a spread would keep its first value.
+      // They change while the node runs; a spread would keep their first values.
       get rights() {
         return options.rights;
+      },
+      get exposures() {
+        return options.exposures;
       },
     };
     this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
@@ -195,6 +201,15 @@ export class NodeCore {
   rightOf(who: Identity | string, share: string): ShareRight {
     const { rights } = this.options;
     return rights?.(typeof who === "string" ? this.identityOf({ principal: who }) : who, share) ?? "write";
+  }
+
+  exposureOf(share: string): Exposure {
+    return this.options.exposures?.get(share) ?? UNRESTRICTED;
+  }
+
+  /** False while every client may write to every share, from everywhere. */
+  get isRestricted(): boolean {
+    return this.options.rights !== undefined || this.options.exposures !== undefined;
   }
 
   /** True once every member supports a feature; it never becomes false again. */

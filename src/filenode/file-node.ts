@@ -1,3 +1,4 @@
+import type { Exposure } from "../access/exposure.js";
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import { sleep } from "../runtime/wait.js";
@@ -111,6 +112,10 @@ export class FileNodeImpl implements FileNode {
 
   rightOf(who: Identity | string, share: string): ShareRight {
     return this.core.rightOf(who, share);
+  }
+
+  exposureOf(share: string): Exposure {
+    return this.core.exposureOf(share);
   }
 
   onChange(...[listener, scope]: Parameters<FileNode["onChange"]>): () => void {

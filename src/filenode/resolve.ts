@@ -2,6 +2,7 @@
  * The one way from a client's request to a share: validate the path, authorize, match case, open the parent directory, stat the
  * file. Calls on an open handle go by the access that was granted here. `scripts/check-house-rules.mjs` forbids other ways.
  */
+import type { Ingress } from "../access/exposure.js";
 import type { Identity } from "../auth/identity.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
@@ -290,8 +291,19 @@ export function checkShareRight(core: NodeCore, identity: Identity, share: strin
   );
 }
 
+/** The shares that a client is shown. Without its `ingress`, one that is served to some clients only is left out. */
+export function listedShares(
+  core: NodeCore,
+  identity: Identity,
+  ingress: Ingress = { address: "", encrypted: false },
+): string[] {
+  return [...core.options.shares.keys()].filter(
+    (share) => core.rightOf(identity, share) !== "none" && core.exposureOf(share).isListed(ingress),
+  );
+}
+
 function unknownShare(core: NodeCore, identity: Identity, share: string): HoldfastError {
-  const own = [...core.options.shares.keys()].filter((name) => core.rightOf(identity, name) !== "none");
+  const own = listedShares(core, identity);
   return new HoldfastError(ErrorCode.UNKNOWN_SHARE, `no share ${JSON.stringify(share)} on ${core.node}`, {
     next: `use one of: ${own.join(", ")}`,
   });

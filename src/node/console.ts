@@ -4,7 +4,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { useSecurity } from "../admin/endpoint.js";
 import { ConsoleServer } from "../console/server.js";
 import { connectOver, GrpcClientNetwork, type Session } from "../client/index.js";
-import { ON_BEHALF_OF } from "../protocols/grpc/pass-on.js";
+import { FORWARDED_FOR, ON_BEHALF_OF } from "../protocols/grpc/pass-on.js";
 import { enforceHeaderTimeout } from "../protocols/header-timeout.js";
 import type { Users } from "../auth/users/users.js";
 import type { Runtime } from "../runtime/index.js";
@@ -53,9 +53,10 @@ export async function startConsole(
   const others = config.cluster.members.map(({ grpc }) => grpc).filter((grpc) => grpc !== own);
   const context = { endpoints: [own, ...others], timeoutMs: ANSWER_MS };
   const entry = new SignIn(users, () => rights?.consoleOperators ?? operators, runtime.clock);
-  const openSession = (person: string): Promise<Session> => {
+  const openSession = (person: string, address: string): Promise<Session> => {
     const behalf = new Metadata();
     behalf.set(ON_BEHALF_OF, Buffer.from(person));
+    behalf.set(FORWARDED_FOR, `${address}:0`);
     // Without TLS a node's word counts for nothing. Each new connection of the session shows the pass again.
     const renew = () => behalf.set(SESSION_PASS, entry.sessionPass(person));
     renew();

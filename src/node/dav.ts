@@ -1,5 +1,7 @@
+import { createHash, randomBytes } from "node:crypto";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import type { ClusterView } from "../protocols/webdav/cluster-view.js";
+import type { Forwarding } from "../protocols/webdav/pass-on.js";
 import { webdavProtocol } from "../protocols/webdav/server.js";
 import type { Protocol } from "../protocols/api.js";
 import type { Replica } from "../replica/api.js";
@@ -11,6 +13,9 @@ import { doorAt, type ProtocolParts } from "./door.js";
 
 /** The label by which nodes know where others serve WebDAV. */
 const LABEL = "webdav";
+/** The label with the digest of a node's `SECRET`, which it sends with the requests that it forwards. */
+const PROOF_LABEL = "webdav-proof";
+const SECRET = randomBytes(16).toString("hex");
 /** Older than this the local state may not be when a lock is looked for that it does not know. */
 const BARRIER_MS = 5_000;
 
@@ -27,6 +32,7 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
     guard: users.guard,
     domain: parts.domain,
     view: clusterView(config.name, replica, runtime.clock),
+    forwarding: forwarding(replica),
     certificate: certificate && key ? new Certificate({ certificate, key }, runtime) : null,
   };
   return [webdavProtocol(dav, doorAt(listen, "WebDAV"))];
@@ -36,7 +42,22 @@ export function webdav(parts: ProtocolParts): readonly Protocol[] {
 export function davLabels({ dav, advertise }: NodeConfig): Readonly<Record<string, string>> {
   if (dav === undefined) return {};
   const port = parseAddress(dav.listen)?.port ?? 0;
-  return { [LABEL]: advertise.grpc.replace(/\d+$/, String(port)) };
+  return { [LABEL]: advertise.grpc.replace(/\d+$/, String(port)), [PROOF_LABEL]: digestOf(SECRET) };
+}
+
+function forwarding({ state }: Pick<Replica, "state">): Forwarding {
+  return {
+    secret: SECRET,
+    isSecretOf(name, secret) {
+      const node = state.node(name);
+      // Any client may register as a foreign file server.
+      return node !== undefined && !node.foreign && node.labels?.[PROOF_LABEL] === digestOf(secret);
+    },
+  };
+}
+
+function digestOf(secret: string): string {
+  return createHash("sha256").update(secret).digest("base64url").slice(0, 22);
 }
 
 /** What a node's copy of the state tells its WebDAV. */

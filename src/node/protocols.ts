@@ -52,6 +52,7 @@ function grpcFileService({
     // Without TLS no caller proves a name, and all but the users of a console are one principal.
     principalOf: (call) =>
       (principalOf(call, isMember) ?? consoleUserOf(call, users, runtime.clock.wallMs())) || "anonymous",
+    isMember,
     forwarder,
   });
   grpc.add({ name: "FileService", definition: services.FileService, handlers: service.handlers });

@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
+import { exposuresOf } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { Users } from "../auth/users/users.js";
@@ -23,8 +24,8 @@ interface Rules {
 }
 
 /**
- * Who may do what, as the configuration file says now: `users` and `writers` of the shares, `tls.operators`, `console.operators`.
- * Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
+ * Who may do what, as the configuration file says now: `users`, `writers`, `networks`, `encrypt` and `hidden` of the shares,
+ * `tls.operators`, `console.operators`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
  */
 export class Rights {
   private rules: Rules;
@@ -32,6 +33,8 @@ export class Rights {
   private inForce: Catalog;
   private readonly shareRoots: readonly string[];
   private judge: ReturnType<typeof rightsOf>;
+  /** `networks`, `encrypt` and `hidden`, by share; undefined while none has any. */
+  exposures: ReturnType<typeof exposuresOf>;
   private readonly subscribers = new Subscribers();
   private readonly settling = new Settling();
   /** Of the file as it was last read. Empty at first: it may have changed since the start read it. */
@@ -68,6 +71,7 @@ export class Rights {
     this.shareRoots = config.shareRoots;
     this.inForce = catalogOf(shares, [], []);
     this.judge = rightsOf(shares);
+    this.exposures = exposuresOf(shares);
     const file = sources?.file;
     const isFile = file !== undefined && statSync(file, { throwIfNoEntry: false })?.isFile();
     this.sources = sources && isFile ? { ...sources, file } : null;
@@ -181,8 +185,9 @@ export class Rights {
     const before = this.rules;
     const rules: Rules = {
       shares: before.shares.map((share) => {
-        const { users, writers } = shares.find(({ name }) => name === share.name) ?? share;
-        return { ...share, users, writers };
+        const { users, writers, networks, encrypt, hidden } =
+          shares.find(({ name }) => name === share.name) ?? share;
+        return { ...share, users, writers, networks, encrypt, hidden };
       }),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
       consoleOperators: console?.operators ?? before.consoleOperators,
@@ -197,6 +202,7 @@ export class Rights {
     this.inForce = catalogOf(this.rules.shares, this.records, this.shareRoots);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
+    this.exposures = exposuresOf(shares);
     this.subscribers.tell();
   }
 }

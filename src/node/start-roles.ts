@@ -265,6 +265,9 @@ async function startFileNode(
     get rights() {
       return rights.ofShares;
     },
+    get exposures() {
+      return rights.exposures;
+    },
   });
   const revocation = new Revocation({ runtime, replica, core: fileNode.core, users, rights });
   const protocols = protocolsOf({

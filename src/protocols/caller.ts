@@ -1,5 +1,5 @@
 import { sleep } from "../runtime/wait.js";
-import type { FileChannel } from "../filenode/api.js";
+import type { CallOrigin, FileChannel } from "../filenode/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -45,6 +45,8 @@ export interface CallOptions {
   readonly channelSequence?: number;
   /** The client says that it may have sent this before. */
   readonly replay?: boolean;
+  /** Where that differs from call to call. */
+  readonly from?: CallOrigin;
   /** Ends a call that waits. */
   readonly cancellation?: Cancellation | undefined;
 }
@@ -97,7 +99,7 @@ export class Caller {
     let sinceMs: number | null = null;
     for (;;) {
       const context = { request, channelSequence: options.channelSequence ?? 0, replay };
-      const answer = await this.send(body, context, options.cancellation);
+      const answer = await this.send(body, context, options);
       if (!answer.error) return answer;
       // The success of a later attempt says nothing of a write that this one has left running.
       if (body.write?.data) neverReuse(body.write.data);
@@ -118,10 +120,10 @@ export class Caller {
   private send(
     body: v1.IFileRequest,
     context: v1.ICallContext,
-    cancellation: Cancellation | undefined,
+    { cancellation, from }: CallOptions,
   ): Promise<v1.IFileResponse> {
     const request = copyOf(body, { id: ++this.lastId, context });
-    const answer = this.channel.call(request);
+    const answer = this.channel.call(request, from);
     if (cancellation === undefined) return answer;
     // A call that has ended by then is not known any more, and nothing happens.
     cancellation.onCancel = () => void this.channel.call({ id: 0, cancel: { callId: request.id ?? 0 } });

@@ -58,7 +58,7 @@ export class UnaryCalls {
       onStarted(() => void channel.call({ id: 0, cancel: { callId: id, callerGone: true } }));
       const thin = this.thin.get(context.sessionId ?? 0);
       if (thin?.channel === channel) thin.running += 1;
-      const response = await channel.call({ ...asked(request), id, context }, peer.address);
+      const response = await channel.call({ ...asked(request), id, context }, peer);
       if (thin?.channel === channel) this.ended(context.sessionId ?? 0, thin);
       if (!response.error) return { ...response, id: request.id ?? 0 };
       // The session was taken up elsewhere since its last call here; this call asks for it back.
@@ -121,10 +121,13 @@ export class UnaryCalls {
   }
 
   private async attach(
-    { principal, address }: PeerInfo,
+    { principal, address, ingress }: PeerInfo,
     request: v1.IAttachRequest,
   ): Promise<v1.ISessionInfo> {
-    const channel = this.node.connect({ principal, address, protocol: "grpc", singleCalls: true }, () => {});
+    const channel = this.node.connect(
+      { principal, address, ingress, protocol: "grpc", singleCalls: true },
+      () => {},
+    );
     const response = await channel.call({ id: 0, attach: request });
     const info = response.session;
     if (response.error || !info) {

@@ -78,6 +78,8 @@ const FEATURES = {
 
   /** A node keeps its temporary names in a directory of its own, where the next owner of an effect finds them. */
   nodeDirectories: 10,
+  /** A share definition may have `networks`, `encrypt`, `hidden` and `acceptOverlap`. */
+  shareExposure: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

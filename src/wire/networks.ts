@@ -14,6 +14,11 @@ export function ipOf(peer: string): string {
   return isIP(ip) === 0 ? "" : ip;
 }
 
+/** The address of a gRPC peer, which has a port and no brackets: `::1:7401`. */
+export function ipOfGrpcPeer(peer: string): string {
+  return ipOf(peer.replace(/:\d+$/, ""));
+}
+
 const MAPPED = new BlockList();
 MAPPED.addSubnet("::ffff:0:0", 96, "ipv6");
 

@@ -7,3 +7,10 @@ export function shareKey(name: string): string {
   }
   return key;
 }
+
+/** The share that a client means. The exact name wins: a configuration may have both `Docs` and `docs`. */
+export function shareNamed(names: readonly string[], asked: string): string | undefined {
+  if (names.includes(asked)) return asked;
+  const key = shareKey(asked);
+  return names.find((name) => shareKey(name) === key);
+}

@@ -11,6 +11,7 @@ import { type Column, printAnswer, printListing } from "../output.js";
 export interface SettingFlags {
   readonly users?: string;
   readonly writers?: string;
+  readonly networks?: string;
   readonly set?: readonly string[];
 }
 
@@ -18,7 +19,14 @@ interface Row {
   readonly name: string;
   readonly source: string;
   readonly nodes: readonly string[];
-  readonly settings: { readonly path: string; readonly users?: string[]; readonly writers?: string[] };
+  readonly settings: {
+    readonly path: string;
+    readonly users?: string[];
+    readonly writers?: string[];
+    readonly networks?: string[];
+    readonly encrypt?: boolean;
+    readonly hidden?: boolean;
+  };
 }
 
 const listed = (names: readonly string[] | undefined) =>
@@ -33,6 +41,20 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: "WRITERS", text: true, show: ({ settings }) => listed(settings.writers) },
 ];
 
+/** Each is shown only if a share has something to say there. */
+const RARE_COLUMNS: readonly Column<Row>[] = [
+  { title: "NETWORKS", show: ({ settings }) => listed(settings.networks) },
+  {
+    title: "OPTIONS",
+    show: ({ settings }) =>
+      (["encrypt", "hidden"] as const).filter((field) => settings[field]).join(" ") || "-",
+  },
+];
+
+/** Their values are text, which YAML would cut at ` #` or take for a number. */
+const TEXT_FIELDS = ["path", "snapshots", "adopt"];
+const LIST_FIELDS = ["users", "writers", "networks"];
+
 /** Nodes agree on a new directory within about ten seconds, also if one of them is down. */
 const SERVED_WITHIN_MS = 60_000;
 const POLL_MS = 250;
@@ -46,9 +68,12 @@ export async function listShares(context: CliContext): Promise<number> {
     nodes,
     settings: JSON.parse(settings) as Row["settings"],
   }));
+  const rare = RARE_COLUMNS.filter(({ show }) =>
+    rows.some((row) => show(row) !== "all" && show(row) !== "-"),
+  );
   printListing(context, {
     kind: "ShareList",
-    columns: COLUMNS,
+    columns: [...COLUMNS.slice(0, -2), ...rare, ...COLUMNS.slice(-2)],
     rows,
     empty: "no shares. Next: holdfast shares add NAME",
   });
@@ -56,20 +81,30 @@ export async function listShares(context: CliContext): Promise<number> {
 }
 
 /** The settings that flags ask for. The nodes check them, so every field of a share can be set. */
-export function settingsFrom({ users, writers, set = [] }: SettingFlags): Record<string, unknown> {
-  const lists = Object.entries({ users, writers }).flatMap(([field, text]): [string, unknown][] =>
-    text === undefined ? [] : [[field, text.split(",").flatMap((entry) => entry.trim() || [])]],
+export function settingsFrom({ users, writers, networks, set = [] }: SettingFlags): Record<string, unknown> {
+  const lists = Object.entries({ users, writers, networks }).flatMap(([field, text]): [string, unknown][] =>
+    text === undefined ? [] : [[field, entriesOf(text)]],
   );
   const others = set.map((word): [string, unknown] => {
     const [, field, value = ""] = /^(\w+)=(.*)$/s.exec(word) ?? [];
     try {
-      if (field !== undefined) return [field, parse(value)];
+      if (field !== undefined) return [field, valueOf(field, value)];
     } catch {
       // Reported below.
     }
     throw usageError(`--set ${word} is not FIELD=VALUE`, "write for example --set leases=read");
   });
   return Object.fromEntries([...others, ...lists]);
+}
+
+const entriesOf = (text: string) => text.split(",").flatMap((entry) => entry.trim() || []);
+
+/** Throws for what is not YAML and has to be. */
+function valueOf(field: string, text: string): unknown {
+  if (text === "" || text === "null") return null;
+  if (TEXT_FIELDS.includes(field) && !/^(".*"|'.*')$/s.test(text)) return text;
+  if (LIST_FIELDS.includes(field) && !/^\s*(\[|- |~$)/.test(text)) return entriesOf(text);
+  return parse(text);
 }
 
 /** `holdfast shares add`, `set` and `remove`. Every node that responds must accept the change before it is made. */
@@ -80,7 +115,10 @@ export async function changeShare(
   settings: Record<string, unknown> = {},
 ): Promise<number> {
   if (action === "set" && Object.keys(settings).length === 0)
-    throw usageError(`shares set ${name} changes nothing`, "add --users, --writers or --set FIELD=VALUE");
+    throw usageError(
+      `shares set ${name} changes nothing`,
+      "add --users, --writers, --networks or --set FIELD=VALUE",
+    );
   const request = { name: name.normalize("NFC"), action, settings: JSON.stringify(settings) };
   const rows = await collectStatus(given);
   const running = rows.flatMap(({ error, address }) => (error === null ? [address] : []));

@@ -9,6 +9,7 @@ const withSettings = (command: Command) =>
   command
     .option("--users <list>", "who may use it, such as user:anna,group:staff (default: all)")
     .option("--writers <list>", "which of them may write (default: all)")
+    .option("--networks <list>", "from where, such as 192.0.2.0/24,2001:db8::/32 (default: all)")
     .option(
       "--set <field=value>",
       "any other field of a share; an empty value restores the default",
@@ -46,6 +47,7 @@ export function addShares(program: Command): void {
       does: "Change the users or other settings of a share",
       examples: [
         "holdfast shares set plans --writers user:anna,user:ben",
+        "holdfast shares set plans --set encrypt=true --set hidden=true",
         "holdfast shares set plans --set users=",
       ],
     }),

@@ -5,6 +5,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { PeerInfo } from "../api.js";
 import type { NodeCore } from "../core.js";
+import { listedShares } from "../resolve.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { connectedSession, loadSession } from "../sessions/load-session.js";
 import type { OwnedSession } from "../sessions/sessions.js";
@@ -142,7 +143,11 @@ async function notHere(core: NodeCore, id: number): Promise<never> {
 }
 
 /** What a client needs to know of its session. */
-export async function sessionInfo(core: NodeCore, session: OwnedSession): Promise<v1.ISessionInfo> {
+export async function sessionInfo(
+  core: NodeCore,
+  session: OwnedSession,
+  { ingress }: PeerInfo,
+): Promise<v1.ISessionInfo> {
   const response = await core.options.coordinator.query({ stale: true, nodes: {} });
   const nodes = (response.nodes ?? [])
     .filter((node) => node.status === v1.NodeStatus.NODE_UP && !node.foreign)
@@ -153,7 +158,7 @@ export async function sessionInfo(core: NodeCore, session: OwnedSession): Promis
     }));
   const record = session.record;
   const identity = core.identityOf(session);
-  const shares = [...core.options.shares.keys()];
+  const shares = listedShares(core, identity, ingress);
   const { cluster } = await core.options.coordinator.query({ stale: true, cluster: {} });
   const takesPuts = core.has("puts");
   return {
@@ -165,7 +170,7 @@ export async function sessionInfo(core: NodeCore, session: OwnedSession): Promis
     timeoutMs: record.timeoutMs ?? 0,
     slots: limits.slotsPerSession,
     chunkBytesMax: takesPuts ? limits.pieceBytesMax : limits.chunkBytesMax,
-    shares: shares.filter((share) => core.rightOf(identity, share) !== "none"),
+    shares,
     readOnlyShares: shares.filter((share) => core.rightOf(identity, share) === "read"),
     connection: record.connection ?? 0,
     channels: session.channels.size,

@@ -1,3 +1,4 @@
+import type { Ingress } from "../../access/exposure.js";
 import type { Take } from "../../coordinator/api.js";
 import type { Feature } from "../../state/versions.js";
 import { access } from "../../wire/access.js";
@@ -20,6 +21,8 @@ export interface Call extends Caller {
    * it.
    */
   readonly channel: SessionChannel;
+  /** See `PeerInfo.ingress`. */
+  readonly ingress?: Ingress | undefined;
   /** Identifies a mutating call permanently; null: its response is not cached. */
   readonly request: v1.IRequestId | null;
   readonly channelSequence: number;

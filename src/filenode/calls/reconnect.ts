@@ -9,7 +9,7 @@ import type { OwnedSession } from "../sessions/sessions.js";
 import { type Call, needFeature, type Reply } from "./call.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { lastChangeOf } from "./outcome.js";
-import { useOf } from "./rights.js";
+import { checkIngress, useOf } from "./rights.js";
 
 /** Reconnects a handle on this connection, with a new volatile id (semantics.md A6). */
 export async function reconnectCall(
@@ -23,7 +23,7 @@ export async function reconnectCall(
 }
 
 async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<Reply> {
-  await mayTakeUp(core, call.session, request);
+  await mayTakeUp(core, call, request);
   if (request.byId) needFeature(core, "reconnectById", "handles that are named by their id alone");
   const path = await pathKnown(core, call.session, request);
   const hasMoved = await comesFromAnotherNode(core, request);
@@ -64,12 +64,8 @@ async function pathKnown(
 }
 
 /** Permissions may have changed since the handle was opened. */
-async function mayTakeUp(
-  core: NodeCore,
-  session: OwnedSession,
-  request: v1.IReconnectRequest,
-): Promise<void> {
-  if (core.options.rights === undefined) return;
+async function mayTakeUp(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<void> {
+  if (!core.isRestricted) return;
   const { handles } = await core.options.coordinator.query({
     stale: true,
     handleId: request.handleId ?? null,
@@ -77,7 +73,8 @@ async function mayTakeUp(
   const handle = handles?.[0];
   if (handle === undefined) return;
   const use = useOf({ desiredAccess: handle.grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
-  resolveShare(core, core.identityOf(session), handle.share ?? "", use);
+  checkIngress(core, call, handle.share ?? "");
+  resolveShare(core, core.identityOf(call.session), handle.share ?? "", use);
 }
 
 /** What the state is asked for a reconnect. */

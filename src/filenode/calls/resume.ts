@@ -67,7 +67,7 @@ export async function resumeSession(
   };
   // Without the session's epoch its handles cannot be named to the state, and where permissions apply each is
   // checked: they are then reconnected one by one afterwards.
-  const together = known !== undefined && handles.length > 0 && core.options.rights === undefined;
+  const together = known !== undefined && handles.length > 0 && !core.isRestricted;
   const commands = together ? resumeCommands(known, handles, context.channelSequence ?? 0) : [];
   const results = await executeAll(core, [{ connectSession: connect }, ...commands], (responses) =>
     takeUp(core, handles, responses),

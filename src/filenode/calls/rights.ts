@@ -1,5 +1,6 @@
 import { FILE_REQUESTS, OPEN_FIELDS } from "../../access/table.js";
 import { copyOf } from "../../wire/copy.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { checkShareRight, type Use } from "../resolve.js";
@@ -11,16 +12,26 @@ import { targetOf } from "./target.js";
  * returns the request as it is to be served.
  */
 export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest): v1.IFileRequest {
-  if (core.options.rights === undefined) return request;
+  if (!core.isRestricted) return request;
   const target = targetOf(call.session, call.channel, request);
   // Without a body, a share or an open handle, it is rejected by what serves it.
   if (target?.share === undefined) return request;
   const who = FILE_REQUESTS[target.kind];
   if (who === "client") return request;
+  checkIngress(core, call, target.share);
   const { open, lock } = request;
   const writes = who !== "reader" || (open && useOf(open) === "write") || lock?.elements?.some(isExclusive);
   const right = checkShareRight(core, core.identityOf(call.session), target.share, writes ? "write" : "read");
   return open && right === "read" ? copyOf(request, { open: forReader(open) }) : request;
+}
+
+/** Throws ACCESS_DENIED unless the share's `networks` and `encrypt` allow the way by which this call has come. */
+export function checkIngress(core: NodeCore, { ingress }: Pick<Call, "ingress">, share: string): void {
+  const rejection = ingress === undefined ? "" : core.exposureOf(share).rejection(ingress);
+  if (rejection === "") return;
+  throw new HoldfastError(ErrorCode.ACCESS_DENIED, rejection, {
+    next: "an operator can change that: networks and encrypt of the share",
+  });
 }
 
 const isExclusive = ({ exclusive, unlock }: v1.ILockElement): boolean => !!exclusive && !unlock;

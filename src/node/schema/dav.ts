@@ -28,7 +28,7 @@ export const davSchema = z.strictObject({
     .array(network)
     .optional()
     .describe(
-      "Addresses or networks of reverse proxies whose `X-Forwarded-For` and `X-Forwarded-Host` are trusted.",
+      "Addresses or networks of reverse proxies whose `X-Forwarded-For`, `X-Forwarded-Host` and `X-Forwarded-Proto` are trusted.",
     ),
   corsOrigins: z
     .array(

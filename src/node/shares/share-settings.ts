@@ -1,5 +1,6 @@
 import { sleep } from "../../runtime/wait.js";
 import { createHash } from "node:crypto";
+import { hasExposure } from "../../access/exposure.js";
 import { type Identity, PrincipalList } from "../../auth/identity.js";
 import type { AclMode, ShareRight } from "../../filenode/api.js";
 import type { Replica } from "../../replica/api.js";
@@ -108,7 +109,7 @@ export function aclModeOf(share: Share | undefined): AclMode {
 
 /** Tells whether two nodes would judge alike; empty where everybody may do everything. */
 export function rightsDigest(shares: readonly Share[]): string {
-  if (rightsOf(shares) === undefined && !shares.some(({ acls }) => acls)) return "";
+  if (rightsOf(shares) === undefined && !shares.some((share) => share.acls || hasExposure(share))) return "";
   const sorted = (names: readonly string[] | undefined) => names && [...new Set(names)].sort();
   const rules = [...shares]
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -117,6 +118,7 @@ export function rightsDigest(shares: readonly Share[]): string {
       sorted(share.users),
       sorted(share.writers),
       ...(share.acls ? [aclModeOf(share)] : []),
+      ...(hasExposure(share) ? [[sorted(share.networks), !!share.encrypt, !!share.hidden]] : []),
     ]);
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }

@@ -27,6 +27,8 @@ export interface SharesAdminParts {
   readonly timeoutMs: number;
 }
 
+/** A member of an older release rejects a definition with one of these fields, and would stop serving the share. */
+const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap"] as const;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
 
@@ -72,6 +74,9 @@ class SharesAdmin {
     const isNew = request.action === "add";
     const definition = this.changed(name, request);
     const share = definition === REMOVED ? undefined : this.checked(name, definition);
+    const newer = NEWER_FIELDS.find((field) => share?.[field] !== undefined);
+    if (newer !== undefined && !supports(replica.state.cluster(), "shareExposure"))
+      throw notNow(`share ${name}: some nodes are too old for the setting ${newer}`, "holdfast upgrade");
     if (isNew && share) await this.checkDirectory(share);
     if (share) await this.checkAcls(share);
     if (request.checkOnly) return {};

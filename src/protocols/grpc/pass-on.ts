@@ -1,10 +1,12 @@
 import { type Client, connectivityState, type Metadata, type ServiceError } from "@grpc/grpc-js";
+import type { Ingress } from "../../access/exposure.js";
 import { dial } from "../../rpc/dial.js";
 import { HostAddress } from "../../runtime/host-address.js";
 import { provenName } from "../../wire/caller.js";
 import type { ChannelSecurity } from "../../wire/channels.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
+import { ipOfGrpcPeer } from "../../wire/networks.js";
 import { services } from "../../wire/services.js";
 
 /** Marks a call that another node has passed on already: it is answered, never passed on again. */
@@ -13,7 +15,7 @@ export const FORWARDED = "holdfast-forwarded-by";
 /** The name that the caller of a passed on call has proved to the node that passes it on; absent without TLS. */
 export const ON_BEHALF_OF = "holdfast-on-behalf-of-bin";
 
-/** Where the caller of a passed on call is, for the audit log. Believed together with its name. */
+/** Where the caller of a passed on call is, for the audit log and the `networks` of shares. Believed together with its name. */
 export const FORWARDED_FOR = "holdfast-forwarded-for";
 
 /** Passes unary calls on to the node that owns their session. One connection a node, kept. */
@@ -124,4 +126,18 @@ export function principalOf(
   if (proven === null) return null;
   const [behind] = call.metadata.get(ON_BEHALF_OF);
   return behind !== undefined && isMember(proven) ? behind.toString() : proven;
+}
+
+/** How a call has come from its client. Members are believed, and without TLS every caller counts as one. */
+export function ingressOf(
+  call: { readonly metadata: Metadata; getPeer(): string },
+  isMember: (name: string) => boolean,
+): Ingress {
+  const proven = provenName(call);
+  const { metadata } = call;
+  const isForAnother = metadata.get(FORWARDED).length + metadata.get(ON_BEHALF_OF).length > 0;
+  // A member of an older release may not say for whom: that client must not pass for the member.
+  const [peer = ""] =
+    isForAnother && (proven === null || isMember(proven)) ? metadata.get(FORWARDED_FOR) : [call.getPeer()];
+  return { address: ipOfGrpcPeer(String(peer)), encrypted: proven !== null };
 }

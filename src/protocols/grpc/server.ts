@@ -11,7 +11,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
-import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder } from "./pass-on.js";
+import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./pass-on.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 
@@ -21,6 +21,8 @@ export interface FileServiceParts {
   readonly runtime: Runtime;
   /** Who calls, as the transport has authenticated it. */
   readonly principalOf: (call: { readonly metadata: Metadata; getPeer(): string }) => string;
+  /** Whether a certificate is that of a node, which may say where its client is. Default: none is. */
+  readonly isMember?: (name: string) => boolean;
   /** Passes calls on to owners; null: they are answered NOT_OWNER. */
   readonly forwarder: FileServiceForwarder | null;
 }
@@ -57,7 +59,8 @@ export function fileServiceHandlers(parts: FileServiceParts): {
     // Only a member's call has another principal than its certificate.
     const isPassedOn = (provenName(call) ?? principal) !== principal;
     const [from = call.getPeer()] = isPassedOn ? call.metadata.get(FORWARDED_FOR) : [];
-    return { principal, address: String(from), protocol: "grpc" };
+    const ingress = ingressOf(call, parts.isMember ?? (() => false));
+    return { principal, address: String(from), ingress, protocol: "grpc" };
   };
 
   /** A call inside a session: `wrap` makes the stream's form of the request, `pick` takes the reply out of the answer. */

@@ -1,8 +1,9 @@
+import type { Exposure, Ingress } from "../../access/exposure.js";
 import { SMB_COMMANDS, type Who, whoMay } from "../../access/table.js";
 import { identityOfLogin } from "../../auth/mechanism.js";
 import type { ShareRight } from "../../filenode/api.js";
 import type { v1 } from "../../wire/index.js";
-import type { Session, Tree } from "./model.js";
+import type { Connection, Session, Tree } from "./model.js";
 import { COMMAND_NAMES } from "./wire/header.js";
 
 /** The row of a command in the authorization table. */
@@ -21,9 +22,33 @@ export function maySend(session: Session, tree: Tree | null, command: number): b
   return false;
 }
 
+/** The same by the share's `networks` and `encrypt`. A client whose network was taken off the list may still close. */
+export function mayReach(session: Session, { share }: Tree, command: number, ingress: Ingress): boolean {
+  if (share === null) return true;
+  const exposure = exposureOf(session, share);
+  if (exposure.rejection(ingress) === "") return true;
+  if (whoMaySend(command) === "client" && (ingress.encrypted || !exposure.encrypt)) return true;
+  noteRefusal(session, share.name ?? "", command, ingress.address);
+  return false;
+}
+
+export function exposureOf({ connection }: Session, share: v1.IShareRecord): Exposure {
+  return connection.server.node.exposureOf(share.name ?? "");
+}
+
+/** How the session's requests can come on a connection: a client begins to encrypt when a tree connect tells it to. */
+export function bestIngress({ encryption }: Session, { address }: Connection): Ingress {
+  return { address, encrypted: encryption !== null };
+}
+
 /** For the audit log: a request that is denied before it reaches the file node. */
-export function noteRefusal({ connection, user }: Session, share: string, command: number): void {
-  const { server, address } = connection;
+export function noteRefusal(
+  { connection, user }: Session,
+  share: string,
+  command: number,
+  address = connection.address,
+): void {
+  const { server } = connection;
   const action = COMMAND_NAMES.get(command)?.toLowerCase().replace("_", "-") ?? "";
   server.runtime.audit?.note({
     protocol: "smb",

@@ -1,7 +1,7 @@
 import type { Timer } from "../../runtime/api.js";
 import { BusyMap } from "../../runtime/busy-map.js";
 import { limits } from "../../wire/limits.js";
-import { maySend, whoMaySend } from "./authorize.js";
+import { mayReach, maySend, whoMaySend } from "./authorize.js";
 import { cancel } from "./commands/cancel.js";
 import { handlerOf } from "./commands/index.js";
 import { transformSessionId } from "./crypto/encryption.js";
@@ -114,7 +114,7 @@ export class CompoundProcessor {
       }
       this.verifySequenceNumber(header);
       const found = QUERIES.has(header.Command) ? compound.found : null;
-      const request = new Request(this.connection, packet, { ...compound, found });
+      const request = new Request(this.connection, packet, { ...compound, found }, encryptedBy !== null);
       const verdict = this.verify(request, packet, encryptedBy);
       const timer = this.scheduleInterim(request, response, i === packets.length - 1);
       this.running.set(header.MessageId, request);
@@ -173,7 +173,10 @@ export class CompoundProcessor {
     if (!session?.user) return STATUS_USER_SESSION_DELETED;
     if (!encryptedBy && (!request.signed || connection.server.encrypt)) return STATUS_ACCESS_DENIED;
     if (session.isExpired && !ALLOWED_AFTER_EXPIRY.has(header.Command)) return STATUS_NETWORK_SESSION_EXPIRED;
-    if (compound.tree === null && !NEEDS_NO_TREE.has(header.Command)) return STATUS_NETWORK_NAME_DELETED;
+    if (!NEEDS_NO_TREE.has(header.Command)) {
+      if (compound.tree === null) return STATUS_NETWORK_NAME_DELETED;
+      if (!mayReach(session, compound.tree, header.Command, request.ingress)) return STATUS_ACCESS_DENIED;
+    }
     return maySend(session, compound.tree, header.Command) ? STATUS_SUCCESS : STATUS_ACCESS_DENIED;
   }
 

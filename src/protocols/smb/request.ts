@@ -1,3 +1,4 @@
+import type { Ingress } from "../../access/exposure.js";
 import type { v1 } from "../../wire/index.js";
 import type { CallOptions, Cancellation } from "../caller.js";
 import { creditChargeOf } from "./credits.js";
@@ -62,12 +63,16 @@ export class Request implements Cancellation {
   isAsync = false;
   cancelled = false;
   onCancel: (() => void) | null = null;
+  /** Of this request: the channels of a session may come from different addresses. */
+  readonly ingress: Ingress;
 
   constructor(
     readonly connection: Connection,
     packet: Packet,
     readonly compound: CompoundState,
+    encrypted = false,
   ) {
+    this.ingress = { address: connection.address, encrypted };
     this.header = packet.header;
     this.message = packet.bytes;
     this.body = packet.bytes.subarray(HEADER);
@@ -113,6 +118,7 @@ export class Request implements Cancellation {
       replay,
       once,
       waits,
+      from: { address: this.connection.address, ingress: this.ingress },
       cancellation: waits ? this : undefined,
     });
   }

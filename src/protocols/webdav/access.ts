@@ -1,7 +1,7 @@
 /** Who may send a request, and what the audit log is told of it. */
 import type { ServerResponse } from "node:http";
 import { WEBDAV_METHODS, whoMay } from "../../access/table.js";
-import type { ShareRight } from "../../filenode/api.js";
+import type { FileNode, ShareRight } from "../../filenode/api.js";
 import type { Audit, AuditEntry } from "../../runtime/audit.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
@@ -15,6 +15,26 @@ export function authorize({ method, place }: Exchange, right: ShareRight): void 
   const who = whoMay(WEBDAV_METHODS, method);
   if (who === "reader" ? right !== "none" : who === "writer" && right === "write") return;
   throw new DavError(403, `you may ${right === "read" ? "only read" : "not use"} share ${place.share}`);
+}
+
+/**
+ * Throws 403 unless the `networks` and `encrypt` of every share that the request names allow the way by which it has come. A
+ * session serves all clients of a user, so the file node cannot tell.
+ */
+export function checkIngress(exchange: Exchange, node: Pick<FileNode, "exposureOf">): void {
+  const { urls, place, ifLists } = exchange;
+  const others = [exchange.header("destination"), ...ifLists.map(({ url }) => url)].flatMap((url) => {
+    try {
+      return (url === undefined ? null : urls.placeOf(url)) ?? [];
+    } catch {
+      // What uses that URL rejects it.
+      return [];
+    }
+  });
+  for (const { share } of [place, ...others]) {
+    const rejection = node.exposureOf(share).rejection(urls.origin.ingress);
+    if (rejection !== "") throw new DavError(403, rejection);
+  }
 }
 
 /** Other methods are noted only when they are refused. */

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Ingress } from "../../access/exposure.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { limits } from "../../wire/limits.js";
@@ -28,8 +29,8 @@ export interface Server {
   readonly properties: PropertyStore;
   /** The file node holds its calls to it by itself; properties are kept past it. */
   readonly mayWrite: (user: Login, share: string) => boolean;
-  /** The shares that a principal may use now. */
-  readonly sharesOf: (user: Login) => readonly string[];
+  /** The shares that a client is shown now. */
+  readonly sharesOf: (user: Login, ingress: Ingress) => readonly string[];
 }
 
 /** One request of a user who has logged in, and its answer. */

@@ -1,5 +1,6 @@
 import {
   type ClientRequest,
+  type IncomingHttpHeaders,
   type IncomingMessage,
   request as httpRequest,
   type ServerResponse,
@@ -7,11 +8,33 @@ import {
 import { request as httpsRequest } from "node:https";
 import { pipeline } from "node:stream/promises";
 import { rootCertificates } from "node:tls";
+import type { Ingress } from "../../access/exposure.js";
 import { NoAnswer } from "./errors.js";
-import type { Origin } from "./origin.js";
 
 /** Marks a request that another node has passed on: it is answered, never passed on again. */
 export const PASSED_ON = "holdfast-passed-on";
+
+/** How the client of a passed on request has come: `SECRET https ADDRESS`. */
+const FORWARDED_FOR = "holdfast-forwarded-for";
+
+/** How nodes recognize each other. A peer's address proves nothing: a reverse proxy may run on a node's host. */
+export interface Forwarding {
+  /** This node's. */
+  readonly secret: string;
+  isSecretOf(node: string, secret: string): boolean;
+}
+
+/** Null: the request was not passed on. Without proof, as from a node of an older release, nothing is known of its client. */
+export function forwardedIngress(
+  headers: IncomingHttpHeaders,
+  forwarding: Forwarding | undefined,
+): Ingress | null {
+  const node = headers[PASSED_ON];
+  if (node === undefined) return null;
+  const [secret = "", scheme, address = ""] = String(headers[FORWARDED_FOR]).split(" ");
+  if (!forwarding?.isSecretOf(String(node), secret)) return { address: "", encrypted: false };
+  return { address, encrypted: scheme === "https" };
+}
 
 /** What belongs to one connection and not to the request. */
 const OF_CONNECTION = [
@@ -44,19 +67,22 @@ function connected(passed: ClientRequest, address: string): Promise<void> {
 }
 
 /**
- * Has another node answer a request, body and all. The user's own login goes along, so that node trusts the user alone.
+ * Has another node answer a request, body and all. The user's own login goes along, so that node takes this one's word
+ * only for how the client has come.
  * Throws NotReached when no connection is made, and NoAnswer when it breaks off.
  */
 export async function passOn(
   request: IncomingMessage,
   response: ServerResponse,
   { address, tls, signal }: Target,
-  from: string,
-  origin: Origin,
+  from: { readonly node: string; readonly secret: string },
+  origin: { readonly host: string | undefined; readonly ingress: Ingress },
 ): Promise<void> {
-  const headers: Record<string, string | string[]> = { [PASSED_ON]: from };
+  const headers: Record<string, string | string[]> = { [PASSED_ON]: from.node };
   for (const [name, value] of Object.entries(request.headers))
     if (value !== undefined && !OF_CONNECTION.includes(name)) headers[name] = value;
+  const { encrypted, address: client } = origin.ingress;
+  headers[FORWARDED_FOR] = `${from.secret} ${encrypted ? "https" : "http"} ${client}`;
   // The other node does not take this one for a trusted proxy.
   if (origin.host !== undefined) headers["host"] = origin.host;
   delete headers["x-forwarded-host"];

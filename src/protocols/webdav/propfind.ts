@@ -81,7 +81,7 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
   const { files, server } = exchange;
   if (place.share === "") {
     const shares = server
-      .sharesOf(exchange.user)
+      .sharesOf(exchange.user, exchange.urls.origin.ingress)
       .map((share) => shareResponse(exchange, question, { share, path: "" }));
     return yield (await Promise.all(shares)).join("");
   }

@@ -103,7 +103,7 @@ async function folderPage(exchange: Exchange, place: Place): Promise<void> {
 <style>body{font:14px system-ui;margin:2em}td{padding:.2em 2em .2em 0}td:nth-child(2){text-align:right}</style>
 <h1>${title}</h1><table>\n`;
     if (place.share === "")
-      for (const share of exchange.server.sharesOf(exchange.user))
+      for (const share of exchange.server.sharesOf(exchange.user, exchange.urls.origin.ingress))
         unsent += row({ directory: true }, { share, path: "" });
     else {
       unsent += `<tr><td><a href="../">../</a>\n`;

@@ -6,12 +6,13 @@ import {
 } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { Socket } from "node:net";
+import type { Ingress } from "../../access/exposure.js";
 import type { FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
 import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
-import { shareKey } from "../../wire/share-key.js";
+import { shareNamed } from "../../wire/share-key.js";
 import type { Door, Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
 import { limitPipelining } from "../pipelining.js";
@@ -19,7 +20,7 @@ import type { GuessGuard } from "../../auth/users/guess-guard.js";
 import type { Login } from "../../auth/mechanism.js";
 import type { DomainMechanisms } from "../../auth/mechanisms.js";
 import type { Users } from "../../auth/users/users.js";
-import { auditRequest, authorize, needsNoLogin } from "./access.js";
+import { auditRequest, authorize, checkIngress, needsNoLogin } from "./access.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
@@ -118,7 +119,6 @@ class WebDav {
   private readonly server: Server;
   private readonly authenticator: HttpAuthenticator;
   private readonly origins: Origins;
-  /** The configured name of each share, by `shareKey`. */
   /** The HTTP server knows only those of a port of its own. */
   private readonly sockets = new Set<Socket>();
   /** By connection: the response that is being worked on. */
@@ -137,8 +137,11 @@ class WebDav {
     const properties = new PropertyStore(node);
     const locks = new LockKeeper(runtime, view, sessions, properties);
     const mayWrite = (user: Login, share: string) => node.rightOf(node.identityOf(user), share) === "write";
-    const sharesOf = (user: Login) =>
-      node.shareNames.filter((share) => node.rightOf(node.identityOf(user), share) !== "none");
+    const sharesOf = (user: Login, ingress: Ingress) =>
+      node.shareNames.filter(
+        (share) =>
+          node.rightOf(node.identityOf(user), share) !== "none" && node.exposureOf(share).isListed(ingress),
+      );
     this.server = { runtime, node, view, sessions, locks, properties, mayWrite, sharesOf };
     const { users, guard, domain } = parts;
     this.authenticator = new HttpAuthenticator({
@@ -238,7 +241,7 @@ class WebDav {
       urls = new Urls(
         request.url ?? "",
         origin,
-        (name) => this.parts.node.shareNames.find((each) => shareKey(each) === shareKey(name)) ?? name,
+        (name) => shareNamed(this.parts.node.shareNames, name) ?? name,
       );
       const client = { principal: user.principal, address: origin.address, user };
       const { sessions, runtime, view } = this.server;
@@ -250,6 +253,7 @@ class WebDav {
         () => !view.takesSessions() && view.addressOf() !== undefined,
       );
       exchange = new Exchange(this.server, request, response, user, urls, files);
+      checkIngress(exchange, this.parts.node);
       authorize(exchange, this.parts.node.rightOf(this.parts.node.identityOf(user), urls.place.share));
       await this.run(exchange, handler);
     } catch (thrown) {
@@ -300,9 +304,8 @@ class WebDav {
     const stop = every(runtime.scheduler, TARGET_LOOK_MS, () => {
       if (!view.isServed(address)) down.abort();
     });
-    await passOn(request, response, { address, tls, signal: down.signal }, view.node, urls.origin).finally(
-      stop,
-    );
+    const from = { node: view.node, secret: this.parts.forwarding?.secret ?? "-" };
+    await passOn(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
   }
 
   private refuse(

@@ -203,12 +203,13 @@ export class SmbTalker {
     }
   }
 
-  /** Offers one way to sign. */
-  async negotiate(signing = AES_GMAC): Promise<Answer> {
+  /** Offers one way to sign, and perhaps a cipher, which it then never uses. */
+  async negotiate(signing = AES_GMAC, cipher = 0): Promise<Answer> {
     this.signing = signing;
     const contexts = [
       term(1, Buffer.from([1, 0, 32, 0, 1, 0, ...Buffer.alloc(32, 6)])),
       term(8, Buffer.from([1, 0, signing, 0])),
+      ...(cipher === 0 ? [] : [term(2, Buffer.from([1, 0, cipher, 0]))]),
     ];
     const head = fixed(36, {
       u16_2: 1,
@@ -216,7 +217,7 @@ export class SmbTalker {
       u32_8: 0x7f,
       b_12: this.guid,
       u32_28: HEADER + 40,
-      u16_32: 2,
+      u16_32: contexts.length,
     });
     const dialect = Buffer.from([0x11, 3, 0, 0]);
     const asked = this.one(SMB2_NEGOTIATE, Buffer.concat([head, dialect, ...contexts]));

@@ -14,7 +14,7 @@ const shareEnum = (level: number) => Buffer.concat([SERVER_NAME, uint32s(level, 
 
 describe("SMB: the server service", () => {
   it("lists shares at level 0 by name alone, and rejects a level that it does not have", () => {
-    const names = callSrvsvc(15, shareEnum(0), ["Plans"]) ?? assert.fail();
+    const names = callSrvsvc(15, shareEnum(0), [{ name: "Plans" }]) ?? assert.fail();
     assert.deepEqual([names.readUInt32LE(0), names.readUInt32LE(12)], [0, 2]);
     assert.equal(names.toString("utf16le", 44, 54), "Plans");
     assert.deepEqual(callSrvsvc(15, shareEnum(503), []), uint32s(503, 503, 0, 0, 0, 0x7c));
@@ -28,7 +28,9 @@ describe("SMB: the server service", () => {
     for (let round = 0; round < 3_000; round++) {
       const opnum = [15, 16, 21][round % 3] ?? 0;
       try {
-        assert.ok(callSrvsvc(opnum, broken(opnum === 16 ? getInfo : shareEnum(101), random), ["Plans"]));
+        assert.ok(
+          callSrvsvc(opnum, broken(opnum === 16 ? getInfo : shareEnum(101), random), [{ name: "Plans" }]),
+        );
       } catch (thrown) {
         assert.ok(thrown instanceof SmbError, String(thrown));
         rejected += 1;

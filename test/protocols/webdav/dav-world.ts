@@ -34,7 +34,7 @@ export interface DavNode {
 
 /** What a test may want otherwise. */
 export interface DavOptions
-  extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs"> {
+  extends Pick<DavParts, "pathPrefix" | "trustedProxies" | "corsOrigins" | "silenceMs" | "forwarding"> {
   /** In place of demo. */
   readonly shareName?: string;
   /** True without it. */

@@ -2,7 +2,7 @@ import { sleep } from "../../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
-import { rightOf } from "../authorize.js";
+import { bestIngress, exposureOf, rightOf } from "../authorize.js";
 import {
   type CreateContexts,
   durableHandleResponse,
@@ -252,13 +252,16 @@ async function pathToCompare(request: Request, name: string): Promise<string> {
 }
 
 /** Any other pipe has to fail at once, or some clients wait. */
-function serviceOn({ session, connection: { server } }: Request, name: string): RpcService {
+function serviceOn({ session, connection }: Request, name: string): RpcService {
+  const { server } = connection;
   const pipe = name.toLowerCase().replace(/^\\/, "");
   const shares = () =>
-    server
-      .shares()
-      .filter((share) => rightOf(session, share) !== "none")
-      .map((share) => share.name ?? "");
+    server.shares().flatMap((share) => {
+      const exposure = exposureOf(session, share);
+      const mayUse =
+        rightOf(session, share) !== "none" && !exposure.rejection(bestIngress(session, connection));
+      return mayUse ? [{ name: share.name ?? "", hidden: exposure.hidden }] : [];
+    });
   const lsa = () => ({
     accounts: server.node.accounts,
     identity: server.node.identityOf(session.user ?? { principal: "" }),

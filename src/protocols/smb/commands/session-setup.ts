@@ -2,6 +2,7 @@ import { AuthenticationError, type Continued, type Established } from "../../../
 import { smbMechanisms } from "../../../auth/mechanisms.js";
 import { spnego } from "../../../auth/spnego.js";
 import { limits } from "../../../wire/limits.js";
+import { bestIngress, exposureOf } from "../authorize.js";
 import { cmacUnder } from "../crypto/cmac.js";
 import { Encryption } from "../crypto/encryption.js";
 import { sessionKeys, shortSessionKey, updatePreauthHash } from "../crypto/keys.js";
@@ -99,6 +100,11 @@ function validateBinding(request: Request): void {
     negotiated.cipher !== cipher
   )
     throw new SmbError(STATUS_INVALID_PARAMETER);
+  // The client would spread its requests over a channel on which they are denied.
+  for (const { share } of session.trees.values()) {
+    const rejection = share && exposureOf(session, share).rejection(bestIngress(session, connection));
+    if (rejection) reject(request, STATUS_REQUEST_NOT_ACCEPTED, rejection, session.user.name);
+  }
   if (session.hasMaxChannels) throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
   if (!connection.setups.has(session.id)) checkSessionLimits(connection);
 }

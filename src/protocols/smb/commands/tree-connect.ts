@@ -1,6 +1,6 @@
 import { limits } from "../../../wire/limits.js";
 import { shareKey } from "../../../wire/share-key.js";
-import { noteRefusal, rightOf } from "../authorize.js";
+import { bestIngress, exposureOf, noteRefusal, rightOf } from "../authorize.js";
 import type { Tree } from "../model.js";
 import type { Body, Request } from "../request.js";
 import { FILE_ALL_ACCESS, FILE_GENERIC_EXECUTE, FILE_GENERIC_READ } from "../wire/create.js";
@@ -11,6 +11,7 @@ import {
   SMB2_SHARE_TYPE_DISK,
   SMB2_SHARE_TYPE_PIPE,
   SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM,
+  SMB2_SHAREFLAG_ENCRYPT_DATA,
   SMB2_SHAREFLAG_NO_CACHING,
   TreeConnectRequest,
   TreeConnectResponse,
@@ -35,8 +36,12 @@ export function treeConnect(request: Request): Body {
     null;
   if (share === null && key !== "IPC$") throw new SmbError(STATUS_BAD_NETWORK_NAME);
   const right = share === null ? "write" : rightOf(session, share);
-  if (right === "none") {
-    noteRefusal(session, share?.name ?? "", request.header.Command);
+  const exposure = share && exposureOf(session, share);
+  const rejection = exposure?.rejection(bestIngress(session, connection)) ?? "";
+  // The client learns only the status.
+  if (rejection !== "") connection.logRefusal(rejection, { user: session.user?.name ?? "" });
+  if (right === "none" || rejection !== "") {
+    noteRefusal(session, share?.name ?? "", request.header.Command, connection.address);
     throw new SmbError(STATUS_ACCESS_DENIED);
   }
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
@@ -56,7 +61,10 @@ export function treeConnect(request: Request): Body {
   return TreeConnectResponse.write({
     ShareType: share === null ? SMB2_SHARE_TYPE_PIPE : SMB2_SHARE_TYPE_DISK,
     // No offline files: clients would not learn of changes to them.
-    ShareFlags: SMB2_SHAREFLAG_NO_CACHING | (isAccessBased ? SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM : 0),
+    ShareFlags:
+      SMB2_SHAREFLAG_NO_CACHING |
+      (isAccessBased ? SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM : 0) |
+      (exposure?.encrypt ? SMB2_SHAREFLAG_ENCRYPT_DATA : 0),
     Capabilities: isContinuous ? SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY : 0,
     MaximalAccess: tree.maximalAccess,
   });

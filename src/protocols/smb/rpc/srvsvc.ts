@@ -1,4 +1,4 @@
-import { shareKey } from "../../../wire/share-key.js";
+import { shareNamed } from "../../../wire/share-key.js";
 import { type Member, NdrReader, POINTER, structures, uint32s } from "./ndr.js";
 
 const NERR_SUCCESS = 0;
@@ -10,6 +10,12 @@ const STYPE_IPC_SPECIAL = 0x80000003;
 const SHI_USES_UNLIMITED = 0xffffffff;
 const CSC_CACHE_NONE = 0x30;
 const IPC = "IPC$";
+
+/** One that the client may use. */
+interface Share {
+  readonly name: string;
+  readonly hidden?: boolean;
+}
 
 const typeOf = (name: string) => (name === IPC ? STYPE_IPC_SPECIAL : STYPE_DISKTREE);
 const info1 = (name: string): Member[] => [name, typeOf(name), ""];
@@ -32,13 +38,13 @@ const isServerArm = (level: number) =>
   (level >= 100 && level <= 103) || [502, 503, 599].includes(level) || (level >= 1005 && level <= 1556);
 
 /** MS-SRVS 3.1.4.8. All shares are returned at once, whatever length the client prefers. */
-function netrShareEnum(input: NdrReader, shares: readonly string[]): Buffer {
+function netrShareEnum(input: NdrReader, shares: readonly Share[]): Buffer {
   input.optionalString();
   const level = input.uint32();
   const hasArm = ENUM_ARMS.includes(level);
   const infoOf = hasArm ? SHARE_INFO.get(level) : undefined;
   if (infoOf === undefined) return uint32s(level, level, ...(hasArm ? [0] : []), 0, 0, ERROR_INVALID_LEVEL);
-  const entries = [...shares, IPC].map(infoOf);
+  const entries = [...shares.flatMap(({ name, hidden }) => (hidden ? [] : [name])), IPC].map(infoOf);
   const count = entries.length;
   return Buffer.concat([
     uint32s(level, level, POINTER, count, POINTER + 4, count),
@@ -48,13 +54,13 @@ function netrShareEnum(input: NdrReader, shares: readonly string[]): Buffer {
 }
 
 /** MS-SRVS 3.1.4.10. */
-function netrShareGetInfo(input: NdrReader, shares: readonly string[]): Buffer {
+function netrShareGetInfo(input: NdrReader, shares: readonly Share[]): Buffer {
   input.optionalString();
-  const wanted = shareKey(input.string());
+  const wanted = input.string();
   const level = input.uint32();
   const infoOf = SHARE_INFO.get(level);
   if (infoOf === undefined) return failure(level, SHARE_ARMS.includes(level), ERROR_INVALID_LEVEL);
-  const name = [...shares, IPC].find((each) => shareKey(each) === wanted);
+  const name = shareNamed([...shares.map((share) => share.name), IPC], wanted);
   return name === undefined ? failure(level, true, NERR_NET_NAME_NOT_FOUND) : success(level, infoOf(name));
 }
 
@@ -79,13 +85,13 @@ function failure(level: number, hasArm: boolean, error: number): Buffer {
   return uint32s(level, ...(hasArm ? [0] : []), error);
 }
 
-const OPERATIONS = new Map<number, (input: NdrReader, shares: readonly string[]) => Buffer>([
+const OPERATIONS = new Map<number, (input: NdrReader, shares: readonly Share[]) => Buffer>([
   [15, netrShareEnum],
   [16, netrShareGetInfo],
   [21, netrServerGetInfo],
 ]);
 
 /** The output parameters of a call to the server service; null: it has no such operation. */
-export function callSrvsvc(opnum: number, stub: Buffer, shares: readonly string[]): Buffer | null {
+export function callSrvsvc(opnum: number, stub: Buffer, shares: readonly Share[]): Buffer | null {
   return OPERATIONS.get(opnum)?.(new NdrReader(stub), shares) ?? null;
 }

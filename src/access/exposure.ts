@@ -1,0 +1,71 @@
+/** From where and how a share may be reached, whoever asks: its settings `networks`, `encrypt` and `hidden`. */
+import { ipOf, Networks } from "../wire/networks.js";
+
+/** How a request has come from its client. */
+export interface Ingress {
+  /** The client's IP address; empty if it is not known. */
+  readonly address: string;
+  readonly encrypted: boolean;
+}
+
+export interface ExposureSettings {
+  readonly name: string;
+  readonly networks?: readonly string[] | undefined;
+  readonly encrypt?: boolean | undefined;
+  readonly hidden?: boolean | undefined;
+}
+
+/** Addresses whose verdict is kept: every read and write asks. */
+const VERDICTS_MAX = 10_000;
+
+export class Exposure {
+  readonly encrypt: boolean;
+  private readonly networks: Networks | null;
+  private readonly verdicts = new Map<string, boolean>();
+
+  constructor(private readonly settings: ExposureSettings) {
+    this.encrypt = settings.encrypt ?? false;
+    this.networks = settings.networks === undefined ? null : new Networks(settings.networks);
+  }
+
+  get hidden(): boolean {
+    return this.settings.hidden ?? false;
+  }
+
+  /** Why a request may not use the share; empty if it may. */
+  rejection({ address, encrypted }: Ingress): string {
+    const { name } = this.settings;
+    if (!this.admits(address))
+      return `share ${name} is not served to ${ipOf(address) || "a client whose address is unknown"}`;
+    return this.encrypt && !encrypted ? `share ${name} is served only over an encrypted connection` : "";
+  }
+
+  /** Whether this client is shown the share among others. */
+  isListed(ingress: Ingress): boolean {
+    return !this.hidden && this.rejection(ingress) === "";
+  }
+
+  private admits(address: string): boolean {
+    const { networks, verdicts } = this;
+    if (networks === null) return true;
+    const known = verdicts.get(address);
+    if (known !== undefined) return known;
+    if (verdicts.size >= VERDICTS_MAX) verdicts.clear();
+    const verdict = networks.includes(address);
+    verdicts.set(address, verdict);
+    return verdict;
+  }
+}
+
+/** Of a share that has none of the settings. */
+export const UNRESTRICTED = new Exposure({ name: "" });
+
+export function hasExposure({ networks, encrypt, hidden }: ExposureSettings): boolean {
+  return networks !== undefined || !!encrypt || !!hidden;
+}
+
+/** By name, for the shares that have any of the settings; undefined if none has. */
+export function exposuresOf(shares: readonly ExposureSettings[]): ReadonlyMap<string, Exposure> | undefined {
+  const set = shares.filter(hasExposure);
+  return set.length === 0 ? undefined : new Map(set.map((share) => [share.name, new Exposure(share)]));
+}

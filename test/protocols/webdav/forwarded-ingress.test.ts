@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { Exposure } from "../../../src/access/exposure.js";
+import { ask, lock } from "./ask.js";
+import { DavWorld } from "./dav-world.js";
+
+describe("a WebDAV request that a node forwards", () => {
+  it("is judged by how its client has come, not by the node's address", async () => {
+    const forwarding = {
+      secret: "s",
+      isSecretOf: (node: string, secret: string) => node === "n2" && secret === "s",
+    };
+    const world = await DavWorld.startWith({ trustedProxies: ["127.0.0.1"], forwarding }, "n1", "n2");
+    try {
+      const [owner = assert.fail(), other = assert.fail()] = world.nodes;
+      const token = await lock(`${owner.url}/demo/plan`);
+      // At the owner alone, as while a change of the configuration spreads.
+      owner.node.exposureOf = (name) => new Exposure({ name, networks: ["192.0.2.0/24"], encrypt: true });
+      const put = async (address: string, scheme: string) => {
+        const headers = { if: `(<${token}>)`, "x-forwarded-for": address, "x-forwarded-proto": scheme };
+        return (await ask("PUT", `${other.url}/demo/plan`, { body: "new", headers })).status;
+      };
+      assert.equal(await put("192.0.2.9", "https"), 204);
+      assert.equal(await put("192.0.2.9", "http"), 403);
+      assert.equal(await put("198.51.100.9", "https"), 403);
+    } finally {
+      await world.destroy();
+    }
+  });
+});
