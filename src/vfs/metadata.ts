@@ -8,7 +8,7 @@
  * - WebDAV's dead properties, in a tree `.holdfast-dav` that mirrors the share. They follow the path.
  */
 import { createHash } from "node:crypto";
-import { stat as statOf } from "node:fs/promises";
+import { stat as statOf, statfs } from "node:fs/promises";
 import type { Random } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
 import { Attribute, KEPT_ATTRIBUTES } from "../wire/attributes.js";
@@ -102,16 +102,51 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
     readLater: (path) => readBy("getOwn", path).catch(orNone),
     readDescriptor: async (path) =>
       (await readLarge(system, path, NTACL)) ?? (await readLarge(system, path, SAMBA_NTACL)),
-    writeDescriptor: (name, value) => setAttribute(system, name, NTACL, Buffer.from(value)),
+    writeDescriptor: (name, value) => store(system, name, NTACL, Buffer.from(value)),
     async change(name, change) {
       const before = await readBy("get", name).catch(orNone);
       const wanted = { ...before, ...change };
       if (encoded(wanted).equals(encoded(before))) return;
-      await setAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
+      await store(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
         if (!isUnsupported(error)) throw error;
       });
     },
   };
+}
+
+/** Below this much free space, ENOSPC means a full disk. */
+const FULL_BYTES = 1024 * 1024;
+/** Every storage keeps this much in the attributes of a file. */
+const ATTRIBUTES_BYTES_MIN = 512;
+const EXT4_MAGIC = 0xef53;
+
+/** Sets an attribute. Storage limits those of one file, and reports that with the errno of a full disk, among others. */
+async function store(
+  system: ExtendedAttributes,
+  name: string,
+  attribute: string,
+  value: Buffer,
+  onlyNew = false,
+): Promise<void> {
+  try {
+    await setAttribute(system, name, attribute, value, onlyNew);
+  } catch (error) {
+    if (!["ENOSPC", "E2BIG", "ERANGE"].includes(errnoOf(error))) throw error;
+    const { type, bsize, bavail } = await statfs(name);
+    let bytes = value.length;
+    for (const other of await system.list(name))
+      if (other !== attribute) bytes += (await system.get(name, other))?.length ?? 0;
+    if (errnoOf(error) === "ENOSPC" && (bavail * bsize < FULL_BYTES || bytes < ATTRIBUTES_BYTES_MIN))
+      throw error;
+    const what = attribute === NTACL ? `a security descriptor of ${value.length} bytes` : attribute;
+    const limit =
+      type === EXT4_MAGIC ? `ext4 has ${bsize} for them and their names` : "the storage keeps fewer";
+    throw new HoldfastError(
+      ErrorCode.LIMIT_EXCEEDED,
+      `with ${what}, the file's extended attributes would have ${bytes} bytes; ${limit}`,
+      { next: "shorten its ACL: name groups in place of single users" },
+    );
+  }
 }
 
 /** Most descriptors fit, and a buffer for the largest would have to be allocated at each open. */
@@ -236,7 +271,7 @@ export async function streamsAttribute(): Promise<StreamsAttribute | null> {
   const write = (name: string, { id, owner }: StreamsLink, onlyNew: boolean) => {
     const value = Buffer.alloc(STREAMS_BYTES, id, "hex");
     value.writeBigUInt64LE(BigInt.asUintN(64, owner), 16);
-    return setAttribute(system, name, STREAMS_NAME, value, onlyNew);
+    return store(system, name, STREAMS_NAME, value, onlyNew);
   };
   const unreadable = (error: unknown) =>
     errnoOf(error) !== "ENOENT" && UNREADABLE.has(errnoOf(error)) ? null : Promise.reject(error);
