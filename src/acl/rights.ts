@@ -12,6 +12,9 @@ export const FileRights = {
   execute: COMMON | access.execute | access.readAttributes,
 } as const;
 
+/** What access-based enumeration requires of an entry. */
+export const VISIBLE = access.readData | access.readEa | access.readAttributes;
+
 const GENERIC = access.genericRead | access.genericWrite | access.genericExecute | access.genericAll;
 
 /** Replaces generic rights by those that they stand for. */

@@ -3,7 +3,7 @@ import { FROM_PARENT, grantedBy, grantedByParent } from "../acl/access-check.js"
 import { type Descriptor, Part } from "../acl/descriptor.js";
 import { applyChange, inherit, OPEN_TO_ALL } from "../acl/inheritance.js";
 import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
-import { DirectoryRight, formatRights, mapGeneric } from "../acl/rights.js";
+import { DirectoryRight, formatRights, mapGeneric, VISIBLE } from "../acl/rights.js";
 import { type Identity, isAdministrator } from "../auth/identity.js";
 import { keepLast } from "../runtime/keep-last.js";
 import type { Vfs, VfsStat } from "../vfs/api.js";
@@ -16,9 +16,6 @@ import { fileOfStream } from "../wire/paths.js";
 
 /** Substitute for a descriptor that cannot be read. */
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
-
-/** What access-based enumeration requires of an entry. */
-const VISIBLE = access.readData | access.readEa | access.readAttributes;
 
 /** By their bytes, so an entry is never stale. Most files of a share have one of a few. */
 const decoded = new Map<string, Descriptor>();
@@ -110,23 +107,6 @@ export class Permissions {
     throw this.denied(parent.path, `may not add a ${directory ? "directory" : "file"}`);
   }
 
-  /** Throws ACCESS_DENIED unless the user may list and delete everything in a directory. The error names nothing in it. */
-  async checkDeletingBelow(top: string, path = top): Promise<void> {
-    const denied = () => this.denied(top, "may not delete all of its content");
-    const rights = await this.rightsTo({ path, directory: true });
-    for await (const names of this.vfs.names(path)) {
-      if (names.length > 0 && (rights & DirectoryRight.list) === 0) throw denied();
-      const stats = await this.vfs.statAll(path, names);
-      for (const [i, stat] of stats.entries()) {
-        if (stat === null) continue;
-        const entry = { path: `${path}/${names[i]}`, directory: stat.directory };
-        if (!(rights & DirectoryRight.deleteChild) && !((await this.rightsTo(entry)) & access.delete))
-          throw denied();
-        if (entry.directory) await this.checkDeletingBelow(top, entry.path);
-      }
-    }
-  }
-
   /** For access-based enumeration: the stats of a directory's entries, with null for those that the user may not read. */
   async visible(
     path: string,
@@ -136,7 +116,7 @@ export class Permissions {
     const shown: (VfsStat | null)[] = [];
     // One at a time: a listing must not take all threads of the share.
     for (const [i, stat] of stats.entries()) {
-      const inside = `${path === "" ? "" : `${path}/`}${names[i]}`;
+      const inside = stat?.link?.target ?? `${path === "" ? "" : `${path}/`}${names[i]}`;
       shown.push(
         stat !== null && (await this.maySee({ path: inside, directory: stat.directory })) ? stat : null,
       );

@@ -2,6 +2,7 @@ import type { Exposure, Ingress } from "../access/exposure.js";
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { PathProperties } from "../vfs/metadata.js";
+import type { Trail } from "../runtime/audit.js";
 import type { v1 } from "../wire/index.js";
 import type { ShareFeatures } from "../vfs/api.js";
 
@@ -76,6 +77,8 @@ export interface PeerInfo {
   readonly address: string;
   /** Absent: it comes with each call, the protocol checks the share's `Exposure` itself, or the node acts on its own. */
   readonly ingress?: Ingress | undefined;
+  /** For the audit log: the name that the client has logged in with. */
+  readonly loginName?: string;
   /** For the audit log. Absent: the protocol notes its requests itself. */
   readonly protocol?: string;
   /** The principal is one person, who has proved it: a new session may replace a previous one that another client of theirs had. */
@@ -88,12 +91,33 @@ export interface PeerInfo {
 
 export type CallOrigin = Pick<PeerInfo, "address" | "ingress">;
 
+/** What a request of several steps is going to do with a path. */
+export interface Check {
+  /** As it is configured. */
+  readonly share: string;
+  readonly path: string;
+  /** Access mask, if the file exists. */
+  readonly access: number;
+  /** The same access to everything in a directory, or to all that access-based enumeration shows. */
+  readonly below?: "all" | "listed" | undefined;
+  /** It is removed, a directory with its content. */
+  readonly removes?: boolean;
+  /** What is created if the file does not exist. */
+  readonly creates?: "file" | "directory" | undefined;
+  /** That takes the place of a file that exists. */
+  readonly replaces?: boolean;
+  /** Access mask for what is created. */
+  readonly accessToNew?: number;
+}
+
 /** One client connection. */
 export interface FileChannel {
   /** The attached session, as far as needed to prove a right to it; null before Attach. */
   readonly session: v1.ISessionRecord | null;
   /** Never rejects: errors are in the response. `from`: of this call, where it differs from the connection. */
-  call(request: v1.IFileRequest, from?: CallOrigin): Promise<v1.IFileResponse>;
+  call(request: v1.IFileRequest, from?: CallOrigin, trail?: Trail): Promise<v1.IFileResponse>;
+  /** Rejects with the error that permissions or attributes would give the calls for this. It changes nothing. */
+  check(check: Check, trail?: Trail): Promise<void>;
   /** The connection is gone: waiting calls are cancelled, the session becomes disconnected. */
   close(): void;
 }

@@ -1,13 +1,14 @@
-import type { Ingress } from "../access/exposure.js";
 import { copyOf } from "../wire/copy.js";
+import { auditedUser, Trail } from "../runtime/audit.js";
 import { BusyMap } from "../runtime/busy-map.js";
 import { sleep, within } from "../runtime/wait.js";
 import { ErrorCode, errorDetail, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
-import type { CallOrigin, PeerInfo } from "./api.js";
+import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
 import { type Call, cancelParked, type Reply } from "./calls/call.js";
+import { checkCall } from "./calls/check.js";
 import { dispatch } from "./calls/dispatch.js";
 import { heardFrom, orphansOf } from "./calls/orphans.js";
 import { closeUnlogged } from "./calls/unlogged-read.js";
@@ -20,6 +21,9 @@ import { sameBytes } from "../wire/same-bytes.js";
 import type { OwnedSession, UnloggedHandle, SessionChannel } from "./sessions/sessions.js";
 
 const LEAVING_MS = 100;
+
+/** What comes with a call beside its request. */
+type CallScope = Pick<Call, "ingress" | "trail">;
 
 /** One client connection. It serves one session; a session has one channel or several, all of them equal. */
 export class Channel implements SessionChannel {
@@ -44,23 +48,34 @@ export class Channel implements SessionChannel {
     return this.owned?.record ?? null;
   }
 
-  call(asked: v1.IFileRequest, { address, ingress }: CallOrigin = this.peer): Promise<v1.IFileResponse> {
+  call(
+    asked: v1.IFileRequest,
+    { address, ingress }: CallOrigin = this.peer,
+    given?: Trail,
+  ): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);
     const { audit } = this.core.options.runtime;
-    const { protocol, principal: user } = this.peer;
-    if (audit === undefined || protocol === undefined) return this.respond(request, ingress);
+    const { protocol, principal, loginName } = this.peer;
+    if (audit === undefined || protocol === undefined)
+      return this.respond(request, { ingress, trail: given });
     const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
-    return this.respond(request, ingress).then((response) => {
-      if (target !== null) auditCall(audit, { protocol, user, address }, target, request, response);
+    const trail = new Trail();
+    return this.respond(request, { ingress, trail }).then((response) => {
+      const client = { protocol, ...auditedUser(principal, loginName), address };
+      if (target !== null) auditCall(audit, client, { target, request, response, trail });
       return response;
     });
   }
 
-  private async respond(request: v1.IFileRequest, ingress: Ingress | undefined): Promise<v1.IFileResponse> {
+  async check(check: Check, trail?: Trail): Promise<void> {
+    await checkCall(this.core, { session: this.attached({}), directories: [], trail }, check);
+  }
+
+  private async respond(request: v1.IFileRequest, scope: CallScope): Promise<v1.IFileResponse> {
     const id = request.id ?? 0;
     const responded = this.core.pauses.begin(this.owned?.id ?? 0, request);
     try {
-      return copyOf(await this.run(request, id, ingress), { id });
+      return copyOf(await this.run(request, id, scope), { id });
     } catch (thrown) {
       const error = this.detail(thrown);
       if (this.owned !== null) this.core.rejectedOpens.note(this.owned.id, request, error);
@@ -101,7 +116,7 @@ export class Channel implements SessionChannel {
     });
   }
 
-  private run(request: v1.IFileRequest, id: number, ingress: Ingress | undefined): Promise<Reply> | Reply {
+  private run(request: v1.IFileRequest, id: number, scope: CallScope): Promise<Reply> | Reply {
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
     if (request.ping) return this.ping();
     if (request.attach) return this.attach(request.attach);
@@ -119,7 +134,7 @@ export class Channel implements SessionChannel {
           retryAfterMs: 20,
         },
       );
-    return this.runCall(session, request, id, ingress);
+    return this.runCall(session, request, id, scope);
   }
 
   // With a session it checks that session: a client that hears "alive" from a node which has lost it would
@@ -204,9 +219,9 @@ export class Channel implements SessionChannel {
     session: OwnedSession,
     request: v1.IFileRequest,
     id: number,
-    ingress: Ingress | undefined,
+    scope: CallScope,
   ): Promise<Reply> {
-    const call = this.begin(session, request, id, ingress);
+    const call = this.begin(session, request, id, scope);
     try {
       const running = dispatch(this.core, call, request);
       const reply = call.deadlineMs === undefined ? await running : await this.before(call, running);
@@ -219,18 +234,13 @@ export class Channel implements SessionChannel {
     }
   }
 
-  private begin(
-    session: OwnedSession,
-    request: v1.IFileRequest,
-    id: number,
-    ingress: Ingress | undefined,
-  ): Call {
+  private begin(session: OwnedSession, request: v1.IFileRequest, id: number, scope: CallScope): Call {
     const context = request.context;
     const deadline = request.deadlineMs ?? 0;
     const call: Call = {
       session,
       channel: this,
-      ingress,
+      ingress: scope.ingress,
       request: context?.request ?? null,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,
@@ -242,6 +252,7 @@ export class Channel implements SessionChannel {
       callerGone: false,
       counted: [],
       directories: [],
+      trail: scope.trail,
     };
     this.calls.set(id, call);
     return call;

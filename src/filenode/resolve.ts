@@ -4,6 +4,7 @@
  */
 import type { Ingress } from "../access/exposure.js";
 import type { Identity } from "../auth/identity.js";
+import type { Trail } from "../runtime/audit.js";
 import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
 import { copyOf } from "../wire/copy.js";
@@ -26,6 +27,8 @@ export interface Caller {
   readonly session: OwnedSession;
   /** What it has resolved. They are closed when it ends or begins to wait, so a handler cannot leak one. */
   readonly directories: OpenDirectory[];
+  /** Present if the call is audited. */
+  readonly trail?: Trail | undefined;
 }
 
 /** How a request names a file. */
@@ -135,6 +138,7 @@ async function resolveFile(
       ? followLinks(find, file, followsLast)
       : find(file));
     caller.directories.push(parent);
+    caller.trail?.resolved(share, file, path);
     if (stat === null && wanted.creates !== undefined) checkMayCreate(core, caller, share, path);
     const found = { share, asked, path, stat, link, vfs: parent.vfs, close: parent.close };
     // Deleting or renaming what a link leads to would surprise a client that has named the link.

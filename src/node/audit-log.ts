@@ -10,6 +10,9 @@ export const AUDIT_BUFFER_BYTES_MAX = 4 * 1024 * 1024;
 /** Of one field: a client chooses most of them. No valid path is longer. */
 export const AUDIT_FIELD_MAX = 4096;
 
+/** Lines of one tree that are buffered at a time, so that a tree of any size fits. */
+const TREE_LINES = 256;
+
 const DROPPED = "audit_lines_dropped";
 
 interface AuditParts {
@@ -37,6 +40,7 @@ export function openAuditLog(
 
 export class AuditLog implements Audit {
   private readonly sink: LogSink;
+  private readonly trees = new Set<Promise<void>>();
 
   constructor(
     private readonly node: string,
@@ -52,7 +56,27 @@ export class AuditLog implements Audit {
   }
 
   note(entry: AuditEntry): void {
-    const time = new Date(this.parts.clock.wallMs()).toISOString();
+    this.write(entry, this.parts.clock.wallMs());
+  }
+
+  noteBelow(entry: AuditEntry, paths: readonly string[]): void {
+    const written = this.writeBelow(entry, paths).finally(() => this.trees.delete(written));
+    this.trees.add(written);
+  }
+
+  private async writeBelow(entry: AuditEntry, paths: readonly string[]): Promise<void> {
+    const wallMs = this.parts.clock.wallMs();
+    for (const [i, path] of paths.entries()) {
+      if (i > 0 && i % TREE_LINES === 0) await this.sink.flush();
+      this.write(
+        { ...entry, path: `${entry.path}/${path}`, via: entry.via && `${entry.via}/${path}` },
+        wallMs,
+      );
+    }
+  }
+
+  private write(entry: AuditEntry, wallMs: number): void {
+    const time = new Date(wallMs).toISOString();
     const address = entry.address.replace(/^::ffff:(?=.*\.)/i, "");
     this.sink.write(`${JSON.stringify({ time, node: this.node, ...entry, address }, shortened)}\n`);
   }
@@ -70,6 +94,7 @@ export class AuditLog implements Audit {
   }
 
   async close(): Promise<void> {
+    await Promise.all(this.trees);
     await this.sink.flush();
     this.sink.close();
   }

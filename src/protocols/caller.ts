@@ -1,6 +1,7 @@
 import { sleep } from "../runtime/wait.js";
 import type { CallOrigin, FileChannel } from "../filenode/api.js";
 import type { Runtime } from "../runtime/api.js";
+import type { Trail } from "../runtime/audit.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
@@ -49,6 +50,8 @@ export interface CallOptions {
   readonly from?: CallOrigin;
   /** Ends a call that waits. */
   readonly cancellation?: Cancellation | undefined;
+  /** For a protocol that writes to the audit log itself. */
+  readonly trail?: Trail | undefined;
 }
 
 /** How a client gives up one request. Nearly all are answered before, and an AbortSignal for each would slow them. */
@@ -120,10 +123,10 @@ export class Caller {
   private send(
     body: v1.IFileRequest,
     context: v1.ICallContext,
-    { cancellation, from }: CallOptions,
+    { cancellation, from, trail }: CallOptions,
   ): Promise<v1.IFileResponse> {
     const request = copyOf(body, { id: ++this.lastId, context });
-    const answer = this.channel.call(request, from);
+    const answer = this.channel.call(request, from, trail);
     if (cancellation === undefined) return answer;
     // A call that has ended by then is not known any more, and nothing happens.
     cancellation.onCancel = () => void this.channel.call({ id: 0, cancel: { callId: request.id ?? 0 } });

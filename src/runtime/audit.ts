@@ -1,13 +1,20 @@
+import { folded } from "../wire/folded.js";
+import { fileOfStream } from "../wire/paths.js";
+
 /** One line of the audit log. */
 export interface AuditEntry {
   /** grpc, smb, webdav or console. */
   readonly protocol: string;
   /** The principal; of a refused login, the name that the client gave. */
   readonly user: string;
+  /** The account's name, where the principal is a SID. */
+  readonly userName?: string | undefined;
   readonly address: string;
   readonly action: string;
   readonly share?: string | undefined;
   readonly path?: string | undefined;
+  /** The path that the client named, if that led here through a symbolic link. */
+  readonly via?: string | undefined;
   /** Of a rename, link or copy: the new `share:/path`. */
   readonly to?: string | undefined;
   /** Of an operator's action: what it names. */
@@ -21,4 +28,40 @@ export interface AuditEntry {
 export interface Audit {
   /** Never throws, never blocks. */
   note(entry: AuditEntry): void;
+  /** The same, once for each of these paths. They are relative to the entry's. */
+  noteBelow(entry: AuditEntry, paths: readonly string[]): void;
+}
+
+/** A SID tells nothing once its account is deleted. */
+export function auditedUser(user: string, name?: string): Pick<AuditEntry, "user" | "userName"> {
+  return user.startsWith("sid:") && name !== undefined ? { user, userName: name } : { user };
+}
+
+/** What the file node finds out during calls, and neither request nor response tells. */
+export class Trail {
+  /** What a directory held when it was removed or created, relative to it. */
+  below: readonly string[] = [];
+  /** Of a call on many files: the message for each name that was denied. */
+  denied: ReadonlyMap<string, string> | undefined;
+  private realPaths: Map<string, string> | undefined;
+
+  resolved(share: string, asked: string, real: string): void {
+    if (asked === real) this.realPaths?.delete(`${share}:${asked}`);
+    else (this.realPaths ??= new Map()).set(`${share}:${asked}`, real);
+  }
+
+  /** The file that a path has led to. `real`: where the response names it. */
+  fileAt(share: string, asked: string, real = this.realPath(share, asked)): { path: string; via?: string } {
+    const path = absolute(real);
+    return real === asked || folded(real) === folded(asked) ? { path } : { path, via: absolute(asked) };
+  }
+
+  private realPath(share: string, asked: string): string {
+    const file = fileOfStream(asked) ?? asked;
+    return (this.realPaths?.get(`${share}:${file}`) ?? file) + asked.slice(file.length);
+  }
+}
+
+function absolute(path: string): string {
+  return `/${path.replace(/^\/+/, "")}`;
 }

@@ -60,6 +60,21 @@ describe("the audit log", function () {
     await log.close();
   });
 
+  it("has a line for each file of a tree, also for more than its buffer holds", async () => {
+    const file = join(folder, "audit");
+    const log = new AuditLog("n1", file, parts);
+    const paths = Array.from({ length: 5_000 }, (_, i) => `${i}`.padEnd(1_000, "x"));
+    log.noteBelow({ ...entry, path: "/tree" }, paths);
+    await log.close();
+    await until("all are written", 60_000, () => linesIn(file).length + dropped === paths.length);
+    assert.equal(dropped, 0);
+    assert.ok(
+      linesIn(file)
+        .at(-1)
+        ?.includes(`"/tree/${paths.at(-1)}"`),
+    );
+  });
+
   it("counts each line that a full disk refuses", async () => {
     const log = new AuditLog("n1", "/dev/full", parts);
     for (let i = 0; i < 10; i++) log.note(entry);

@@ -1,43 +1,66 @@
 /** What the audit log is told of the calls of a file node. */
-import type { Audit, AuditEntry } from "../../runtime/audit.js";
+import type { Audit, AuditEntry, Trail } from "../../runtime/audit.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { useOf } from "./rights.js";
 import type { Target } from "./target.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
-type Client = Pick<AuditEntry, "protocol" | "user" | "address">;
+type Client = Pick<AuditEntry, "protocol" | "user" | "userName" | "address">;
 
 const REJECTIONS = new Set([ErrorCode.ACCESS_DENIED, ErrorCode.PERMISSION_DENIED]);
 
 /** Handles whose first write is in the log. */
 const written = new WeakSet<OpenHandle>();
 
-/** Notes opens, changes and rejections. `target` is from before the call, which may have renamed or closed it. */
-export function auditCall(
-  audit: Audit,
-  client: Client,
-  target: Target,
-  request: v1.IFileRequest,
-  response: v1.IFileResponse,
-): void {
+/** A call that has ended. */
+interface Ended {
+  /** From before the call, which may have renamed or closed it. */
+  readonly target: Target;
+  readonly request: v1.IFileRequest;
+  readonly response: v1.IFileResponse;
+  readonly trail: Trail;
+}
+
+/** Notes opens, changes and rejections: one line for each file. */
+export function auditCall(audit: Audit, client: Client, ended: Ended): void {
+  const { target, request, response, trail } = ended;
   const result = resultOf(response.error);
   if (result === "failed") return;
-  const { share, handle } = target;
+  if (response.fetched?.files?.length) return auditFetched(audit, client, ended);
+  const { share, path = "", handle } = target;
   const action = actionOf(request, response) ?? (result === "refused" ? target.kind : null);
   if (action === null) return;
   if ((request.write || request.zero) && result === "ok" && handle !== undefined) {
     if (written.has(handle)) return;
     written.add(handle);
   }
+  const file = share === undefined ? {} : trail.fileAt(share, path, response.open?.info?.path || undefined);
   const targetPath = (request.rename ?? request.link)?.targetPath;
-  const to = targetPath ? `${share}:${absolute(targetPath)}` : undefined;
-  const error = response.error?.message ?? undefined;
-  for (const name of pathsOf(target, request, response)) {
-    const path = share === undefined ? undefined : absolute(name);
-    audit.note({ ...client, action, share, path, to, result, error });
-    if (request.open?.deleteOnClose && result === "ok")
-      audit.note({ ...client, action: "delete", share, path, result });
+  const to = targetPath ? `${share}:${trail.fileAt(share ?? "", targetPath).path}` : undefined;
+  const entry = {
+    ...client,
+    action,
+    share,
+    ...file,
+    to,
+    result,
+    error: response.error?.message ?? undefined,
+  };
+  audit.note(entry);
+  if (request.open?.deleteOnClose && result === "ok") audit.note({ ...entry, action: "delete" });
+  if (trail.below.length > 0 && result !== "refused")
+    audit.noteBelow(request.makeDirectory ? { ...entry, action: "write" } : entry, trail.below);
+}
+
+function auditFetched(audit: Audit, client: Client, { target, request, response, trail }: Ended): void {
+  const { share = "", path } = target;
+  for (const [i, name] of (request.fetch?.names ?? []).entries()) {
+    const error = trail.denied?.get(name);
+    if (error === undefined && !response.fetched?.files?.[i]?.whole) continue;
+    const file = trail.fileAt(share, path ? `${path}/${name}` : name);
+    const result = error === undefined ? "ok" : "refused";
+    audit.note({ ...client, action: "open-read", share, ...file, result, error });
   }
 }
 
@@ -52,8 +75,11 @@ function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string 
   const { open, setInfo } = request;
   if (open) return openAction(open, response.open);
   if (setInfo) return infoAction(setInfo);
-  if (request.write || request.zero || request.put || request.stage?.files?.length) return "write";
-  if (request.fetch) return "open-read";
+  if (request.write || request.zero || request.put) return "write";
+  // Staged files are noted with their directory, once that exists.
+  if (request.stage?.files?.length) return response.error ? "write" : null;
+  // A client that did not get the content opens the file next.
+  if (request.fetch) return response.error || response.fetched?.whole ? "open-read" : null;
   if (request.remove) return "delete";
   if (request.makeDirectory) return "mkdir";
   if (request.rename) return "rename";
@@ -71,16 +97,4 @@ function infoAction({ deleteOnClose, endOfFile, security }: v1.ISetInfoRequest):
   if (security) return "set-acl";
   if (typeof deleteOnClose === "boolean") return deleteOnClose ? "delete" : "undelete";
   return (endOfFile ?? null) === null ? "set-attributes" : "truncate";
-}
-
-/** One call may bring or take many small files of a directory. */
-function pathsOf({ path = "" }: Target, request: v1.IFileRequest, response: v1.IFileResponse): string[] {
-  const names = request.fetch?.names ?? request.stage?.files?.map(({ name }) => name ?? "") ?? [];
-  if (names.length > 0 && !response.error) return names.map((name) => `${path}/${name}`);
-  // In the case that the storage has.
-  return [response.open?.info?.path || path];
-}
-
-function absolute(path: string): string {
-  return `/${path.replace(/^\/+/, "")}`;
 }

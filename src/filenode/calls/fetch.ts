@@ -29,7 +29,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
   const path = request.path ?? "";
   const fetched = request.names?.length
     ? {
-        files: await fetchMany(request.names, (name, bytesMax) =>
+        files: await fetchMany(call, request.names, (name, bytesMax) =>
           fetch(path === "" ? name : `${path}/${name}`, bytesMax),
         ),
       }
@@ -40,6 +40,7 @@ export async function fetchCall(core: NodeCore, call: Call, request: v1.IFetchRe
 
 /** A client that does not get a file here requests it alone, and then gets the error. */
 async function fetchMany(
+  { trail }: Call,
   names: readonly string[],
   fetch: (name: string, bytesMax: number) => Promise<v1.IFetchReply>,
 ): Promise<v1.IFetchReply[]> {
@@ -49,6 +50,8 @@ async function fetchMany(
     });
   const gate = new KernelGate(OPEN_AT_ONCE);
   let bytesMax: number = limits.pieceBytesMax;
+  const denied = new Map<string, string>();
+  if (trail !== undefined) trail.denied = denied;
   const one = async (name: string): Promise<v1.IFetchReply> => {
     try {
       const reply = await fetch(name, bytesMax);
@@ -56,7 +59,9 @@ async function fetchMany(
       if (length > bytesMax) return {};
       bytesMax -= length;
       return reply;
-    } catch {
+    } catch (error) {
+      if (error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED)
+        denied.set(name, error.message);
       return {};
     }
   };

@@ -10,6 +10,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
+import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream } from "../../wire/paths.js";
 
@@ -240,9 +241,11 @@ export async function makeDirectoryCall(
     needPuts(core);
     await core.staging.end(call.session, request.share ?? "", staged);
   }
-  return byPath(core, call, request, MAKES_DIRECTORY, async ({ share, path, stat, permissions }) => {
+  return byPath(core, call, request, MAKES_DIRECTORY, async ({ vfs, share, path, stat, permissions }) => {
     if (stat !== null && !call.replay)
       throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);
+    if (staged !== null && stat === null && call.trail !== undefined)
+      call.trail.below = await stagedFiles(core, call, { vfs, share, path }, staged);
     return {
       kind: v1.EffectKind.EFFECT_MKDIR,
       share,

@@ -1,13 +1,17 @@
+import { DirectoryRight } from "../../acl/rights.js";
+import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
+import type { Caller, Resolved } from "../resolve.js";
 import { goneName } from "../effects/sweep.js";
 import { ensureEffectsDirectory } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
 import type { Call, Reply } from "./call.js";
 import { byPath, checkRemovable, DELETES, existing } from "./names.js";
+import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
 
 /**
  * Removes a directory with all that is in it, or nothing of it. One effect takes it out of the namespace; its files go from the
@@ -19,55 +23,83 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
   let removed: { readonly vfs: Vfs; readonly path: string; readonly home: string } | undefined;
-  const reply = await byPath(
-    core,
-    call,
-    request,
-    DELETES,
-    async ({ vfs, share, path, stat, permissions }) => {
-      const there = existing(call, path, stat);
-      if (there !== null) {
-        await checkRemovable(vfs, share, path, there, true, true);
-        await permissions?.checkDeletingBelow(path);
-        await checkBelow(vfs, share, path);
-      }
-      await ensureEffectsDirectory(vfs);
-      removed = { vfs, path, home: core.workspacesIn(share).home };
-      return {
-        kind: v1.EffectKind.EFFECT_RENAME,
-        share,
-        path,
-        targetPath,
-        fileId: there?.fileId ?? "",
-        directory: true,
-      };
-    },
-  );
+  const reply = await byPath(core, call, request, DELETES, async (resolved) => {
+    const { vfs, share, path, stat } = resolved;
+    const there = existing(call, path, stat);
+    if (there !== null) {
+      await checkRemovable(vfs, share, path, there, true, true);
+      const below: string[] = [];
+      const onEntry = call.trail && ((inside: string) => void below.push(inside.slice(path.length + 1)));
+      if (isSubtree(there)) await checkRemovableBelow(core, call, resolved, onEntry);
+      if (call.trail !== undefined) call.trail.below = below;
+    }
+    await ensureEffectsDirectory(vfs);
+    removed = { vfs, path, home: core.workspacesIn(share).home };
+    return {
+      kind: v1.EffectKind.EFFECT_RENAME,
+      share,
+      path,
+      targetPath,
+      fileId: there?.fileId ?? "",
+      directory: true,
+    };
+  });
   // What is left of it goes with the next sweep.
   if (removed !== undefined)
     void removeFromWorkspaces(removed.vfs, removed.path, targetPath, removed.home).catch(() => undefined);
   return reply;
 }
 
-/** Throws if a file may not be removed, or the tree holds something that no share serves. */
-async function checkBelow(vfs: Vfs, share: string, path: string): Promise<void> {
-  const [hidden] = await vfs.unlisted(path);
-  if (hidden !== undefined)
-    throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove ${path}: the directory holds ${hidden}`, {
-      next: "a share does not serve that: remove it on the storage itself",
-    });
-  // Unlike `statAll`, this tells who owns it.
-  const directory = await vfs.stat(path);
-  if (directory === null) return;
-  for await (const names of vfs.names(path)) {
-    if (names.length > 0) await checkChangeable(vfs, path, directory);
-    const stats = await vfs.statAll(path, names);
-    for (const [i, stat] of stats.entries()) {
-      if (stat === null) continue;
-      const inside = `${path}/${names[i]}`;
+/**
+ * Throws unless the user may list and delete everything in a directory, and the storage will allow that. The error names only what
+ * the user may list.
+ */
+export function checkRemovableBelow(
+  core: NodeCore,
+  caller: Caller,
+  { vfs, share, path: top, permissions }: Resolved,
+  onEntry?: (path: string) => void,
+): Promise<void> {
+  const denied = () => deniedBelow(top, core.identityOf(caller.session).name, "delete");
+  const rightsTo = async (path: string, directory: boolean) =>
+    (await permissions?.rightsTo({ path, directory })) ?? access.all;
+  const walk = async (path: string): Promise<void> => {
+    const rights = await rightsTo(path, true);
+    const mayList = (rights & DirectoryRight.list) !== 0;
+    const [unserved] = await vfs.unlisted(path);
+    if (unserved !== undefined) throw mayList ? holdsUnserved(path, unserved) : denied();
+    // Unlike `statAll`, this tells who owns it.
+    const directory = await vfs.stat(path);
+    if (directory === null) return;
+    let isChangeable: Promise<void> | undefined;
+    await eachEntry(vfs, path, async (inside, stat) => {
+      const mayDelete =
+        rights & DirectoryRight.deleteChild || (await rightsTo(inside, stat.directory)) & access.delete;
+      if (!mayList || !mayDelete) throw denied();
+      await (isChangeable ??= checkChangeable(vfs, path, directory));
       await checkRemovable(vfs, share, inside, stat, stat.directory, true);
       if (guardsFiles(directory)) await checkDeletable(vfs, inside, (await vfs.stat(inside)) ?? stat);
-      if (stat.directory) await checkBelow(vfs, share, inside);
-    }
-  }
+      onEntry?.(inside);
+      if (isSubtree(stat)) await walk(inside);
+    });
+  };
+  return walk(top).catch((error: unknown) => {
+    const namesEntry = error instanceof HoldfastError && NAMES_ENTRY.has(error.code);
+    if (!namesEntry || core.aclMode(share) !== "access-based") throw error;
+    throw new HoldfastError(error.code, `${top}: something in it may not be deleted`, {
+      next: "delete its entries one by one to see which",
+    });
+  });
+}
+
+const NAMES_ENTRY: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.ACCESS_DENIED,
+  ErrorCode.CANNOT_DELETE,
+  ErrorCode.DIRECTORY_NOT_EMPTY,
+]);
+
+function holdsUnserved(path: string, name: string): HoldfastError {
+  return new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `remove ${path}: the directory holds ${name}`, {
+    next: "a share does not serve that: remove it on the storage itself",
+  });
 }

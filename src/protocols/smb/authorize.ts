@@ -2,6 +2,7 @@ import type { Exposure, Ingress } from "../../access/exposure.js";
 import { SMB_COMMANDS, type Who, whoMay } from "../../access/table.js";
 import { identityOfLogin } from "../../auth/mechanism.js";
 import type { ShareRight } from "../../filenode/api.js";
+import { auditedUser } from "../../runtime/audit.js";
 import type { v1 } from "../../wire/index.js";
 import type { Connection, Session, Tree } from "./model.js";
 import { COMMAND_NAMES } from "./wire/header.js";
@@ -52,7 +53,7 @@ export function noteRefusal(
   const action = COMMAND_NAMES.get(command)?.toLowerCase().replace("_", "-") ?? "";
   server.runtime.audit?.note({
     protocol: "smb",
-    user: user?.principal ?? "",
+    ...auditedUser(user?.principal ?? "", user?.name),
     address,
     action,
     share,

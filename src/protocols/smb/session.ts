@@ -86,6 +86,7 @@ export class ServerSession implements Session {
       identity: identityOfLogin(user),
       address,
       protocol: "smb",
+      loginName: user.name,
       // An authenticated client may name any session of the same user as its previous one.
       previousOfPrincipal: true,
       ...(user.by === "domain" ? {} : { login: (resumeToken: Uint8Array) => loginRecord(user, resumeToken) }),
