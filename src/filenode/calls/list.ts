@@ -68,7 +68,9 @@ async function listDirectory(
     });
     after = read.at(-1) ?? after;
     core.admitReply(call.session);
-    if (more && kept === null && entries.length === 0) continue;
+    if (more && (kept === null || hiding !== null) && entries.length === 0) continue;
+    // The last name that was read may be a hidden one.
+    if (hiding !== null) after = entries.at(-1)?.name ?? request.after ?? "";
     if (!more && kept !== null) core.listings.close(kept.id);
     return { list: { entries, more, after, listing: kept?.id ?? 0 } };
   }

@@ -69,10 +69,14 @@ export async function listedName(request: Request, directory: string, name: stri
 }
 
 /** Null where nothing has this path. */
-export async function statPath(request: Request, path: string): Promise<v1.IFileInfo | null> {
+export async function statPath(
+  request: Request,
+  path: string,
+  needsAccess = 0,
+): Promise<v1.IFileInfo | null> {
   try {
     const share = request.tree.share?.name ?? "";
-    const { stat } = await request.call({ stat: { share, path, ignoreCase: true } });
+    const { stat } = await request.call({ stat: { share, path, ignoreCase: true, needsAccess } });
     return stat?.info ?? null;
   } catch (thrown) {
     if (ABSENT.has(HoldfastError.from(thrown).code)) return null;

@@ -1,3 +1,6 @@
+import { VISIBLE } from "../../../acl/rights.js";
+import { access } from "../../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { limits } from "../../../wire/limits.js";
 import { fileInformation, type FileInformation } from "../file-information.js";
 import type { Cursor, Open } from "../model.js";
@@ -26,6 +29,7 @@ import {
   SMB2_RETURN_SINGLE_ENTRY,
 } from "../wire/messages.js";
 import {
+  STATUS_ACCESS_DENIED,
   STATUS_INFO_LENGTH_MISMATCH,
   STATUS_INVALID_INFO_CLASS,
   STATUS_INVALID_PARAMETER,
@@ -143,11 +147,17 @@ const DOTS = [".", ".."];
 
 /** A pattern without special characters is a name: the directory need not be read for it. */
 async function addNamed(request: Request, open: Open, name: string, page: Page): Promise<void> {
+  if ((open.grantedAccess & access.readData) === 0) throw new SmbError(STATUS_ACCESS_DENIED);
   const own = await request.info(open);
   if (DOTS.includes(name)) return void page.add(name, fileInformation(own));
   if (/[\\/]/.test(name)) return;
   const directory = own.path ?? "";
-  const info = await statPath(request, await resolveChild(request, directory, name));
+  const hides = request.connection.server.node.aclMode(request.tree.share?.name ?? "") === "access-based";
+  const path = await resolveChild(request, directory, name);
+  const info = await statPath(request, path, hides ? VISIBLE : 0).catch((error: unknown) => {
+    if (hides && HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED) return null;
+    throw error;
+  });
   if (info !== null) page.add(await listedName(request, directory, info.name ?? name), fileInformation(info));
 }
 
