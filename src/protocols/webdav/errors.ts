@@ -1,4 +1,4 @@
-import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { ASK_AGAIN, SESSION_GONE } from "../caller.js";
 import type { Place } from "./places.js";
 
@@ -54,6 +54,11 @@ export const NOTHING_THERE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_SHARE,
   ErrorCode.NOT_A_DIRECTORY,
 ]);
+
+/** An ACL, the share or the storage has denied a call. */
+export function isDenied(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED && statusOf(error) === 403;
+}
 
 const STATUS = new Map<ErrorCode, number>([
   [ErrorCode.OBJECT_NAME_COLLISION, 412],

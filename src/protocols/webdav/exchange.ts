@@ -1,17 +1,18 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Ingress } from "../../access/exposure.js";
-import type { FileNode } from "../../filenode/api.js";
+import type { Check, FileNode } from "../../filenode/api.js";
 import type { Runtime } from "../../runtime/api.js";
+import type { AuditEntry } from "../../runtime/audit.js";
 import { limits } from "../../wire/limits.js";
 import type { Login } from "../../auth/mechanism.js";
 import type { ClusterView } from "./cluster-view.js";
 import { checkConditions, currentOf, etagOf } from "./conditions.js";
 import { DavError } from "./errors.js";
-import type { Files, Info } from "./files.js";
+import type { Files, Found, Info } from "./files.js";
 import { type ConditionList, ifHolds, parseIf, tokensIn } from "./if-header.js";
 import type { LockKeeper } from "./lock-keeper.js";
-import { type Change, checkLocks, locksCovering } from "./locks.js";
-import type { Place } from "./places.js";
+import { type Change, checkLocks, type Lock, locksCovering } from "./locks.js";
+import { childOf, nameOf, parentOf, type Place } from "./places.js";
 import type { PropertyStore } from "./property-store.js";
 import type { Sessions } from "./sessions.js";
 import type { Urls } from "./urls.js";
@@ -22,7 +23,7 @@ const DEPTHS = new Map(Object.entries({ 0: 0, 1: 1, infinity: Infinity }));
 /** What all requests share. */
 export interface Server {
   readonly runtime: Runtime;
-  readonly node: Pick<FileNode, "aclMode" | "featuresOf">;
+  readonly node: Pick<FileNode, "aclMode" | "featuresOf" | "identityOf">;
   readonly view: ClusterView;
   readonly sessions: Sessions;
   readonly locks: LockKeeper;
@@ -38,6 +39,8 @@ export class Exchange {
   readonly ifLists: readonly ConditionList[];
   /** Handed in, wherever they stand in the header. */
   readonly tokens: ReadonlySet<string>;
+  /** For the audit log, where method and status do not tell what was done to the file of the URL. */
+  outcome: Partial<Pick<AuditEntry, "action" | "result">> = {};
 
   constructor(
     readonly server: Server,
@@ -55,6 +58,11 @@ export class Exchange {
   /** What the request line names, in the Unicode form that the client has used. */
   get place(): Place {
     return this.urls.place;
+  }
+
+  /** What the request line names, and the destination of a COPY or MOVE. */
+  get places(): Place[] {
+    return /^(COPY|MOVE)$/.test(this.method) ? [this.place, this.destination()] : [this.place];
   }
 
   get method(): string {
@@ -123,10 +131,47 @@ export class Exchange {
     return parseXml(body, /;\s*charset="?([\w.:-]+)/i.exec(this.header("content-type") ?? "")?.[1]);
   }
 
-  /** Judges, in this order, rights, the conditions of HTTP, those of `If`, and locks (throws 403, 412, 412, 423). */
-  async admit(info: Info | null, changes: readonly Change[]): Promise<void> {
+  /** Where the lock table has a name: past the symbolic links on the way to it. */
+  async entryOf({ place, info }: Found): Promise<Place> {
+    if (!this.server.node.featuresOf(place.share).followSymlinks || place.path === "") return place;
+    if (info !== null) return { share: place.share, path: info.path ?? "" };
+    const parent = parentOf(place);
+    return childOf(
+      await this.targetOf({ place: parent, info: await this.files.stat(parent) }),
+      nameOf(place),
+    );
+  }
+
+  /** The same for the file that is read or written by a name, which may be a link itself. */
+  async targetOf(found: Found): Promise<Place> {
+    const { place, info } = found;
+    return info?.link ? { share: place.share, path: info.realPath ?? "" } : this.entryOf(found);
+  }
+
+  /** The locks that cover a URL, or the file that it leads to. */
+  async locksOver(found: Found): Promise<Lock[]> {
+    return [found.place, await this.targetOf(found)].flatMap((place) =>
+      locksCovering(this.server.view, place),
+    );
+  }
+
+  hasAcls({ share }: Place): boolean {
+    return this.server.node.aclMode(share) !== "off";
+  }
+
+  /** Throws unless ACLs and attributes allow all of this. */
+  async check(...checks: readonly Check[]): Promise<void> {
+    for (const check of checks) if (check.removes || this.hasAcls(check)) await this.files.check(check);
+  }
+
+  /**
+   * Judges, in this order, rights, the conditions of HTTP, those of `If`, and locks (throws 403, 412, 412, 423). So a user who is
+   * denied learns nothing of the others.
+   */
+  async admit(info: Info | null, checks: readonly Check[], changes: readonly Change[]): Promise<void> {
     const closed = changes.find(({ place }) => !this.server.mayWrite(this.user, place.share));
     if (closed !== undefined) throw new DavError(403, `you may only read share ${closed.place.share}`);
+    await this.check(...checks);
     checkConditions(this.request.headers, info === null ? null : currentOf(info));
     await this.checkIf(info);
     checkLocks(this.server.view, changes, this.user.principal, this.tokens);
@@ -134,15 +179,15 @@ export class Exchange {
 
   async checkIf(info: Info | null): Promise<void> {
     if (this.ifLists.length === 0) return;
-    const { view } = this.server;
     const holds = await ifHolds(this.ifLists, async (url) => {
       const asked = url === undefined ? this.place : this.urls.placeOf(url);
       if (asked === null) return { etag: null, tokens: new Set() };
       const { place, info: found } = await this.files.find(asked);
       const there = url === undefined ? info : found;
+      const locks = await this.locksOver({ place, info: found });
       return {
         etag: there === null ? null : etagOf(there),
-        tokens: new Set(locksCovering(view, place).map((lock) => lock.token)),
+        tokens: new Set(locks.map((lock) => lock.token)),
       };
     });
     if (!holds) throw new DavError(412, "If: none of its lists holds");

@@ -1,3 +1,5 @@
+import type { Check } from "../../filenode/api.js";
+import { Trail } from "../../runtime/audit.js";
 import { sleep } from "../../runtime/wait.js";
 import type { Runtime } from "../../runtime/api.js";
 import { access } from "../../wire/access.js";
@@ -5,7 +7,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { CallOptions } from "../caller.js";
-import { DavError, givenUp, NoAnswer, NOTHING_THERE, PASSING, Unavailable } from "./errors.js";
+import { DavError, givenUp, isDenied, NoAnswer, NOTHING_THERE, PASSING, Unavailable } from "./errors.js";
 import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
 
@@ -16,7 +18,7 @@ export type Info = v1.IFileInfo;
 const PATIENCE_MS = 10_000;
 const PAUSE_MS = 50;
 
-const EVERYBODY = { read: true, write: true, delete: true };
+export const EVERYBODY = { read: true, write: true, delete: true };
 const ACCESS = {
   read: access.readData,
   write: access.readData | access.writeData,
@@ -48,6 +50,8 @@ export class Files {
   /** Since when nothing has been answered; null: something has. */
   private waitingMs: number | null = null;
   private mustStay = false;
+  /** Present if there is an audit log. */
+  readonly trail: Trail | undefined;
 
   constructor(
     private readonly sessions: Sessions,
@@ -57,7 +61,9 @@ export class Files {
     private readonly isAbandoned: () => boolean = () => false,
     /** True while this node takes no new sessions and forwards requests to another. */
     private readonly isForwarding: () => boolean = () => false,
-  ) {}
+  ) {
+    this.trail = runtime.audit && new Trail();
+  }
 
   /** No other node can serve this request, so it gets a session even at a cordoned one. */
   stayHere(): void {
@@ -85,6 +91,21 @@ export class Files {
         (error.code === ErrorCode.ACCESS_DENIED || NOTHING_THERE.has(error.code))
       )
         return false;
+      throw error;
+    }
+  }
+
+  /** Throws the error that permissions or attributes would give the calls for this. */
+  check(check: Check): Promise<void> {
+    return this.repeated(({ channel }) => channel.check(check, this.trail));
+  }
+
+  /** Its self-relative security descriptor. Null: the user may not read that. */
+  async descriptor({ share, path }: Place): Promise<Uint8Array | null> {
+    try {
+      return (await this.read({ stat: { share, path, descriptor: true } })).stat?.descriptor ?? null;
+    } catch (error) {
+      if (isDenied(error)) return null;
       throw error;
     }
   }
@@ -150,7 +171,10 @@ export class Files {
     }
     // Nothing of it is on record, unless another client has to be asked.
     return this.repeated(async (session) =>
-      this.opened(session, (await session.caller.call({ open: { ...open, inPassing: true } })).open),
+      this.opened(
+        session,
+        (await session.caller.call({ open: { ...open, inPassing: true } }, { trail: this.trail })).open,
+      ),
     );
   }
 
@@ -163,7 +187,9 @@ export class Files {
   async change(body: v1.IFileRequest, at?: DavSession, options: CallOptions = {}): Promise<v1.IFileResponse> {
     const session = at ?? (await this.session());
     try {
-      return await this.whenAvailable(() => session.caller.call(body, { once: true, ...options }));
+      return await this.whenAvailable(() =>
+        session.caller.call(body, { once: true, trail: this.trail, ...options }),
+      );
     } catch (thrown) {
       if (thrown instanceof NoAnswer) throw thrown;
       const error = HoldfastError.from(thrown);
@@ -198,7 +224,7 @@ export class Files {
   }
 
   private read(body: v1.IFileRequest): Promise<v1.IFileResponse> {
-    return this.repeated((session) => session.caller.call(body));
+    return this.repeated((session) => session.caller.call(body, { trail: this.trail }));
   }
 
   /** What changes nothing may be asked as often as it takes, in whatever session. */

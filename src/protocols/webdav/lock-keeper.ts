@@ -124,7 +124,7 @@ export class LockKeeper {
       return false;
     if (this.runtime.clock.wallMs() - lapsed.wallMs > GIVE_BACK_MS) return false;
     await this.take(files, place, noteOf(lapsed), "file");
-    await this.properties.write(place, false, { properties: kept.properties });
+    await this.properties.write(place, false, { ...kept, lapsed: undefined });
     return true;
   }
 
@@ -171,8 +171,8 @@ export class LockKeeper {
       const { principal } = lock;
       const wallMs = this.runtime.clock.wallMs();
       const lapsed: LapsedLock = { ...noteOf(lock), principal, etag: etagOf(info), wallMs };
-      const { properties } = await this.properties.read(lock.place, false);
-      await this.properties.write(lock.place, false, { properties, lapsed });
+      const kept = await this.properties.read(lock.place, false);
+      await this.properties.write(lock.place, false, { ...kept, lapsed });
     }
     await this.release(lock, files);
   }

@@ -1,3 +1,4 @@
+import { access } from "../../wire/access.js";
 import { limits } from "../../wire/limits.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
@@ -7,7 +8,6 @@ import {
   type Lock,
   type LockNote,
   locksAt,
-  locksCovering,
   SECONDS_MAX,
   SECONDS_MIN,
 } from "./locks.js";
@@ -24,11 +24,19 @@ export async function lock(exchange: Exchange): Promise<void> {
   if (body.length === 0) return refresh(exchange, seconds);
   const { files, server } = exchange;
   const wish = wishOf(exchange.xml(body));
-  const { place, info } = await files.find(exchange.place);
+  const found = await files.find(exchange.place);
+  const { info } = found;
+  const place = await exchange.targetOf(found);
   const deep = exchange.depth(info, [0, Infinity]) === Infinity;
   if (place.share === "") throw new DavError(403, "the list of shares cannot be locked");
   if (info === null) await files.checkParent(place);
-  await exchange.admit(info, info === null ? [{ place, name: true }] : []);
+  // A deep lock keeps others from writing below, so it is for those who may write all of that.
+  const below = deep ? "all" : undefined;
+  await exchange.admit(
+    info,
+    [{ ...place, access: access.readData | access.writeData, below, creates: "file" }],
+    info === null ? [{ place, name: true }] : [],
+  );
   const directory = info?.directory ?? false;
   const note: LockNote = { ...wish, deep, seconds, token: newToken(exchange) };
   checkNewLock(server.view, place, note);
@@ -39,19 +47,20 @@ export async function lock(exchange: Exchange): Promise<void> {
     info === null ? "new" : directory ? "folder" : "file",
   );
   const taken = lockWith(exchange, place, note.token);
-  await undoUnlessAlone(exchange, taken);
+  await undoUnlessAlone(exchange, taken, made);
   exchange.answerXml(made ? 201 : 200, discovery(exchange, taken, seconds), {
     "lock-token": `<${note.token}>`,
   });
 }
 
 /** Of two users who lock a folder and something in it at the same time, the log lets both: each looks again, and gives way. */
-async function undoUnlessAlone(exchange: Exchange, taken: Lock): Promise<void> {
+async function undoUnlessAlone(exchange: Exchange, taken: Lock, made: boolean): Promise<void> {
   const { files, server } = exchange;
   try {
     checkNewLock(server.view, taken.place, taken, taken.token);
   } catch (error) {
     await server.locks.release(taken, files);
+    if (made) await files.change({ remove: taken.place }).catch(() => undefined);
     throw error;
   }
 }
@@ -65,9 +74,9 @@ function lockWith(exchange: Exchange, place: Place, token: string): Lock {
 /** The token handed in names it: what covers the URL, with the depth that it has. */
 async function refresh(exchange: Exchange, seconds: number): Promise<void> {
   const { files, server, user } = exchange;
-  const { place, info } = await files.find(exchange.place);
-  await exchange.checkIf(info);
-  const found = locksCovering(server.view, place).find(
+  const named = await files.find(exchange.place);
+  await exchange.checkIf(named.info);
+  const found = (await exchange.locksOver(named)).find(
     (each) => exchange.tokens.has(each.token) && each.principal === user.principal,
   );
   if (found === undefined)
@@ -82,8 +91,8 @@ export async function unlock(exchange: Exchange): Promise<void> {
   const { files, server, user } = exchange;
   const token = lockTokenOf(exchange.header("lock-token"));
   if (token === undefined) throw new DavError(400, "UNLOCK requires a Lock-Token");
-  const { place } = await files.find(exchange.place);
-  const found = locksCovering(server.view, place).find((each) => each.token === token);
+  const locks = await exchange.locksOver(await files.find(exchange.place));
+  const found = locks.find((each) => each.token === token);
   if (found === undefined)
     throw new DavError(409, "no such lock covers it", { element: "lock-token-matches-request-uri" });
   if (found.principal !== user.principal) throw new DavError(403, "the lock belongs to another user");

@@ -1,8 +1,6 @@
 import { createHash } from "node:crypto";
 import { keepLast } from "../../runtime/keep-last.js";
 import { access } from "../../wire/access.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { hex } from "../../wire/format.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ClusterView } from "./cluster-view.js";
@@ -157,26 +155,21 @@ export function checkLocks(
   const missing = touched.filter(
     (lock) => !mine(lock) && (lock.exclusive || !own.some((other) => samePlace(other.place, lock.place))),
   );
-  if (missing.length > 0) throw lockedBy(missing, "lock-token-submitted");
+  if (missing.length > 0) throw new Locked(missing, "lock-token-submitted");
 }
 
-/** 423 for locks that are in the way; `element` names the condition. */
-export function lockedBy(locks: readonly Lock[], element: string): DavError {
-  const who = locks[0]?.principal.replace(/^user:/, "") ?? "another user";
-  return new DavError(423, `it is locked by ${who}`, { element, roots: locks.map(rootOf) });
+/** 423 for locks that are in the way. `withHolder` adds what the user may know of them. */
+export class Locked extends DavError {
+  /** `element` names the condition. */
+  constructor(
+    readonly locks: readonly Lock[],
+    readonly element: string,
+  ) {
+    super(423, "it is locked", { element });
+  }
 }
 
-/** The rules name a handle that is in the way by its id, which tells people nothing: this adds whose it is. */
-export function withHolder(view: ClusterView, { share, path }: Place, thrown: unknown): unknown {
-  if (!(thrown instanceof HoldfastError) || thrown.code !== ErrorCode.SHARING_VIOLATION) return thrown;
-  const id = /\(handle (\w+)\)$/.exec(thrown.message)?.[1];
-  const handle = id && [...view.handlesAt(share, path)].find((each) => hex(each.id).startsWith(id));
-  if (!handle) return thrown;
-  const who = handle.principal?.replace(/^user:/, "") || view.session(handle.sessionId ?? 0)?.clientName;
-  return who ? new DavError(423, `${who} has it open: ${thrown.message}`) : thrown;
-}
-
-function rootOf(lock: Lock): LockRoot {
+export function rootOf(lock: Lock): LockRoot {
   return { place: lock.place, directory: lock.handle.directory ?? false };
 }
 
@@ -189,7 +182,7 @@ export function checkNewLock(
 ): void {
   const near = [...locksCovering(view, place), ...(wanted.deep ? locksBelow(view, place) : [])];
   const others = near.filter((lock) => lock.token !== except && (lock.exclusive || wanted.exclusive));
-  if (others.length > 0) throw lockedBy(others, "no-conflicting-lock");
+  if (others.length > 0) throw new Locked(others, "no-conflicting-lock");
   if (near.filter((lock) => lock.token !== except && samePlace(lock.place, place)).length >= SHARED_LOCKS_MAX)
     throw new DavError(507, `it already has ${SHARED_LOCKS_MAX} shared locks, which is the limit`);
 }

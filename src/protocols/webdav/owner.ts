@@ -1,3 +1,4 @@
+import type { ClusterView } from "./cluster-view.js";
 import { NoAnswer } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { lockTokenOf } from "./lock-requests.js";
@@ -17,7 +18,7 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
   const tokens = tokensOf(exchange);
   if (tokens.size > 0) {
     for (let known = false; ; known = true) {
-      const lock = lockOf(exchange, tokens);
+      const lock = lockOf(exchange, tokens) ?? (known ? await lockBehindLink(exchange, tokens) : undefined);
       const owner = lock && view.session(lock.handle.sessionId ?? 0)?.owner;
       if (owner === view.node) return null;
       const address = owner && view.addressOf(owner);
@@ -25,7 +26,7 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       if (lock !== undefined) await files.pause(new NoAnswer(`the lock is being transferred from ${owner}`));
       else if (!known) await view.upToDate();
       else {
-        const { place } = await files.find(exchange.place);
+        const place = await exchange.targetOf(await files.find(exchange.place));
         for (const token of tokens)
           if (await server.locks.giveBack(files, place, token, exchange.user.principal)) return null;
         break;
@@ -58,11 +59,24 @@ function lockOf(exchange: Exchange, tokens: ReadonlySet<string>): Lock | undefin
   });
   const places = [exchange.place, ...tagged].map(certainPart);
   for (const place of new Map(places.map((each) => [`${each.share}/${each.path}`, each])).values()) {
-    const near = [...locksCovering(view, place), ...locksBelow(view, place)];
-    const found = near.find((lock) => tokens.has(lock.token));
+    const found = lockNear(view, place, tokens);
     if (found !== undefined) return found;
   }
   return undefined;
+}
+
+/** The lock table has a file under its real path. */
+async function lockBehindLink(exchange: Exchange, tokens: ReadonlySet<string>): Promise<Lock | undefined> {
+  const { files, server } = exchange;
+  for (const place of exchange.places.filter(({ share }) => server.node.featuresOf(share).followSymlinks)) {
+    const found = lockNear(server.view, await exchange.targetOf(await files.find(place)), tokens);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+function lockNear(view: ClusterView, place: Place, tokens: ReadonlySet<string>): Lock | undefined {
+  return [...locksCovering(view, place), ...locksBelow(view, place)].find((lock) => tokens.has(lock.token));
 }
 
 /** The longest ancestor with only one spelling. The lock may be on record in another Unicode form of the rest. */

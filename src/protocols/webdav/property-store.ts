@@ -21,7 +21,9 @@ export interface LapsedLock extends LockNote {
 /** What is kept of a file or folder besides itself. */
 export interface Kept {
   readonly properties: readonly DeadProperty[];
-  readonly lapsed?: LapsedLock;
+  readonly lapsed?: LapsedLock | undefined;
+  /** On a share with ACLs: the file that the properties were set on, and its descriptor then, in Base64. */
+  readonly setOn?: { readonly fileId: string; readonly descriptor: string } | undefined;
 }
 
 const NOTHING: Kept = { properties: [] };
@@ -67,21 +69,20 @@ export class PropertyStore {
   async move(from: Place, to: Place): Promise<void> {
     if (!isBelow(to, from)) await this.node.propertiesOf(from.share)?.move(from.path, to.path);
   }
-
-  /** What is kept of one file or folder holds for its copy too, a lapsed lock aside. */
-  async copy(from: Place, to: Place, directory: boolean): Promise<void> {
-    const { properties } = await this.read(from, directory);
-    const there = await this.read(to, directory);
-    if (properties.length > 0 || there.properties.length > 0) await this.write(to, directory, { properties });
-  }
 }
 
 type Fields<T> = Partial<Record<keyof T, unknown>> | null | undefined;
 
 /** Any program that can write to the storage may have written it: what `write` would not have is left out. */
 function keptOf(stored: unknown): Kept {
-  const { properties, lapsed } = (stored as Fields<Kept>) ?? {};
-  const valid = Array.isArray(properties) ? properties.filter(isProperty) : [];
+  const { properties, lapsed, setOn } = (stored as Fields<Kept>) ?? {};
+  const { fileId, descriptor } = (setOn as Fields<NonNullable<Kept["setOn"]>>) ?? {};
+  const valid = {
+    properties: Array.isArray(properties) ? properties.filter(isProperty) : [],
+    ...(typeof fileId === "string" && typeof descriptor === "string"
+      ? { setOn: { fileId, descriptor } }
+      : {}),
+  };
   const { principal, etag, wallMs } = (lapsed as Fields<LapsedLock>) ?? {};
   const note = lapsed ? parseNote(Buffer.from(lockBlob(noteOf(lapsed as LockNote)))) : null;
   if (
@@ -90,8 +91,8 @@ function keptOf(stored: unknown): Kept {
     typeof etag !== "string" ||
     typeof wallMs !== "number"
   )
-    return { properties: valid };
-  return { properties: valid, lapsed: { ...note, principal, etag, wallMs } };
+    return valid;
+  return { ...valid, lapsed: { ...note, principal, etag, wallMs } };
 }
 
 function isProperty(stored: unknown): stored is DeadProperty {

@@ -1,8 +1,11 @@
+import { VISIBLE } from "../../acl/rights.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { readableProperties } from "./dead-properties.js";
 import { DavError } from "./errors.js";
 import { type Exchange, XML_HEAD, XML_TYPE } from "./exchange.js";
 import type { Info } from "./files.js";
-import { locksAt, locksCovering } from "./locks.js";
+import { knownLocks } from "./holders.js";
+import { type Lock, locksAt, locksCovering } from "./locks.js";
 import { statusLine } from "./multistatus.js";
 import { childOf, type Place } from "./places.js";
 import {
@@ -16,7 +19,6 @@ import {
 } from "./properties.js";
 import { stream } from "./streaming.js";
 import { childNamed, DAV, elementsOf, escaped } from "./xml.js";
-import { access } from "../../wire/access.js";
 
 /** A listing goes out in parts of so many characters or so much work; others have their turn in between. */
 const PART_LENGTH = 256 * 1024;
@@ -42,11 +44,16 @@ export async function propfind(exchange: Exchange): Promise<void> {
     throw new DavError(403, "directories are listed one level at a time", {
       element: "propfind-finite-depth",
     });
+  const hides =
+    depth === 0 && place.path !== "" && exchange.server.node.aclMode(place.share) === "access-based";
+  if (hides && !(await exchange.files.aclGrants(place, VISIBLE))) throw new DavError(404, "not found");
   await exchange.checkIf(root ? null : info);
+  const real = await exchange.targetOf({ place, info });
+  const locks = await knownLocks(exchange, locksCovering(exchange.server.view, real));
   const parts = async function* () {
-    let unsent = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">${await response(exchange, question, place, info)}`;
+    let unsent = `${XML_HEAD}<D:multistatus xmlns:D="DAV:">${await response(exchange, question, place, info, locks)}`;
     if (depth === 1)
-      for await (const page of members(exchange, question, place)) {
+      for await (const page of members(exchange, question, place, real)) {
         yield unsent + page;
         unsent = "";
       }
@@ -77,7 +84,13 @@ function unique(names: readonly PropertyName[]): PropertyName[] {
   return [...new Map(names.map((each) => [`${each.space} ${each.name}`, each])).values()];
 }
 
-async function* members(exchange: Exchange, question: Question, place: Place): AsyncGenerator<string> {
+/** `real`: the directory past symbolic links. */
+async function* members(
+  exchange: Exchange,
+  question: Question,
+  place: Place,
+  real: Place,
+): AsyncGenerator<string> {
   const { files, server } = exchange;
   if (place.share === "") {
     const shares = server
@@ -89,14 +102,20 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
   const kept = await server.properties.namesIn(place);
   const { clock, scheduler } = server.runtime;
   for await (const page of files.list(place)) {
-    const inherited = locksCovering(server.view, place).filter((lock) => lock.deep);
+    const inherited = await knownLocks(
+      exchange,
+      locksCovering(server.view, real).filter((lock) => lock.deep),
+    );
     let part = "";
     let sinceMs = clock.monotonicMs();
     for (const info of page) {
       const name = info.name ?? "";
       const child = childOf(place, name);
-      const locks = [...locksAt(server.view, child), ...inherited];
-      part += await response(exchange, question, child, info, kept.has(name), locks);
+      const locks = [
+        ...(await knownLocks(exchange, locksAt(server.view, childOf(real, name)))),
+        ...inherited,
+      ];
+      part += await response(exchange, question, child, info, locks, kept.has(name));
       if (part.length < PART_LENGTH && clock.monotonicMs() - sinceMs < PART_MS) continue;
       yield part;
       await new Promise<void>((resolve) => scheduler.soon(resolve));
@@ -110,10 +129,17 @@ async function* members(exchange: Exchange, question: Question, place: Place): A
 async function shareResponse(exchange: Exchange, question: Question, place: Place): Promise<string> {
   try {
     const info = await exchange.files.stat(place);
-    return info === null ? "" : await response(exchange, question, place, info);
+    if (info === null) return "";
+    return await response(
+      exchange,
+      question,
+      place,
+      info,
+      await knownLocks(exchange, locksAt(exchange.server.view, place)),
+    );
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== ErrorCode.ACCESS_DENIED) throw error;
-    return response(exchange, question, place, { directory: true }, false);
+    return response(exchange, question, place, { directory: true }, [], false);
   }
 }
 
@@ -122,16 +148,15 @@ async function response(
   question: Question,
   place: Place,
   info: Info,
+  locks: readonly Lock[],
   mayHaveDead = place.share !== "",
-  locks = locksCovering(exchange.server.view, place),
 ): Promise<string> {
-  const { files, server } = exchange;
+  const { files } = exchange;
   const directory = info.directory ?? false;
-  const dead = mayHaveDead ? (await server.properties.read(place, directory)).properties : [];
   const item: Item = {
     place,
     info,
-    dead: dead.length > 0 && (await files.aclGrants(place, access.readEa)) ? dead : [],
+    dead: mayHaveDead ? await readableProperties(exchange, place, info) : [],
     locks,
     space:
       directory && place.share !== "" && question.names.some(needsSpace)

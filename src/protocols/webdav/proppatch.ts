@@ -1,5 +1,6 @@
 import { closing } from "../../runtime/closing.js";
 import { msOfSeconds } from "./conditions.js";
+import { keepProperties, propertiesOf } from "./dead-properties.js";
 import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { statusLine } from "./multistatus.js";
@@ -30,12 +31,18 @@ export async function proppatch(exchange: Exchange): Promise<void> {
   const { place, info } = await files.find(exchange.place);
   if (place.share === "") throw new DavError(403, "the list of shares has no properties to set");
   if (info === null) throw new DavError(404, "not found");
-  if (!(await files.aclGrants(place, access.writeEa)))
-    throw new DavError(403, "the ACL does not allow changing properties");
-  await exchange.admit(info, [{ place }]);
+  const setsTime = steps.some(
+    ({ set, property }) => set && MODIFIED.has(`${property.space} ${property.name}`),
+  );
+  await exchange.admit(
+    info,
+    [{ ...place, access: access.writeEa | (setsTime ? access.writeAttributes : 0) }],
+    [{ place: await exchange.targetOf({ place, info }) }],
+  );
   const directory = info.directory ?? false;
   const before = await server.properties.read(place, directory);
-  let dead = [...before.properties];
+  const present = propertiesOf(exchange, before, place, info);
+  let dead = [...present];
   let modifiedMs: number | null = null;
   const refused = new Set<Step>();
   for (const step of steps) {
@@ -50,8 +57,8 @@ export async function proppatch(exchange: Exchange): Promise<void> {
     else dead = set ? [...without, deadProperty(property)] : without;
   }
   if (refused.size === 0) {
-    const changed = !same(dead, before.properties);
-    if (changed) await server.properties.write(place, directory, { ...before, properties: dead });
+    const changed = !same(dead, present);
+    if (changed) await keepProperties(exchange, place, directory, { ...before, properties: dead });
     try {
       if (modifiedMs !== null)
         await closing(await files.open(place, "attributes"), (file) => file.setModified(modifiedMs));
@@ -59,7 +66,7 @@ export async function proppatch(exchange: Exchange): Promise<void> {
       if (changed) await server.properties.write(place, directory, before);
       throw error;
     }
-  }
+  } else exchange.outcome = { result: "failed" };
   exchange.answerXml(207, answerXml(exchange.urls.href(place, directory), steps, refused));
 }
 

@@ -1,10 +1,11 @@
 import { closing } from "../../runtime/closing.js";
+import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { etagOf } from "./conditions.js";
-import { DavError } from "./errors.js";
+import { DavError, isDenied } from "./errors.js";
 import type { Exchange } from "./exchange.js";
-import type { Info } from "./files.js";
+import type { Info, OpenFile } from "./files.js";
 import { locksAt } from "./locks.js";
 import type { Place } from "./places.js";
 import { inPieces, Upload } from "./upload.js";
@@ -13,7 +14,9 @@ import { readerOf } from "./version.js";
 /** PUT: a whole file, which takes its place at once when all of it is here; with `Content-Range` a part, in place. */
 export async function put(exchange: Exchange): Promise<void> {
   const { files } = exchange;
-  const { place, info } = await files.find(exchange.place);
+  const found = await files.find(exchange.place);
+  const { info } = found;
+  const place = await exchange.targetOf(found);
   if (place.path === "" || info?.directory)
     throw new DavError(405, "the target is a directory", null, { allow: "OPTIONS, PROPFIND, DELETE" });
   if (!/^(identity)?$/i.test(exchange.header("content-encoding") ?? ""))
@@ -21,7 +24,11 @@ export async function put(exchange: Exchange): Promise<void> {
   if (info === null) await files.checkParent(place);
   const range = exchange.header("content-range");
   try {
-    await exchange.admit(info, [{ place, name: info === null }]);
+    // A part is written through a handle, also to a file that is created for it.
+    const wanted = access.writeData | (range === undefined ? 0 : access.readData);
+    const accessToNew = range === undefined ? 0 : wanted;
+    const check = { ...place, access: wanted, creates: "file", accessToNew } as const;
+    await exchange.admit(info, [check], [{ place, name: info === null }]);
   } catch (error) {
     if (error instanceof DavError && error.status === 412 && info !== null && range === undefined)
       return repeated(exchange, place, info, error);
@@ -62,7 +69,11 @@ async function stored(
   status: number,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  const now = await exchange.files.stat(place);
+  // A user may be allowed to add a file, and not to look at it.
+  const now = await exchange.files.stat(place).catch((error: unknown) => {
+    if (isDenied(error)) return null;
+    throw error;
+  });
   exchange.answer(status, now === null ? headers : { ...headers, etag: etagOf(now) });
 }
 
@@ -131,12 +142,28 @@ async function writePart(
   body: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   await closing(await exchange.files.open(place, "write"), async (file) => {
+    if (to - from > limits.pieceBytesMax) await checkUnlocked(exchange, file, from, to);
     const written = await inPieces(body, async (offset, piece) => {
       if (from + offset + piece.length > to) throw new DavError(400, TOO_LONG);
       await file.write(from + offset, piece);
     });
     if (from + written !== to) throw new DavError(400, TOO_SHORT);
   });
+}
+
+/** A byte-range lock that only a later piece meets would reject a part that is half written. */
+async function checkUnlocked(
+  { files }: Exchange,
+  { handle, session }: OpenFile,
+  from: number,
+  to: number,
+): Promise<void> {
+  const range = { offset: from, length: to - from };
+  await files.change(
+    { lock: { handle, elements: [{ ...range, exclusive: true, failImmediately: true }] } },
+    session,
+  );
+  await files.change({ lock: { handle, elements: [{ ...range, unlock: true }] } }, session);
 }
 
 const TOO_SHORT = "the body is shorter than its Content-Range";

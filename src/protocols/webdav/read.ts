@@ -1,4 +1,5 @@
 import mime from "mime-types";
+import { access } from "../../wire/access.js";
 import { rangeOf } from "../../wire/file-version.js";
 import { currentOf, etagOf, modifiedOf, notModified, rangeStillFits } from "./conditions.js";
 import { DavError } from "./errors.js";
@@ -28,6 +29,8 @@ export async function get(exchange: Exchange): Promise<void> {
   if (exchange.place.share === "") return folderPage(exchange, exchange.place);
   const { place, info } = await files.find(exchange.place);
   if (info === null) throw new DavError(404, "not found");
+  // HEAD, a condition or a range may be answered without an open.
+  await exchange.check({ ...place, access: access.readData });
   if (info.directory) return folderPage(exchange, place);
   if ((await answerFor(exchange, place, info)) === null) return;
   await reading(exchange, place, async (file) => {

@@ -20,16 +20,17 @@ import type { GuessGuard } from "../../auth/users/guess-guard.js";
 import type { Login } from "../../auth/mechanism.js";
 import type { DomainMechanisms } from "../../auth/mechanisms.js";
 import type { Users } from "../../auth/users/users.js";
-import { auditRequest, authorize, checkIngress, needsNoLogin } from "./access.js";
+import { authorize, checkIngress, needsNoLogin } from "./access.js";
+import { auditRequest } from "./audit.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
 import { DavError, givenUp, NoAnswer, PASSING, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
 import { Files } from "./files.js";
+import { withHolder } from "./holders.js";
 import { LockKeeper } from "./lock-keeper.js";
 import { lock, unlock } from "./lock-requests.js";
-import { withHolder } from "./locks.js";
 import { HttpAuthenticator } from "./login.js";
 import { Origins, type ProxySettings } from "./origin.js";
 import { hasLockHere, ownerElsewhere } from "./owner.js";
@@ -40,7 +41,8 @@ import { proppatch } from "./proppatch.js";
 import { put } from "./put.js";
 import { get } from "./read.js";
 import { Sessions } from "./sessions.js";
-import { copyOrMove, makeFolder, remove } from "./tree.js";
+import { copyOrMove } from "./transfer.js";
+import { makeFolder, remove } from "./tree.js";
 import { Urls } from "./urls.js";
 
 type Handler = (exchange: Exchange) => Promise<void>;
@@ -263,8 +265,7 @@ class WebDav {
       if (this.pending.get(socket) === response) this.pending.delete(socket);
       this.logins.delete(request);
       if (this.running === 0) this.quiet();
-      const { audit } = this.parts.runtime;
-      if (audit !== undefined && exchange !== null) auditRequest(audit, exchange);
+      if (exchange !== null) auditRequest(exchange);
       const status = response.headersSent ? String(response.statusCode) : "none";
       this.parts.runtime.meter.count("webdav_requests", 1, {
         method: METHODS[method] ? method : "other",
@@ -274,14 +275,14 @@ class WebDav {
   }
 
   private async run(exchange: Exchange, handler: Handler): Promise<void> {
-    const { request, response, place, files } = exchange;
+    const { request, response, files } = exchange;
     const { view } = this.server;
     for (;;) {
       const elsewhere = request.headers[PASSED_ON] === undefined ? await ownerElsewhere(exchange) : null;
       if (elsewhere === null) {
         if (!view.takesSessions() && hasLockHere(exchange)) files.stayHere();
-        return handler(exchange).catch((error: unknown) => {
-          throw withHolder(view, place, error);
+        return handler(exchange).catch(async (error: unknown) => {
+          throw await withHolder(exchange, error);
         });
       }
       try {

@@ -3,6 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { AclMode } from "../../../src/filenode/api.js";
+import type { AuditEntry } from "../../../src/runtime/audit.js";
 import type { ShareFeatures, Vfs } from "../../../src/vfs/api.js";
 import { createFileNode, type FileNodeImpl } from "../../../src/filenode/file-node.js";
 import { openShare } from "../../../src/vfs/open-share.js";
@@ -40,6 +42,9 @@ export interface DavOptions
   /** True without it. */
   readonly continuouslyAvailable?: boolean;
   readonly features?: ShareFeatures;
+  readonly aclMode?: AclMode;
+  /** Further shares, in directories of these names beside the first. Nobody may write to one that is called archive. */
+  readonly otherShares?: readonly string[];
   /** Stands between each node and the directory. */
   readonly storage?: (vfs: Vfs) => Vfs;
 }
@@ -72,7 +77,14 @@ export class DavWorld {
     },
     log: this.log,
     meter: memoryMeter(),
+    audit: {
+      note: (entry) => void this.audited.push(entry),
+      noteBelow: (entry, paths) => {
+        for (const path of paths) this.audited.push({ ...entry, path: `${entry.path}/${path}` });
+      },
+    },
   };
+  readonly audited: AuditEntry[] = [];
   readonly nodes: DavNode[] = [];
   private users: Users | undefined;
   private incarnation = 0;
@@ -83,6 +95,10 @@ export class DavWorld {
 
   private get shareName(): string {
     return this.options.shareName ?? "demo";
+  }
+
+  private get shareNames(): string[] {
+    return [this.shareName, ...(this.options.otherShares ?? [])];
   }
 
   /** Leaves out some time: whatever waits for its end goes on at once. */
@@ -103,6 +119,7 @@ export class DavWorld {
   static async startWith(options: DavOptions, ...names: string[]): Promise<DavWorld> {
     const world = new DavWorld(options);
     mkdirSync(world.share);
+    for (const name of options.otherShares ?? []) mkdirSync(join(world.folder, name));
     const password = await hashPassword(PASSWORD, new Uint8Array(16));
     const people = ["anna", "ben"].reduce(
       (text, name) => withAccount(text, { name, ntHash: null, password }),
@@ -115,14 +132,12 @@ export class DavWorld {
         clusterId: "test",
         formatVersion: 1,
         members: [{ raftId: 1, name: "n1", incarnation: 1 }],
-        shares: [
-          {
-            name: world.shareName,
-            continuouslyAvailable: options.continuouslyAvailable ?? true,
-            handleTimeoutMs: 60_000,
-            leaseMask: 7,
-          },
-        ],
+        shares: world.shareNames.map((name) => ({
+          name,
+          continuouslyAvailable: options.continuouslyAvailable ?? true,
+          handleTimeoutMs: 60_000,
+          leaseMask: 7,
+        })),
       },
     });
     world.must({ raiseLevel: { level: NEWEST_LEVEL, clusterUid: "0".repeat(32) } });
@@ -141,19 +156,25 @@ export class DavWorld {
           name,
           incarnation,
           grpcAddress: `${name}:1`,
-          shares: [this.shareName],
+          shares: this.shareNames,
           labels: { webdav: address },
         },
       },
     });
     const lease = new TestLease(incarnation);
-    const vfs = await openShare({ path: this.share, ...this.options.features }, realRandom, (error) =>
-      assert.fail(error),
-    );
-    const shares = new Map([[this.shareName, layered(vfs, this.options.storage ?? ((plain) => plain))]]);
+    const shares = new Map<string, Vfs>();
+    for (const share of this.shareNames) {
+      const path = share === this.shareName ? this.share : join(this.folder, share);
+      const vfs = await openShare({ path, ...this.options.features }, realRandom, (error) =>
+        assert.fail(error),
+      );
+      shares.set(share, layered(vfs, this.options.storage ?? ((plain) => plain)));
+    }
     const coordinator = this.coordinator.client();
     const node = createFileNode({
       features: () => this.options.features,
+      aclMode: () => this.options.aclMode ?? "off",
+      rights: this.options.otherShares && ((_, share) => (share === "archive" ? "read" : "write")),
       node: name,
       runtime: this.runtime,
       coordinator,

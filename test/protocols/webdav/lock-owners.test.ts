@@ -88,17 +88,14 @@ describe("whose a WebDAV lock is", () => {
     assert.equal(await status("UNLOCK", at("box/a", i), { headers, user: "ben" }), 204);
   }
 
-  for (const [path, refused] of [
-    ["box/a", 423],
-    ["box", 207],
-  ] as const)
+  for (const path of ["box/a", "box"])
     it(`a DELETE of ${path} that fails leaves each lock with its owner`, async () => {
       const bens = await lock(at("box/a"), { body: SHARED, user: "ben" });
       const annas = await lock(at("box/a"), { body: SHARED });
       await open({ path: "box/a" });
       assert.equal(
         await status("DELETE", at(path), { headers: { if: `<${at("box/a")}> (<${annas}>)` } }),
-        refused,
+        423,
       );
       await assertBens(bens);
       assert.equal(await status("UNLOCK", at("box/a"), { headers: { "lock-token": `<${annas}>` } }), 204);

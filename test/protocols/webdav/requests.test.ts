@@ -163,7 +163,7 @@ describe("requests of WebDAV", () => {
     assert.ok(!readdirSync(world.share).includes("box"));
   });
 
-  it("that remove a large folder do it at once; what is open in it stays, and is named", async () => {
+  it("that remove a large folder do it at once; with a file open in it all stays, and that is named", async () => {
     const fill = (folder: string) => {
       mkdirSync(join(world.share, folder, "below"), { recursive: true });
       for (let i = 0; i < 100; i++) writeFileSync(join(world.share, folder, "below", `${i}`), "x");
@@ -193,9 +193,9 @@ describe("requests of WebDAV", () => {
       null,
     );
     const { status: some, body } = await ask("DELETE", `${url}/read`);
-    assert.equal(some, 207);
-    assert.match(body, /\/demo\/read\/below\/7<.*423/);
-    assert.deepEqual(readdirSync(join(world.share, "read", "below")), ["7"]);
+    assert.equal(some, 423);
+    assert.match(body, /^carl has \/demo\/read\/below\/7 open/);
+    assert.equal(readdirSync(join(world.share, "read", "below")).length, 100);
     channel.close();
   });
 
