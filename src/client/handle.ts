@@ -6,6 +6,7 @@ import type { AccessOption, DispositionOption } from "./access.js";
 import type { CallOptions, CallSpec } from "./call.js";
 import type { HandleState } from "./handle-state.js";
 import { shareKey } from "../wire/share-key.js";
+import { listEntries } from "./listing.js";
 import { parsePath } from "./paths.js";
 
 /** A byte range; up to 2^64-1, so bigints are welcome. */
@@ -210,6 +211,19 @@ export class Handle {
     // The call sets all attributes at once.
     const others = ((await this.stat(options)).attributes ?? 0) & (Attribute.HIDDEN | Attribute.SYSTEM);
     await this.#setInfo({ attributes: others | (readOnly ? Attribute.READ_ONLY : 0) }, options);
+  }
+
+  /** The entries of an open directory, whatever its name and its ACL are by now. */
+  list(options?: CallOptions): AsyncGenerator<v1.IFileInfo> {
+    return listEntries((page) =>
+      this.#call({ list: { handle: this.#state.id, ...page } }, options, { mutating: false }),
+    );
+  }
+
+  /** The self-relative security descriptor, on a share with ACLs. Needs READ_CONTROL. */
+  async securityDescriptor(options?: CallOptions): Promise<Uint8Array> {
+    const body = { stat: { handle: this.#state.id, descriptor: true } };
+    return (await this.#call(body, options, { mutating: false })).stat?.descriptor ?? new Uint8Array(0);
   }
 
   /** Takes the `parts` owner (1), group (2) and DACL (4) from a security descriptor. Needs WRITE_OWNER or WRITE_DAC. */

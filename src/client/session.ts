@@ -11,6 +11,7 @@ import type { SessionEngine } from "./engine.js";
 import type { SessionEvents } from "./events.js";
 import { type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
+import { listEntries } from "./listing.js";
 import { type FolderWishes, makeFilledFolder, type NewFile } from "./new-folder.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
@@ -186,19 +187,7 @@ export class Session {
   /** The entries of a directory, in pages as they are consumed. */
   async *list(directory: string, options?: CallOptions): AsyncGenerator<v1.IFileInfo> {
     const at = parsePath(directory);
-    const ask = (after: string, listing: number) =>
-      this.#call({ list: { ...at, after, listing } }, false, options);
-    for (let page = await ask("", 1); ; ) {
-      const { entries, more, after, listing } = page.list ?? {};
-      // A node of an earlier version says only by its last entry how far it came.
-      const last = after || entries?.at(-1)?.name;
-      const next = more && last ? ask(last, listing || 1) : null;
-      // Asked for while this page is consumed; a caller that stops early does not await it.
-      next?.catch(() => undefined);
-      yield* entries ?? [];
-      if (next === null) return;
-      page = await next;
-    }
+    yield* listEntries((page) => this.#call({ list: { ...at, ...page } }, false, options));
   }
 
   /**

@@ -1,5 +1,4 @@
 import { Control, type Descriptor, decodeDescriptor, encodeDescriptor, Part } from "../../acl/descriptor.js";
-import { reinherit } from "../../acl/inheritance.js";
 import { formatRights, NAMED_RIGHTS, parseRights } from "../../acl/rights.js";
 import type { Session } from "../../client/index.js";
 import { access } from "../../wire/access.js";
@@ -10,6 +9,7 @@ import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { type Column, isForPrograms, printListing } from "../output.js";
 import { type AclEdit, editAcl, type Grant, isInherited, scopeOf } from "./acl-edit.js";
+import { setAclOfTree } from "./acl-tree.js";
 import { remote, withSession } from "./session.js";
 
 /** Without any, the command only shows. */
@@ -48,28 +48,35 @@ export function acl(context: CliContext, given: string, options: AclOptions): Pr
   return withSession(context, async (session) => {
     const edit = await editOf(session, options);
     const owner = options.owner === undefined ? null : await sidOf(session, options.owner);
-    const directory = (await session.stat(file)).directory ?? false;
-    // First: a new owner may read and change the ACL.
-    if (owner !== null) await setOwner(session, file, owner);
-    const present = await read(session, file);
-    if (edit === null) return show(context, session, file, present, directory);
-    const parent =
-      edit.inherits && !file.endsWith(":/")
-        ? await read(session, file.replace(/\/[^/]*$/, "").replace(/:$/, ":/"))
+    const info = await session.stat(file);
+    const directory = info.directory ?? false;
+    // A link that is named is followed, and its target inherits from its own directory.
+    const real = `${file.slice(0, file.indexOf(":"))}:/${(info.link ? info.realPath : info.path) ?? ""}`;
+    const edited = async (wanted: AclEdit) => {
+      const inherits = wanted.inherits && !real.endsWith(":/");
+      const parent = inherits
+        ? await read(session, real.replace(/\/[^/]*$/, "").replace(/^[^/]*:$/, "$&/"))
         : null;
-    const edited = editAcl(present, edit, directory, parent);
-    const stillInherited = edited.dacl?.find((ace) => edit.removed.includes(ace.sid) && isInherited(ace));
-    if (stillInherited !== undefined)
+      const descriptor = editAcl(await read(session, real), wanted, directory, parent);
+      if (!descriptor.dacl?.some((ace) => wanted.removed.includes(ace.sid) && isInherited(ace)))
+        return descriptor;
       throw usageError(
         `${file} inherits the entry that is to be removed`,
         "remove it in the directory above, or add --inherit off",
       );
-    const skipped: string[] = [];
-    await apply(session, file, edited, directory, skipped);
-    await show(context, session, file, edited, directory);
-    for (const each of skipped)
-      context.say(printable(`access denied, so it keeps its old permissions: ${each}`));
-    return skipped.length === 0 ? EXIT.ok : EXIT.degraded;
+    };
+    if (owner !== null) {
+      // A wrong edit is rejected before the owner changes, unless only the new owner may read the ACL.
+      if (edit !== null) await edited(edit).catch(unlessDenied);
+      await setOwner(session, real, owner);
+    }
+    if (edit === null) return show(context, session, file, await read(session, real), directory);
+    const wanted = await edited(edit);
+    const kept = await setAclOfTree(session, real, directory, wanted);
+    await show(context, session, file, wanted, directory);
+    for (const [each, why] of kept)
+      context.say(printable(`${why}, so it keeps its old permissions: ${each}`));
+    return kept.size === 0 ? EXIT.ok : EXIT.degraded;
   });
 }
 
@@ -104,49 +111,8 @@ async function sidOf(session: Session, name: string): Promise<string> {
   );
 }
 
-/**
- * Sets an ACL and passes it on to all that inherits from it, which is the client's job in Windows too. The content comes first,
- * while the old ACL still lets the caller list it.
- */
-async function apply(
-  session: Session,
-  file: string,
-  wanted: Descriptor,
-  directory: boolean,
-  skipped: string[],
-): Promise<void> {
-  const handle = await open(session, file, access.writeDac);
-  const unlessDenied = (what: string, work: Promise<void>) =>
-    work.catch((error: unknown) => {
-      const { code } = HoldfastError.from(error);
-      if (code === ErrorCode.ACCESS_DENIED) skipped.push(what);
-      else if (code !== ErrorCode.OBJECT_NAME_NOT_FOUND) throw error;
-    });
-  const passOn = async (child: string, isDirectory: boolean) => {
-    const present = await read(session, child);
-    const now = reinherit(wanted, present, isDirectory);
-    if (!encodeDescriptor(now).equals(encodeDescriptor(present)) || (isDirectory && now !== present))
-      await apply(session, child, now, isDirectory, skipped);
-  };
-  const passOnToAll = async () => {
-    for await (const entry of session.list(file)) {
-      const child = `${file.replace(/\/$/, "")}/${entry.name}`;
-      await unlessDenied(child, passOn(child, entry.directory ?? false));
-    }
-  };
-  try {
-    if (directory) await unlessDenied(`the content of ${file}`, passOnToAll());
-    await handle.setSecurityDescriptor(
-      encodeDescriptor({ ...wanted, control: wanted.control | Control.AUTO_INHERIT_REQ }),
-      Part.DACL,
-    );
-  } finally {
-    await handle.close();
-  }
-}
-
-function open(session: Session, file: string, wanted: number) {
-  return session.open(file, { disposition: "open", kind: "plain", access: wanted });
+function unlessDenied(error: unknown): void {
+  if (HoldfastError.from(error).code !== ErrorCode.ACCESS_DENIED) throw error;
 }
 
 async function read(session: Session, file: string): Promise<Descriptor> {
@@ -154,7 +120,7 @@ async function read(session: Session, file: string): Promise<Descriptor> {
 }
 
 async function setOwner(session: Session, file: string, owner: string): Promise<void> {
-  const handle = await open(session, file, access.writeOwner);
+  const handle = await session.open(file, { kind: "plain", access: access.writeOwner });
   try {
     await handle.setSecurityDescriptor(
       encodeDescriptor({ control: 0, owner, group: null, dacl: undefined }),

@@ -2,9 +2,10 @@ import { statSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
-import type { Session, v1 } from "../../client/index.js";
+import { ErrorCode, HoldfastError, type Session, type v1 } from "../../client/index.js";
 import { type CliContext, usageError } from "../context.js";
-import { num } from "../../wire/format.js";
+import { errnoOf } from "../../wire/errno.js";
+import { num, printable } from "../../wire/format.js";
 
 /** A file or folder of a tree, whose top has the empty path; folders come before what they hold. */
 export interface Entry {
@@ -13,6 +14,8 @@ export interface Entry {
   readonly bytes: number;
   readonly modifiedMs: number;
   readonly mode: number;
+  /** A symbolic link. A walk never enters one. */
+  readonly link?: boolean;
 }
 
 /** Local files are looked at in one go, this many before others have their turn. */
@@ -28,12 +31,35 @@ export function localEntry(top: string, path: string): Entry {
 /** What a node tells of a path. */
 export function remoteEntry(path: string, info: v1.IFileInfo): Entry {
   const modifiedMs = num(info.modifiedMs) - num(info.beforeEpochMs);
-  return { path, folder: info.directory === true, bytes: num(info.size), mode: info.mode ?? 0, modifiedMs };
+  const link = info.link === true;
+  return {
+    path,
+    folder: info.directory === true,
+    bytes: num(info.size),
+    mode: info.mode ?? 0,
+    modifiedMs,
+    link,
+  };
 }
 
 /** The path of the folder that holds it. */
 export function folderOf({ path }: Entry): string {
   return path.slice(0, Math.max(0, path.lastIndexOf("/")));
+}
+
+/** True for the error of a file that another program has removed since it was listed. */
+export function isGone(error: unknown): boolean {
+  if (!(error instanceof HoldfastError)) return errnoOf(error) === "ENOENT";
+  return error.code === ErrorCode.OBJECT_NAME_NOT_FOUND || error.code === ErrorCode.OBJECT_PATH_NOT_FOUND;
+}
+
+/** Leaves out what a walk has found of an entry that has gone meanwhile. */
+async function unlessGone(found: Entry[], visit: () => Promise<void>): Promise<void> {
+  const before = found.length;
+  await visit().catch((error: unknown) => {
+    if (!isGone(error)) throw error;
+    found.length = before;
+  });
 }
 
 /** A local folder and what it holds, at any depth. */
@@ -43,12 +69,15 @@ export async function localEntries(context: CliContext, top: string): Promise<En
     for (const [i, entry] of (await readdir(join(top, folder), { withFileTypes: true })).entries()) {
       if (i % AT_A_TIME === AT_A_TIME - 1) await setImmediate();
       const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
-      if (!entry.isFile() && !entry.isDirectory()) {
-        context.say(`${join(top, path)} is not a regular file or directory: skipped`);
-        continue;
-      }
-      found.push(localEntry(top, path));
-      if (entry.isDirectory()) await visit(path);
+      if (entry.isSymbolicLink())
+        found.push({ path, folder: false, bytes: -1, modifiedMs: 0, mode: 0, link: true });
+      else if (!entry.isFile() && !entry.isDirectory())
+        context.say(printable(`${join(top, path)} is not a regular file or directory: skipped`));
+      else
+        await unlessGone(found, async () => {
+          found.push(localEntry(top, path));
+          if (entry.isDirectory()) await visit(path);
+        });
     }
   };
   await visit("").catch((error: NodeJS.ErrnoException) => {
@@ -64,14 +93,18 @@ export async function localEntries(context: CliContext, top: string): Promise<En
 export async function remoteEntries(session: Session, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
   const visit = async (folder: string): Promise<void> => {
-    const folders: string[] = [];
+    const folders: Entry[] = [];
     for await (const info of session.list(`${top}/${folder}`)) {
-      const path = folder === "" ? (info.name ?? "") : `${folder}/${info.name}`;
-      found.push(remoteEntry(path, info));
-      if (info.directory === true) folders.push(path);
+      const entry = remoteEntry(folder === "" ? (info.name ?? "") : `${folder}/${info.name}`, info);
+      (entry.folder && !entry.link ? folders : found).push(entry);
     }
-    for (const path of folders) await visit(path);
+    for (const entry of folders)
+      await unlessGone(found, () => {
+        found.push(entry);
+        return visit(entry.path);
+      });
   };
   await visit("");
-  return [remoteEntry("", await session.stat(top)), ...found];
+  // A link that the user names is followed.
+  return [{ ...remoteEntry("", await session.stat(top)), link: false }, ...found];
 }

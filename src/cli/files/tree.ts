@@ -4,10 +4,11 @@ import { dirname, join } from "node:path";
 import { ErrorCode, HoldfastError, type NewFile, type Session, type SmallFile } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { duration, size } from "../../wire/format.js";
+import { duration, printable, size } from "../../wire/format.js";
+import { isBelow } from "../../wire/paths.js";
 import { printAnswer } from "../document.js";
 import { fetchFile, keepFile } from "./get.js";
-import { type Entry, localEntries, remoteEntries } from "./entries.js";
+import { type Entry, isGone, localEntries, remoteEntries } from "./entries.js";
 import { FolderFinish, localFolders, remoteFolders, type TargetFolders } from "./folders.js";
 import { nameOf, pack, packs, SMALL, smallByFolder } from "./packs.js";
 import { sideBySide } from "./side-by-side.js";
@@ -29,12 +30,17 @@ interface Journey {
   copyTogether?(folder: string, small: readonly Entry[]): Promise<readonly Entry[]>;
   /** `onBytes` hears how many bytes of the entry are through. */
   copy(entry: Entry, onBytes: (bytes: number) => void): Promise<void>;
+  /** True if the source has it no more. */
+  isGone(entry: Entry): Promise<boolean>;
 }
 
 /** `holdfast files put -r FOLDER share:/path`. */
 export async function putTree(context: CliContext, local: string, target: string): Promise<number> {
   const to = inFolder(remote(target), local);
-  const entries = await localEntries(context, local);
+  const entries = (await localEntries(context, local)).filter(({ path, link }) => {
+    if (link) context.say(printable(`${join(local, path)} is not a regular file or directory: skipped`));
+    return !link;
+  });
   const deadlineMs = context.fileTimeoutMs;
   return withSession(context, async (session, onInterrupt) => {
     const folders = remoteFolders(session, to, deadlineMs);
@@ -47,10 +53,16 @@ export async function putTree(context: CliContext, local: string, target: string
       there: await thereAlready(session, to),
       makeFolder: async ({ path, mode, modifiedMs }, small) => {
         // Where they cannot come with the folder they go side by side, after it.
-        const along = session.putsWhole ? small : [];
-        const options = { files: contents(local, along), mode, modifiedMs, deadlineMs };
+        const along: Entry[] = [];
+        const options = {
+          files: contents(local, session.putsWhole ? small : [], along),
+          mode,
+          modifiedMs,
+          deadlineMs,
+        };
         return (await makeRemoteFolder(session, folders.name(path), options)) ? along : null;
       },
+      isGone: async ({ path }) => !existsSync(join(local, path)),
       copy: async ({ path, bytes, mode, modifiedMs }, onProgress) => {
         const options = { deadlineMs, mode, modifiedMs, onProgress };
         const source = join(local, path);
@@ -74,16 +86,24 @@ async function thereAlready(session: Session, top: string): Promise<Entry[]> {
   try {
     return await remoteEntries(session, top);
   } catch (error) {
-    if (error instanceof HoldfastError && error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return [];
+    if (isGone(error)) return [];
     throw error;
   }
 }
 
-/** Read one by one, as they are sent. */
-function* contents(local: string, files: readonly Entry[]): Generator<NewFile> {
+/** Read one by one, as they are sent, and added to `sent`. One that has gone is left out. */
+function* contents(local: string, files: readonly Entry[], sent: Entry[]): Generator<NewFile> {
   for (const file of files) {
     const { path, mode, modifiedMs } = file;
-    yield { name: nameOf(file), content: readFileSync(join(local, path)), mode, modifiedMs };
+    let content: Buffer;
+    try {
+      content = readFileSync(join(local, path));
+    } catch (error) {
+      if (isGone(error)) continue;
+      throw error;
+    }
+    sent.push(file);
+    yield { name: nameOf(file), content, mode, modifiedMs };
   }
 }
 
@@ -95,7 +115,11 @@ export async function getTree(context: CliContext, source: string, target: strin
     target === "." || target.endsWith("/") ? join(target, from.slice(from.lastIndexOf("/") + 1)) : target;
   const deadlineMs = context.fileTimeoutMs;
   return withSession(context, async (session, onInterrupt) => {
-    const entries = await remoteEntries(session, from);
+    const entries = (await remoteEntries(session, from)).filter(({ path, link, folder }) => {
+      if (link && folder)
+        context.say(printable(`${from}/${path} is a symbolic link to a directory: skipped`));
+      return !(link && folder);
+    });
     await mkdir(dirname(to), { recursive: true });
     return travel(context, onInterrupt, {
       verb: "get",
@@ -116,6 +140,7 @@ export async function getTree(context: CliContext, source: string, target: strin
         for (const entry of here) await keepFile(join(to, entry.path), came.get(nameOf(entry)) as SmallFile);
         return here;
       },
+      isGone: ({ path }) => session.stat(`${from}/${path}`).then(() => false, isGone),
       copy: ({ path }, onBytes) => {
         let bytes = 0;
         const begin = () => void (bytes = 0);
@@ -130,8 +155,17 @@ export async function getTree(context: CliContext, source: string, target: strin
 /** Copies what is not there yet with the same size and time: so the same command goes on where one was broken off. */
 async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Journey): Promise<number> {
   const beganMs = performance.now();
-  const { verb, from, to, entries } = journey;
+  const { verb, from, to } = journey;
   const there = new Map(journey.there.map((entry) => [entry.path, entry]));
+  // What is written through a link at the target lands outside the tree.
+  const links = journey.entries.filter(
+    (entry) => there.get(entry.path)?.link && !isSame(entry, there.get(entry.path)),
+  );
+  for (const { path } of links)
+    context.say(printable(`${to}/${path} is a symbolic link: nothing is copied to it`));
+  const entries = journey.entries.filter(
+    ({ path }) => !links.some((link) => path === link.path || isBelow(path, link.path)),
+  );
   const files = entries.filter((entry) => !entry.folder);
   const missing = files.filter((entry) => !isSame(entry, there.get(entry.path)));
   const total = missing.reduce((sum, entry) => sum + entry.bytes, 0);
@@ -143,6 +177,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
     entries.filter((entry) => entry.folder),
   );
   let through = 0;
+  let gone = 0;
   try {
     const small = smallByFolder(missing);
     const came = new Set<Entry>();
@@ -172,11 +207,17 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
     const left = missing.filter((entry) => !came.has(entry));
     await sideBySide(left, async (entry) => {
       let ofThis = 0;
-      await journey.copy(entry, (bytes) => {
-        through += bytes - ofThis;
-        ofThis = bytes;
-        progress.at(through);
-      });
+      try {
+        await journey.copy(entry, (bytes) => {
+          through += bytes - ofThis;
+          ofThis = bytes;
+          progress.at(through);
+        });
+      } catch (error) {
+        if (!isGone(error) || !(await journey.isGone(entry))) throw error;
+        context.say(printable(`${from}/${entry.path} was removed meanwhile: skipped`));
+        gone += 1;
+      }
     });
   } catch (error) {
     progress.end();
@@ -186,14 +227,14 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   }
   progress.end();
   await finish.finish();
-  const done = { files: missing.length, unchanged: files.length - missing.length, bytes: through };
+  const done = { files: missing.length - gone, unchanged: files.length - missing.length, bytes: through };
   const tookMs = Math.round(performance.now() - beganMs);
   printAnswer(
     context,
     { kind: "TreeTransfer", verb, from, to, ...done, tookMs },
     `${from} -> ${to}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} already existed`,
   );
-  return EXIT.ok;
+  return links.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
 /** A folder needs the one above it. */
@@ -205,7 +246,12 @@ function byDepth(folders: readonly Entry[]): Entry[][] {
 }
 
 function isSame(entry: Entry, there: Entry | undefined): boolean {
-  return there?.folder === false && there.bytes === entry.bytes && there.modifiedMs === entry.modifiedMs;
+  return (
+    !entry.folder &&
+    there?.folder === false &&
+    there.bytes === entry.bytes &&
+    there.modifiedMs === entry.modifiedMs
+  );
 }
 
 /** False: another program has made it meanwhile, without the files. */
