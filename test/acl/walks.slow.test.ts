@@ -219,7 +219,11 @@ describe("work on many files of a share with ACLs", function () {
     symlinkSync("../beside/b", local("office/tree/file"));
     symlinkSync("..", local("office/tree/sub/loop"));
     assert.equal(await getTree(context(), "office:/tree", local("here/copy")), 0);
-    assert.deepEqual(readdirSync(local("here/copy"), { recursive: true }).sort(), ["file", "sub", "sub/a"]);
+    assert.deepEqual(readdirSync(local("here/copy"), { recursive: true, encoding: "utf8" }).sort(), [
+      "file",
+      "sub",
+      "sub/a",
+    ]);
     assert.equal(said.filter((line) => /symbolic link to a directory/.test(line)).length, 2);
 
     rmSync(local("here/copy/sub"), { recursive: true });

@@ -1,4 +1,5 @@
 import { VISIBLE } from "../../acl/rights.js";
+import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { readableProperties } from "./dead-properties.js";
 import { DavError } from "./errors.js";
@@ -47,6 +48,7 @@ export async function propfind(exchange: Exchange): Promise<void> {
   const hides =
     depth === 0 && place.path !== "" && exchange.server.node.aclMode(place.share) === "access-based";
   if (hides && !(await exchange.files.aclGrants(place, VISIBLE))) throw new DavError(404, "not found");
+  if (depth === 1 && !root) await exchange.check({ ...place, access: access.readData });
   await exchange.checkIf(root ? null : info);
   const real = await exchange.targetOf({ place, info });
   const locks = await knownLocks(exchange, locksCovering(exchange.server.view, real));

@@ -161,7 +161,11 @@ describe("a WebDAV request on a tree", function () {
       ["MOVE", "/demo/from", "/other/to"],
     ] as const) {
       assert.equal((await at.ask("ben", method, from, { destination })).status, 204);
-      assert.deepEqual(readdirSync(at.at(destination), { recursive: true }).sort(), ["a", "sub", "sub/b"]);
+      assert.deepEqual(readdirSync(at.at(destination), { recursive: true, encoding: "utf8" }).sort(), [
+        "a",
+        "sub",
+        "sub/b",
+      ]);
       assert.match((await at.ask("ben", "PROPFIND", destination, { depth: "0" })).body, /moved along/);
     }
     const names = (share: string) => readdirSync(at.at(share)).filter((name) => !name.startsWith("."));
@@ -180,7 +184,11 @@ describe("a WebDAV request on a tree", function () {
     const { status, body } = await at.ask("ben", "MOVE", "/demo/from", { destination: "/other/new" });
     assert.equal(status, 207);
     assert.deepEqual(body.match(/\/demo[^<]*/g), ["/demo/from/a", "/demo/from/sub/"]);
-    assert.deepEqual(readdirSync(at.at("/demo/from"), { recursive: true }).sort(), ["a", "sub", "sub/new"]);
+    assert.deepEqual(readdirSync(at.at("/demo/from"), { recursive: true, encoding: "utf8" }).sort(), [
+      "a",
+      "sub",
+      "sub/new",
+    ]);
     assert.equal(readFileSync(at.at("/other/new/z/last"), "utf8"), "/demo/from/z/last");
   });
 
@@ -201,7 +209,11 @@ describe("a WebDAV request on a tree", function () {
     assert.equal((await at.ask("ben", "DELETE", "/demo/from")).status, 204);
     assert.equal((await at.ask("ben", "MOVE", "/demo/link", { destination: "/other/new" })).status, 201);
     for (const path of ["/demo/to", "/other/new"])
-      assert.deepEqual(readdirSync(at.at(path), { recursive: true }).sort(), ["sub", "sub/c", "thesis"]);
+      assert.deepEqual(readdirSync(at.at(path), { recursive: true, encoding: "utf8" }).sort(), [
+        "sub",
+        "sub/c",
+        "thesis",
+      ]);
     assert.equal(existsSync(at.at("/demo/link")), false);
   });
 
