@@ -37,7 +37,11 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
   if (query.owned) return ownedAnswer(state, query.owned, revision);
   if (query.slot) return slotAnswer(state, query.slot, revision);
-  if (query.effects) return { revision, effects: effectsAt(state, query.effects) };
+  if (query.effects) {
+    const { share, directory } = query.effects;
+    const isDelegated = !!share && state.isDelegated(share, `${directory ?? ""}/`);
+    return { revision, effects: effectsAt(state, query.effects), ...(isDelegated && { delegated: true }) };
+  }
   if (query.cluster) return { revision, cluster: state.cluster(), members: [...state.members()] };
   if (query.operation) return operationAnswer(state, query.operation, revision);
   if (query.handlesAwaiting?.length)

@@ -50,6 +50,7 @@ export class FileNodeImpl implements FileNode {
     this.endLost();
     this.dropAll("the node registered again");
     core.pageCache.forget();
+    core.caseIndex.forget();
     this.endLost = core.options.lease.onLost(() => this.dropAll("the node lost its lease"));
     this.endWatch = core.options.coordinator.watch(core.node, {
       onEvents: (events) => {
@@ -62,6 +63,7 @@ export class FileNodeImpl implements FileNode {
         core.pending.resync();
         core.changes.lost();
         core.pageCache.forget();
+        core.caseIndex.forget();
         void this.loadUntilDone();
       },
     });

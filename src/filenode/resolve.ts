@@ -5,7 +5,7 @@
 import type { Ingress } from "../access/exposure.js";
 import type { Identity } from "../auth/identity.js";
 import type { Trail } from "../runtime/audit.js";
-import type { OpenDirectory, Vfs, VfsStat } from "../vfs/api.js";
+import type { OpenDirectory, StatOptions, Vfs, VfsStat } from "../vfs/api.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -14,6 +14,7 @@ import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
 import { Permissions } from "./acls.js";
+import type { Lookup } from "./files/case-index.js";
 import { findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
@@ -109,7 +110,7 @@ export async function resolve(
   return resolveStream(
     core,
     caller,
-    await resolveFile(core, caller, named, { ...wanted, creates: undefined }, true),
+    await resolveFile(core, caller, named, { ...wanted, creates: undefined, opens: false }, true),
     stream,
     wanted,
   );
@@ -130,7 +131,7 @@ async function resolveFile(
 ): Promise<Resolved> {
   const options = core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
   const find = ignoreCase
-    ? (path: string) => core.caseIndex.find(start, share, path, options)
+    ? (path: string) => core.caseIndex.find(start, path, lookupFor(core, caller, share, wanted, options))
     : findingExactly(start, options);
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
@@ -154,6 +155,20 @@ async function resolveFile(
       if (!isGone || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+function lookupFor(
+  core: NodeCore,
+  { session }: Caller,
+  share: string,
+  wanted: Wanted,
+  options?: StatOptions,
+): Lookup {
+  // The state checks the name of an open and of a new entry. No other node makes names in the session's own delegation.
+  const goesToState = !!wanted.opens || wanted.creates !== undefined;
+  const needsProof = (path: string, isLast: boolean) =>
+    !(isLast && goesToState) && !core.delegations.covers(session, { share, path });
+  return { share, options, needsProof };
 }
 
 const DATA =
@@ -200,7 +215,11 @@ async function resolveStream(
       );
   }
   const directory = streamsDirectory(file.path);
-  const { path, stat, parent } = await core.caseIndex.find(vfs, share, `${directory}/${name}`);
+  const { path, stat, parent } = await core.caseIndex.find(
+    vfs,
+    `${directory}/${name}`,
+    lookupFor(core, caller, share, wanted),
+  );
   parent.close();
   if (stat === null && wanted.creates !== undefined) {
     checkMayCreate(core, caller, share, path);

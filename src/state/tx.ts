@@ -87,6 +87,8 @@ export class Tx {
     if (this.store.pending.byId.size === 0) return;
     for (const row of this.store.pending.near(share, path)) this.woken.add(row);
     for (const row of this.store.pending.ofFile(share, fileId)) this.woken.add(row);
+    if (this.has("caseVariants"))
+      for (const row of this.store.pending.variants.at(share, path)) this.woken.add(row);
   }
 
   /** Calls of a session were passed over while it was frozen or being taken over: all of them are tried again. */

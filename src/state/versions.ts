@@ -80,6 +80,10 @@ const FEATURES = {
   nodeDirectories: 10,
   /** A share definition may have `networks`, `encrypt`, `hidden` and `acceptOverlap`. */
   shareExposure: 10,
+  /** A name that a client found absent, ignoring case, is out of date once a case variant of it changes. */
+  caseVariants: 10,
+  /** A file that other handles have open stays the same file when it is superseded. */
+  supersedeInPlace: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,255 +1,46 @@
 import assert from "node:assert/strict";
-import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { Prng } from "../../src/testing/sim/prng.js";
-import { access } from "../../src/wire/access.js";
-import { ErrorCode } from "../../src/wire/errors.js";
-import { v1 } from "../../src/wire/index.js";
-import { DEFER_MS, PLAIN } from "./early-world.js";
-import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
-
-// The model is the cluster at level 4, where every command is awaited. A random program of two clients at two nodes, with
-// failovers, must get the same responses at the newest level, where deferred commands are sent as late as possible, with directory
-// delegations and without.
+import type { BugName } from "../mutants/all.js";
+import { LATE_MEMBER_BUGS } from "../mutants/bugs/late-member.js";
+import { planted } from "../mutants/planted.js";
+import * as model from "./model.js";
 
 const RUNS = Number(process.env["RUNS"] ?? 25);
-const STEPS = 60;
-const share = "demo";
-const FILES = ["a", "b", "c", "A", "d/a", "d/b"];
-const DIRECTORIES = ["d", "e"];
-/** Beyond the test's clock, which runs differently in the two clusters. */
-const TIMES = [4e12, 5e12];
-const WRITES = access.writeData | access.writeAttributes;
-const D = v1.Disposition;
-const K = v1.HandleKind;
+const FIRST = Number(process.env["SEED"] ?? 1);
+const SEEDS = Array.from({ length: RUNS }, (_, i) => FIRST + i);
 
-interface Open {
-  readonly path: string;
-  handle: v1.IHandleId | null;
-  readonly createGuid: Uint8Array | null;
-  readonly lease: v1.ILeaseRequest | null;
-  readonly isPersistent: boolean;
-}
+const delegating = (seed: number) => (seed % 5 > 0 ? { delegateAfter: 1 } : {});
 
-interface Player {
-  readonly client: TestClient;
-  node: TestNode;
-  opens: Open[];
-}
-
-class Run {
-  readonly told: string[] = [];
-  private readonly world = new World();
-  private readonly players: Player[] = [];
-  private readonly prng: Prng;
-
-  /** Opens that the log has not granted. */
-  delegated = 0;
-  /** Responses that left before one of their commands was committed. */
-  deferred = 0;
-
-  constructor(
-    private readonly seed: number,
-    private readonly settings: Parameters<World["start"]>[1],
-  ) {
-    this.prng = new Prng([seed, 1, 2, 3]);
-  }
-
-  async play(level: number): Promise<string[]> {
-    this.world.init(level);
-    // Only there are exclusive creates and durable ones delegated, and only elsewhere are handles persistent.
-    if (this.seed % 2 === 0) this.world.coordinator.apply({ defineShare: { share: { name: share } } });
-    for (const n of [1, 2]) {
-      const node = await this.world.start(`n${n}`, this.settings);
-      this.players.push({ node, client: await TestClient.make(n).open(node), opens: [] });
-    }
-    let player = this.prng.pick(this.players);
-    for (let step = 0; step < STEPS; step++) {
-      if (this.prng.chance(0.3)) player = this.prng.pick(this.players);
-      // Or the first recall would be the last.
-      player.node.node.core.delegations["contended"].clear();
-      if (this.prng.chance(0.05)) await this.failOver(player);
-      else if (player.opens.length > 0 && this.prng.chance(0.25)) await this.reopen(player, step);
-      else if (player.opens.length > 0 && this.prng.chance(0.55)) await this.onHandle(player);
-      else if (this.prng.chance(0.65)) await this.open(player, step);
-      else await this.ask(player, this.byPath());
-    }
-    return this.told;
-  }
-
-  /** Time passes only while the request waits. */
-  private async ask({ client }: Player, request: v1.IFileRequest): Promise<v1.IFileResponse> {
-    const asked = client.ask(request, { request: client.requestId() });
-    for (let waits = 0; ; waits++) {
-      const response = await Promise.race([asked, quiet()]);
-      if (response) {
-        if (this.players.some(({ node }) => node.node.core.deferred.commandsOf().length > 0)) this.deferred++;
-        const { error, open, stat, read } = response;
-        const { size, path, deletePending, attributes, modifiedMs } =
-          stat?.info ?? open?.info ?? response.close?.info ?? {};
-        const { createAction, kind, lease } = open ?? {};
-        const told = [
-          createAction,
-          kind,
-          lease?.state,
-          size,
-          path,
-          attributes,
-          TIMES.indexOf(modifiedMs ?? 0),
-          !!deletePending,
-          read?.data?.length,
-        ];
-        const named = request.open ?? request.rename ?? request.remove ?? request.makeDirectory;
-        this.told.push(
-          `${client.guid[0]} ${Object.keys(request).join()} ${named?.path}: ${ErrorCode[error?.code ?? 0]} ${told.join()}`,
-        );
-        return response;
-      }
-      assert.ok(
-        waits < 9,
-        `SEED=${this.seed}: no response to ${Object.keys(request).join()} after ${this.told.join("\n")}`,
-      );
-      if (!(await this.acknowledgeBreaks())) this.world.time.advance(DEFER_MS);
-    }
-  }
-
-  /** False: there were none. */
-  private async acknowledgeBreaks(): Promise<boolean> {
-    const acknowledgments = this.players.flatMap(({ client }) =>
-      client.notices
-        .splice(0)
-        .flatMap(({ leaseBreak }) => (leaseBreak?.ackRequired ? [leaseBreak] : []))
-        .map(({ key, breakTo }) => client.ask({ ackLease: { key: key ?? null, state: breakTo ?? 0 } })),
-    );
-    return (await Promise.all(acknowledgments)).length > 0;
-  }
-
-  private async open(player: Player, step: number): Promise<void> {
-    const { prng } = this;
-    const wantDirectory = prng.chance(0.25);
-    const kind = prng.pick([K.PLAIN, K.PLAIN, K.DURABLE, K.PERSISTENT]);
-    const createGuid = kind === K.PLAIN ? null : guidOf(`create ${step}`);
-    const request = player.client.openRequest(prng.pick(wantDirectory ? DIRECTORIES : FILES), {
-      kind,
-      createGuid,
-      wantDirectory,
-      unrecorded: true,
-      ignoreCase: true,
-      handleId: guidOf(`handle ${step}`),
-      lease:
-        !wantDirectory && prng.chance(0.5)
-          ? { key: guidOf(`lease ${prng.pick([step, step, 0])}`), state: 7 }
-          : null,
-      disposition: prng.pick([D.OPEN, D.OPEN_IF, D.OPEN_IF, D.CREATE, D.OVERWRITE_IF]),
-      desiredAccess: access.readData | prng.pick([0, WRITES, WRITES | access.delete, access.delete]),
-      shareMode: prng.pick([{}, { read: true, write: true, delete: true }]),
-      deleteOnClose: prng.chance(0.1),
-    });
-    await this.keep(player, request);
-  }
-
-  /** Opens again what the player has open, or had under that name, to stat or list it. */
-  private async reopen(player: Player, step: number): Promise<void> {
-    const { prng } = this;
-    const request = player.client.openRequest(prng.pick(player.opens).path, {
-      ...PLAIN,
-      handleId: guidOf(`handle ${step}`),
-      disposition: D.OPEN,
-      desiredAccess: access.readAttributes | prng.pick([0, 0, access.readData]),
-      shareMode: prng.pick([{}, { read: true, write: true, delete: true }]),
-    });
-    await this.keep(player, request);
-  }
-
-  private async keep(player: Player, request: v1.IFileRequest): Promise<void> {
-    const { open } = await this.ask(player, request);
-    if (!open) return;
-    const lease = open.lease ? (request.open?.lease ?? null) : null;
-    player.opens.push({
-      handle: open.handle ?? null,
-      path: request.open?.path ?? "",
-      createGuid: request.open?.createGuid ?? null,
-      lease,
-      isPersistent: open.kind === K.PERSISTENT,
-    });
-    if (!this.world.coordinator.state.handle(open.handle?.persistent ?? new Uint8Array(0))) this.delegated++;
-  }
-
-  private async onHandle(player: Player): Promise<void> {
-    const { prng } = this;
-    const open = prng.pick(player.opens);
-    const { handle } = open;
-    const request = prng.pick<v1.IFileRequest>([
-      { close: { handle } },
-      { close: { handle } },
-      { close: { handle } },
-      { setInfo: { handle, deleteOnClose: prng.chance(0.8) } },
-      { rename: { handle, targetPath: prng.pick(["a", "b", "e"]), replace: prng.chance(0.5) } },
-      { write: { handle, offset: prng.below(9), data: Uint8Array.of(1) } },
-      { stat: { handle } },
-      { setInfo: { handle, endOfFile: prng.below(9) } },
-      { setInfo: { handle, attributes: prng.pick([0, 1, 2]) } },
-      { setInfo: { handle, modifiedMs: prng.pick(TIMES) } },
-    ]);
-    await this.ask(player, request);
-    if (request.close) player.opens = player.opens.filter((other) => other !== open);
-  }
-
-  private byPath(): v1.IFileRequest {
-    const { prng } = this;
-    return prng.pick<v1.IFileRequest>([
-      { makeDirectory: { share, path: prng.pick(DIRECTORIES) } },
-      { remove: { share, path: prng.pick(FILES) } },
-      { remove: { share, path: prng.pick(DIRECTORIES), directory: true } },
-      { rename: { share, path: prng.pick(FILES), targetPath: prng.pick(FILES), replace: true } },
-      { rename: { share, path: prng.pick(DIRECTORIES), targetPath: prng.pick(DIRECTORIES) } },
-      { stat: { share, path: prng.pick(FILES) } },
-    ]);
-  }
-
-  /** The node dies with what it has deferred, and starts again. */
-  private async failOver(player: Player): Promise<void> {
-    const { world } = this;
-    player.node.node.core.deferred.stop();
-    player.node.lease.held = false;
-    player.node = await world.start(player.node.name, this.settings);
-    await quiet();
-    assert.equal((await player.client.resume(player.node)).error ?? null, null);
-    player.opens = player.opens.filter(({ isPersistent }) => isPersistent);
-    for (const open of player.opens) {
-      const reconnect = {
-        handleId: open.handle?.persistent ?? null,
-        createGuid: open.createGuid,
-        lease: open.lease,
-        persistent: true,
-      };
-      open.handle = (await this.ask(player, { reconnect })).open?.handle ?? null;
-    }
-  }
-}
-
-describe("deferred commands against a cluster that awaits each one", function () {
+describe("a cluster beside one that awaits each command", function () {
   this.timeout(600_000);
 
-  it("clients get the same responses", async () => {
-    const first = Number(process.env["SEED"] ?? 1);
-    let delegated = 0;
-    for (let seed = first; seed < first + RUNS; seed++) {
-      const expected = await new Run(seed, { deferMs: DEFER_MS }).play(4);
-      const run = new Run(seed, { deferMs: DEFER_MS, ...(seed % 5 > 0 && { delegateAfter: 1 }) });
-      const told = await run.play(NEWEST_LEVEL);
-      // The programs part ways at the first difference.
-      const end = told.findIndex((line, i) => line !== expected[i]) + 1 || told.length;
-      assert.deepEqual(told.slice(0, end), expected.slice(0, end), `SEED=${seed} RUNS=1`);
+  it("deferred commands change no response", async () => {
+    let [delegated, deferred] = [0, 0];
+    for (const seed of SEEDS) {
+      const run = await model.playBeside(seed, delegating(seed));
       delegated += run.delegated;
+      deferred += run.deferred;
     }
-    assert.ok(RUNS < 10 || delegated >= RUNS / 2, `${delegated} opens under a delegation`);
+    assert.ok(RUNS < 10 || (delegated >= RUNS / 2 && deferred > delegated), `${delegated}, ${deferred}`);
   });
 
-  it("so they do with deferCommits: false, and no command follows its response", async () => {
-    for (let seed = 1; seed <= RUNS / 3; seed++) {
-      const run = new Run(seed, { deferCommits: false, deferMs: DEFER_MS, delegateAfter: 1 });
-      assert.deepEqual(await run.play(NEWEST_LEVEL), await new Run(seed, {}).play(4), `seed ${seed}`);
-      assert.deepEqual([run.deferred, run.delegated], [0, 0], `seed ${seed}`);
+  it("nor does deferCommits: false, where no command follows its response", async () => {
+    for (const seed of SEEDS.slice(0, Math.ceil(RUNS / 3))) {
+      const settings = { deferCommits: false, delegateAfter: 1, isLate: seed % 2 === 0 };
+      const { deferred, delegated } = await model.playBeside(seed, settings);
+      assert.deepEqual([deferred, delegated], [0, 0], `SEED=${seed}`);
     }
   });
+
+  it("nor do members that apply late", async () => {
+    for (const seed of SEEDS) await model.playBeside(seed, { isLate: true, ...delegating(seed) });
+  });
+
+  for (const [name, { breaks }] of Object.entries(LATE_MEMBER_BUGS))
+    it(`finds the planted bug that ${breaks}`, async () => {
+      const wrong = await planted<typeof model>(name as BugName, import.meta.resolve("./model.js"));
+      const search = async () => {
+        for (let seed = 1; seed <= 500; seed++) await wrong.playBeside(seed, { isLate: true });
+      };
+      await assert.rejects(search, { operator: "deepStrictEqual" });
+    });
 });

@@ -16,6 +16,9 @@ export interface LocalJournal {
  */
 export class LocalCoordinator {
   private readonly watches = new Set<{ readonly node: string; readonly events: CoordinatorEvents }>();
+  /** Set before the first command: `log` has all that `apply` has executed. */
+  keepsLog = false;
+  readonly log: Uint8Array[] = [];
   private index = 0;
   private clusterTimeMs = 1_000;
   /** While set, answers of commands are withheld: they have been executed, but the caller does not hear of it. */
@@ -33,15 +36,17 @@ export class LocalCoordinator {
   /** Executes a command at once. `take` gets the answer, then the events go out. */
   apply(command: v1.ICommand, take?: Take): v1.ICommandResult {
     const bytes = v1.Command.encode(command).finish();
-    this.journal.append(v1.LogRecord.encode({ clusterTimeMs: this.clusterTimeMs, command: bytes }).finish());
+    const record = v1.LogRecord.encode({ clusterTimeMs: this.clusterTimeMs, command: bytes }).finish();
+    this.journal.append(record);
+    if (this.keepsLog) this.log.push(record);
     return this.run(bytes, take);
   }
 
-  /** Executes what a journal holds, without events. */
-  replay(record: Uint8Array): void {
+  /** Executes what a journal holds. */
+  replay(record: Uint8Array, take?: Take): v1.ICommandResult {
     const { clusterTimeMs, command } = v1.LogRecord.decode(record);
     this.clusterTimeMs = Math.max(this.clusterTimeMs, clusterTimeMs);
-    this.run(command);
+    return this.run(command, take);
   }
 
   /** Lets cluster time pass and executes what it makes due. */

@@ -55,10 +55,9 @@ describe("renames and links that replace", () => {
     await alice.must({ makeDirectory: { share: "demo", path: "d" } }, { request: alice.requestId() });
     await alice.must({ makeDirectory: { share: "demo", path: "e" } }, { request: alice.requestId() });
     const other = await put(alice, "other", "other");
-    for (const request of [
-      ...replacing(other, "d"),
-      { rename: { share: "demo", path: "e", targetPath: "d", replace: true } },
-    ])
+    const rename = { share: "demo", path: "e", targetPath: "d", replace: true };
+    await alice.refused(ErrorCode.OBJECT_NAME_COLLISION, { rename }, { request: alice.requestId() });
+    for (const request of replacing(other, "d"))
       await alice.refused(ErrorCode.ACCESS_DENIED, request, { request: alice.requestId() });
     assert.deepEqual(await names(node.vfs), ["d", "e", "other"]);
   });

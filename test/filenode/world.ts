@@ -7,6 +7,7 @@ import { createFileNode, type FileNodeImpl } from "../../src/filenode/file-node.
 import type { Runtime } from "../../src/runtime/api.js";
 import { nullMeter } from "../../src/runtime/null.js";
 import { createStateMachine, NEWEST_LEVEL } from "../../src/state/index.js";
+import { LateMember } from "./late-member.js";
 import { LocalCoordinator, type LocalJournal } from "./local-coordinator.js";
 import { MemoryShare } from "../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
@@ -79,6 +80,7 @@ export class World {
   readonly share = new MemoryShare(() => 1_700_000_000_000);
   readonly coordinator: LocalCoordinator;
   readonly nodes = new Map<string, TestNode>();
+  readonly lateMembers = new Map<string, LateMember>();
   private incarnations = new Map<string, number>();
   private seed = 1;
 
@@ -116,6 +118,8 @@ export class World {
       deferMs?: number;
       delegateAfter?: number;
       coordinator?: CoordinatorClient;
+      /** The node has a member of its own, in `lateMembers`. */
+      isLate?: boolean;
       rights?: (principal: string, share: string) => ShareRight;
     } = {},
   ): Promise<TestNode> {
@@ -135,12 +139,15 @@ export class World {
     assert.equal(result.error ?? null, null, JSON.stringify(result.error));
     const lease = new TestLease(incarnation);
     const vfs = options.vfs ?? new MemoryVfs(this.share, name, options.faults);
+    const late = options.isLate ? new LateMember(this.coordinator) : null;
+    if (late !== null) this.lateMembers.set(name, late);
+    const member = late ?? this.coordinator;
     const node = createFileNode({
       node: name,
       runtime: this.time.runtime(this.seed++),
-      coordinator: options.coordinator ?? this.coordinator.client(),
-      lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
-      cluster: () => this.coordinator.state.cluster(),
+      coordinator: options.coordinator ?? member.client(),
+      lockAgainst: (io) => member.state.lockAgainst(io),
+      cluster: () => member.state.cluster(),
       lease,
       deferCommits: options.deferCommits ?? true,
       deferMs: options.deferMs ?? 0,
@@ -160,6 +167,11 @@ export class World {
   kill(node: TestNode): void {
     node.lease.held = false;
     this.nodeDown(node);
+  }
+
+  /** False: no member was behind. */
+  catchUp(): boolean {
+    return [...this.lateMembers.values()].filter((member) => member.catchUp()).length > 0;
   }
 
   nodeDown(node: TestNode): void {

@@ -3,6 +3,7 @@ import type { Bug, Bugs } from "./bug.js";
 import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
+import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
 import { SMB_BUGS } from "./bugs/smb.js";
@@ -30,6 +31,7 @@ export type BugName =
   | keyof typeof COORDINATOR_BUGS
   | keyof typeof FENCE_BUGS
   | keyof typeof FILENODE_BUGS
+  | keyof typeof LATE_MEMBER_BUGS
   | keyof typeof LEGACY_STATE_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof REPLICA_BUGS
@@ -58,6 +60,8 @@ export const BUGS: readonly KnownBug[] = [
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged", "scenes"),
   ...known(FILENODE_BUGS, "cluster", "scenes"),
+  // late-member.slow.test.ts and the model test of the file node find them.
+  ...known(LATE_MEMBER_BUGS),
   ...known(SMB_BUGS, "cluster"),
 ];
 

@@ -100,8 +100,8 @@ async function closeOnce(
     const failure = await syncForClose(core, handle);
     if (failure !== null) return failClose(core, call, handle, failure);
     await recallHandles(core, call, handle);
-    const stat = request.briefly ? null : await statOfHandle(core, handle).catch(unlessLeaseLost);
-    if (stat !== null) info = entryInfo(baseName(handle.path), stat);
+    const file = request.briefly ? null : await statOfHandle(core, handle).catch(unlessLeaseLost);
+    if (file !== null) info = entryInfo(baseName(file.path), file.stat);
     if (!handle.unmodified) noteWritten(core, handle);
   } else if (call.request === null) {
     throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");

@@ -17,9 +17,9 @@ import { openCall } from "./open.js";
 import { reconnectCall } from "./reconnect.js";
 import { callUnlogged, openUnlogged } from "./unlogged-read.js";
 import { putCall, stageCall } from "./put.js";
-import { resolveCall } from "./outcome.js";
+import { recordedIfRejected, resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
-import { lookupCall, recordedIfDenied } from "./security.js";
+import { lookupCall } from "./security.js";
 import { rangesCall, zeroCall } from "./sparse.js";
 
 /** Dispatches a request to its handler. The most frequent kinds come first. */
@@ -49,17 +49,17 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.reconnect) return reconnectCall(core, call, request.reconnect);
   if (request.list) return listCall(core, call, request.list);
   if (request.setInfo) return setInfoCall(core, call, request.setInfo);
-  const { rename, put } = request;
-  if (rename) return recordedIfDenied(core, call, () => renameCall(core, call, rename));
+  const { rename, link, put } = request;
+  if (rename) return recordedIfRejected(core, call, () => renameCall(core, call, rename));
   if (request.remove?.tree) return removeTreeCall(core, call, request.remove);
   if (request.remove) return removeCall(core, call, request.remove);
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
-  if (request.link) return linkCall(core, call, request.link);
+  if (link) return recordedIfRejected(core, call, () => linkCall(core, call, link));
   if (request.flush) return flushCall(core, call, request.flush);
   if (request.zero) return zeroCall(core, call, request.zero);
   if (request.ranges) return rangesCall(core, call, request.ranges);
   if (request.stage) return stageCall(core, call, request.stage);
-  if (put) return recordedIfDenied(core, call, () => putCall(core, call, put));
+  if (put) return recordedIfRejected(core, call, () => putCall(core, call, put));
   if (request.fetch) return fetchCall(core, call, request.fetch);
   if (request.ackLease) return ackLeaseCall(core, call, request.ackLease);
   if (request.space) return spaceCall(core, call, request.space);

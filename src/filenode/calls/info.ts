@@ -2,7 +2,6 @@ import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
-import type { Vfs } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { resolve, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
@@ -26,6 +25,7 @@ import { setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
+import { atPath, mustLocate } from "../files/locate.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -33,11 +33,14 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
     const handle = handleOf(call.session, request.handle);
     const rules = { modifying: request.modifying ?? false, recorded: false };
     return onHandle(core, call, handle, rules, async () => {
-      const info = fileInfo(handle.path, await mustStat(handle.vfs, handle.path));
+      const { path, stat } = await mustLocate(core, handle);
+      const info = fileInfo(path, stat);
       info.deletePending = await isDeletePending(core, handle);
       if (!request.descriptor) return { stat: { info } };
       needAccess(handle, access.readControl, "read the ACL of");
-      return { stat: { info, descriptor: await descriptorFor(core, call, handle, info.directory ?? false) } };
+      const { share, vfs } = handle;
+      const read = (path: string) => descriptorFor(core, call, { share, vfs, path }, stat.directory);
+      return { stat: { info, descriptor: await atPath(core, handle, read) } };
     });
   }
   core.admit(call.session);
@@ -87,10 +90,6 @@ export function checkTime(time: v1.IFileTime | null | undefined): void {
 
 const TICKS_MAX = 9_999;
 
-async function mustStat(vfs: Vfs, path: string) {
-  return (await vfs.stat(path)) ?? missing(path);
-}
-
 export function missing(path: string): never {
   throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, `${path}: no such file or directory`);
 }
@@ -118,10 +117,11 @@ async function setDisposition(
 ): Promise<Reply> {
   needAccess(handle, access.delete, "delete");
   const revision = core.revision;
-  const stat = await statOfHandle(core, handle);
-  if (pending && stat !== null) await checkDeletable(handle.vfs, handle.path, stat);
+  const stat = (await statOfHandle(core, handle))?.stat ?? null;
+  if (pending && stat !== null) await atPath(core, handle, (path) => checkDeletable(handle.vfs, path, stat));
   const isEmpty = async () =>
-    !stat?.directory || (await handle.vfs.list(handle.path, "", 1)).names.length === 0;
+    !stat?.directory ||
+    (await atPath(core, handle, (path) => handle.vfs.list(path, "", 1))).names.length === 0;
   const target = { fence: call.session.fence(), handleId: handle.record.id ?? null };
   const command = copyOf(target, {
     request: call.request,
@@ -157,7 +157,7 @@ async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile:
         share: handle.share,
         path: handle.path,
         fileId,
-        sizeBefore: (await mustStat(handle.vfs, handle.path)).size,
+        sizeBefore: (await mustLocate(core, handle)).stat.size,
         length,
         seenRevision,
         // Writes that were admitted while it was parked are truncated now, and only once.

@@ -8,7 +8,9 @@ import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
 import { missing } from "./info.js";
 import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
-import type { OpenHandle } from "../sessions/sessions.js";
+import { atPath } from "../files/locate.js";
+
+type Place = Pick<Resolved, "vfs" | "share" | "path">;
 
 /**
  * One page of a directory, by name. Files may vanish between readdir and stat: the response has the last name
@@ -18,8 +20,13 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
     if (!request.streams) needAccess(handle, access.readData, "list");
+    const { vfs, share } = handle;
+    const list = (path: string) =>
+      request.streams
+        ? listStreams(core, { vfs, share, path })
+        : listDirectory(core, call, { vfs, share, path }, request);
     return onHandle(core, call, handle, { modifying: false, recorded: false }, () =>
-      request.streams ? listStreams(core, handle) : listDirectory(core, call, handle, request),
+      atPath(core, handle, list),
     );
   }
   core.admit(call.session);
@@ -31,7 +38,7 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
 }
 
 /** The named streams of an open file, or of the file that an open stream belongs to. */
-async function listStreams(core: NodeCore, { vfs, share, path }: OpenHandle): Promise<Reply> {
+async function listStreams(core: NodeCore, { vfs, share, path }: Place): Promise<Reply> {
   const file = fileOfStream(path) ?? path;
   if (isRoot(file) || !core.featuresOf(share).streams) return { list: {} };
   const directory = streamsDirectory(file);
@@ -45,7 +52,7 @@ async function listStreams(core: NodeCore, { vfs, share, path }: OpenHandle): Pr
 async function listDirectory(
   core: NodeCore,
   call: Call,
-  { vfs, share, path }: Pick<Resolved, "vfs" | "share" | "path">,
+  { vfs, share, path }: Place,
   request: v1.IListRequest,
 ): Promise<Reply> {
   const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);

@@ -13,6 +13,7 @@ import { closeOrphans, inWayOfName } from "./orphans.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream } from "../../wire/paths.js";
+import { atPath } from "../files/locate.js";
 
 export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
 
@@ -89,10 +90,9 @@ async function newNameFor(
   handle: OpenHandle,
   newName: ReturnType<typeof newNameOf>,
 ): Promise<NewName> {
-  const resolveName = () => {
-    const { vfs, share, path, record } = handle;
-    return newName({ vfs, share, path, fileId: record.fileId ?? "", directory: !!record.directory });
-  };
+  const { vfs, share, record } = handle;
+  const source = { vfs, share, fileId: record.fileId ?? "", directory: !!record.directory };
+  const resolveName = () => atPath(core, handle, (path) => newName({ path, ...source }));
   const name = await resolveName();
   const replaced = name.replace ? (name.targetPath ?? "") : null;
   return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? resolveName() : name;
@@ -135,7 +135,7 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
-    const targetFileId = await targetOf(vfs, call, source, targetPath, target, replace);
+    const targetFileId = await targetOf(vfs, source, targetPath, target, replace);
     const leaves = source.fileId !== "" && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
@@ -150,21 +150,22 @@ function newNameOf(
 
 /**
  * The file at the new name; empty: none. On case-insensitive storage a case variant of the old name is none.
- * A directory or a read-only file is not replaced (MS-FSA 2.1.5.15.12). A replay may find its own result.
+ * A directory or a read-only file is not replaced (MS-FSA 2.1.5.15.12).
  */
 async function targetOf(
   vfs: Vfs,
-  call: Call,
-  { path, fileId }: Source,
+  { path, fileId, directory }: Source,
   targetPath: string,
   target: VfsStat | null,
   replace: boolean,
 ): Promise<string> {
   if (target === null) return "";
   if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
-  if (replace && !call.replay && (target.directory || target.readOnly))
+  // A replay without a source replaces nothing.
+  if (replace && fileId !== "" && (target.directory || target.readOnly))
     throw new HoldfastError(
-      ErrorCode.ACCESS_DENIED,
+      // Linux makes EEXIST of it, by which programs that publish a directory know that another was first.
+      directory && target.directory ? ErrorCode.OBJECT_NAME_COLLISION : ErrorCode.ACCESS_DENIED,
       `${targetPath} is ${target.directory ? "a directory" : "read-only"}, which is not replaced`,
       { next: target.directory ? "remove it first" : "make it writable or remove it first" },
     );

@@ -7,6 +7,7 @@ import type { NodeCore } from "../core.js";
 import { descriptor, fileInfo, openDescriptor } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { statWhileLocal } from "../commit/local.js";
+import { locate, type Located } from "../files/locate.js";
 
 /**
  * The file of a handle that the state has just granted or resumed. No earlier stat will do: until the grant, another client may
@@ -17,20 +18,7 @@ export async function statGranted(
   record: v1.IHandleRecord,
   vfs: Vfs,
 ): Promise<VfsStat | null> {
-  const share = record.share ?? "";
-  const statOf = (path: string | null | undefined) => vfs.stat(path ?? "").catch(keepHandle);
-  const stat = await statOf(record.path);
-  if (stat?.fileId === record.fileId) return stat;
-  // Another handle renames it just now.
-  const { handles, effects } = await core.options.coordinator.query({
-    file: { share, path: record.fileId ?? "" },
-  });
-  const paths = [...(effects ?? []).map((e) => e.targetPath), ...(handles ?? []).map((h) => h.path)];
-  for (const path of new Set(paths)) {
-    const moved = path ? await statOf(path) : null;
-    if (moved?.fileId === record.fileId) return moved;
-  }
-  return stat;
+  return (await locate(core, { record, vfs }).catch(keepHandle))?.stat ?? null;
 }
 
 /**
@@ -65,21 +53,24 @@ const CONTENT = access.readData | access.writeData | access.appendData;
 const DATA = CONTENT | access.delete;
 
 /** The file of an open handle. A sole one that was opened a moment ago under a delegation knows all but what it has written. */
-export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<VfsStat | null> {
+export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<Located | null> {
   const kept = statWhileLocal(core, handle);
-  if (kept === null) return handle.vfs.stat(handle.path);
-  if (handle.unmodified || kept.directory) return kept;
+  if (kept === null) return locate(core, handle);
+  const { path } = handle;
+  if (handle.unmodified || kept.directory) return { path, stat: kept };
   const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
-  return copyOf(kept, { size, modifiedMs, modifiedTicks, archived: false });
+  return { path, stat: copyOf(kept, { size, modifiedMs, modifiedTicks, archived: false }) };
 }
 
 /** A client that took one of these for the outcome would give up a handle that the state has connected. */
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set([ErrorCode.FILE_NOT_AVAILABLE, ErrorCode.STORAGE_FAILED]);
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.FILE_NOT_AVAILABLE,
+  ErrorCode.STORAGE_FAILED,
+  ErrorCode.NOT_READY,
+]);
 
-function keepHandle(error: unknown): null {
-  if (!(error instanceof HoldfastError)) throw error;
-  if (error.code === ErrorCode.OBJECT_PATH_NOT_FOUND) return null;
-  if (!TRANSIENT.has(error.code)) throw error;
+function keepHandle(error: unknown): never {
+  if (!(error instanceof HoldfastError) || !TRANSIENT.has(error.code)) throw error;
   throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error, retryAfterMs: 100 });
 }
 

@@ -11,8 +11,12 @@ import { useOf } from "./rights.js";
 
 const { CREATE, OPEN, OPEN_IF, OVERWRITE, OVERWRITE_IF, SUPERSEDE } = v1.Disposition;
 
-export function truncates({ disposition }: v1.IOpenRequest): boolean {
+function truncates({ disposition }: v1.IOpenRequest): boolean {
   return disposition === OVERWRITE || disposition === OVERWRITE_IF;
+}
+
+export function replacesContent(request: v1.IOpenRequest): boolean {
+  return truncates(request) || request.disposition === SUPERSEDE;
 }
 
 export function wantedBy(request: v1.IOpenRequest): Wanted {
@@ -33,9 +37,8 @@ function accessNeeded(request: v1.IOpenRequest): number {
 
 /** Rejects an open that would change a snapshot, delete what a symbolic link leads to, or overwrite a hidden file unawares. */
 export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOpenRequest): void {
-  const { deleteOnClose, disposition, fileAttributes, sparesMarked } = request;
-  if (isInSnapshot(path) && (deleteOnClose || truncates(request) || disposition === SUPERSEDE))
-    throw writeProtected(path);
+  const { deleteOnClose, fileAttributes, sparesMarked } = request;
+  if (isInSnapshot(path) && (deleteOnClose || replacesContent(request))) throw writeProtected(path);
   if (link !== undefined && deleteOnClose)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,

@@ -22,7 +22,7 @@ import { type Call, needFeature, type Reply, executeToEnd } from "./call.js";
 import { closeCall } from "./close.js";
 import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
-import { checkDisposition, openCommand, truncates, wantedBy } from "./open-request.js";
+import { checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 
@@ -87,7 +87,7 @@ async function grant(core: NodeCore, attempt: Attempt, request: v1.IOpenRequest)
   if (stat !== null) releaseOwn(core, session, share, stat.fileId);
   const commit = () =>
     executeToEnd(core, call, { openHandle: command }, (result) => takeHandle(core, session, result));
-  if (stat === null || !truncates(request)) return complete(core, attempt, await commit());
+  if (stat === null || !replacesContent(request)) return complete(core, attempt, await commit());
   return withWriteBarrier(core, call, share, stat.fileId, async (openFile, hold) => {
     await blockAllWrites(openFile, hold);
     const result = await commit();

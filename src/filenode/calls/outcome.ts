@@ -32,6 +32,38 @@ export async function resolveCall(core: NodeCore, call: Call, request: v1.IResol
   return { resolve: { known: true, response: responseOf(result) } };
 }
 
+/** What the node's own checks say to a name that is taken, or to a file that may not be replaced. */
+const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.ACCESS_DENIED,
+  ErrorCode.FILE_IS_A_DIRECTORY,
+  ErrorCode.OBJECT_NAME_COLLISION,
+  ErrorCode.PRECONDITION_FAILED,
+]);
+
+/**
+ * A replay skips no check, since its first attempt may never have arrived. But a put, rename or link that did may be rejected for
+ * its own result: then it gets the recorded response.
+ */
+export async function recordedIfRejected(
+  core: NodeCore,
+  call: Call,
+  work: () => Promise<Reply>,
+): Promise<Reply> {
+  try {
+    return await work();
+  } catch (error) {
+    const mayBeOwn = error instanceof HoldfastError && OWN_RESULT_CAUSES.has(error.code);
+    if (!mayBeOwn || !call.replay || call.request === null) throw error;
+    const { underWay, response } = (await resolveCall(core, call, { request: call.request })).resolve ?? {};
+    if (underWay)
+      throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
+        retryAfterMs: 20,
+      });
+    if (!response || response.error) throw error;
+    return response;
+  }
+}
+
 /** What the session's client did to a name, if no other client has changed that since (semantics.md B7). */
 export async function lastChangeOf(
   core: NodeCore,

@@ -4,7 +4,7 @@ import { access } from "../../wire/access.js";
 import { limits } from "../../wire/limits.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { resolve, resolveShare, type Wanted } from "../resolve.js";
+import { resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
 import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
@@ -15,6 +15,7 @@ import { checkTime } from "./info.js";
 import { checkedLength, queued, READING, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
+import { atPath, isFileOf } from "../files/locate.js";
 
 export const MAKES_DIRECTORY: Wanted = { use: "write", access: 0, creates: "directory" };
 const WRITES_CONTENT: Wanted = { use: "write", access: access.writeData, creates: "file" };
@@ -71,7 +72,7 @@ async function copyCall(
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path} is in share ${source.share}`);
   return onHandle(core, call, source, READING, () =>
     withoutConflict(source, 0, Number.MAX_SAFE_INTEGER, false, async () => {
-      await core.staging.copy(call.session, vfs, to, source.path);
+      await atPath(core, source, (path) => core.staging.copy(call.session, vfs, to, path));
       return { done: {} };
     }),
   );
@@ -107,7 +108,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   const length = position(request.size, "size");
   const content = request.staged?.length ? undefined : wholeContent(request.content, length);
   if (content === undefined) await core.staging.end(call.session, share, stagedId(request.staged));
-  const handle = request.handle ? handleAt(call, first.path, request.handle) : undefined;
+  const handle = request.handle ? handleAt(call, first, request.handle) : undefined;
   const own = { context: null, parentLeaseKey: null, content: null, handle: null, insteadOf: null };
   const requested: Omit<EffectRequest, "path"> = {
     kind: v1.EffectKind.EFFECT_PUT,
@@ -122,7 +123,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
   let tries = 0;
   const once = async (): Promise<Reply> => {
     const { vfs, path, stat, seenRevision, permissions } = tries++ === 0 ? first : await resolveNow();
-    if (!call.replay) checkReplaceable(path, stat, request);
+    checkReplaceable(path, stat, request);
     if (stat === null) {
       const descriptor = await permissions?.attributeOfNew({ path, directory: false });
       return effectOnce(core, call, { ...requested, vfs, path, seenRevision, descriptor });
@@ -167,9 +168,9 @@ function wholeContent(content: Uint8Array | null | undefined, size: number): Uin
   );
 }
 
-function handleAt(call: Call, path: string, id: v1.IHandleId): OpenHandle {
+function handleAt(call: Call, { path, stat }: Resolved, id: v1.IHandleId): OpenHandle {
   const handle = handleOf(call.session, id);
-  if (handle.path === path) return handle;
+  if (handle.path === path || (stat?.linkCount === 1 && isFileOf(handle.record, stat))) return handle;
   throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: the handle is of ${handle.path}`);
 }
 

@@ -10,8 +10,8 @@ import { permissionsOn, type Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, needAccess, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
-import { resolveCall } from "./outcome.js";
 import { fileOfStream } from "../../wire/paths.js";
+import { atPath } from "../files/locate.js";
 
 /** The descriptor in force, as clients get it. */
 export async function descriptorFor(
@@ -48,7 +48,7 @@ export async function setSecurity(
   handle: OpenHandle,
   change: v1.ISecurityChange,
 ): Promise<Reply> {
-  const permissions = await permissionsOn(core, call, handle);
+  await permissionsOn(core, call, handle);
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${handle.path}: a stream has the ACL of its file`, {
       next: "change that",
@@ -58,18 +58,23 @@ export async function setSecurity(
   if (parts & Part.DACL) needAccess(handle, access.writeDac, "change the ACL of");
   if (parts & (Part.OWNER | Part.GROUP)) needAccess(handle, access.writeOwner, "change the owner of");
   if (parts === 0) return { done: {} };
-  return effectCall(core, call, async () => {
-    const entry = { path: handle.path, directory: handle.record.directory ?? false };
+  const check = async (path: string) => {
+    const entry = { path, directory: handle.record.directory ?? false };
+    const permissions = await permissionsOn(core, call, handle);
     if (parts & Part.OWNER && given.owner !== (await permissions.descriptorOf(entry)).owner)
-      permissions.checkNewOwner(entry.path, given.owner);
+      permissions.checkNewOwner(path, given.owner);
+    return permissions.attributeIfInherited(entry);
+  };
+  return effectCall(core, call, async (seenRevision) => {
     return {
       kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
       handle,
       share: handle.share,
-      path: entry.path,
+      path: handle.path,
+      seenRevision,
       fileId: handle.record.fileId ?? "",
       description: v1.SetInfoRequest.encode({ security: change }).finish(),
-      descriptor: await permissions.attributeIfInherited(entry),
+      descriptor: await atPath(core, handle, check),
     };
   });
 }
@@ -105,25 +110,4 @@ export async function accessAsCreator(
     )
     .filter((handle) => handle.path === path && handle.createAction === v1.CreateAction.CREATED)
     .reduce((mask, { grantedAccess }) => mask | (grantedAccess ?? 0), 0);
-}
-
-/** The repeat of a put or rename finds its own result, which the ACL may forbid it to replace: it gets the recorded response. */
-export async function recordedIfDenied(
-  core: NodeCore,
-  call: Call,
-  work: () => Promise<Reply>,
-): Promise<Reply> {
-  try {
-    return await work();
-  } catch (error) {
-    const isDenied = error instanceof HoldfastError && error.code === ErrorCode.ACCESS_DENIED;
-    if (!isDenied || !call.replay || call.request === null) throw error;
-    const { underWay, response } = (await resolveCall(core, call, { request: call.request })).resolve ?? {};
-    if (underWay)
-      throw new HoldfastError(ErrorCode.NOT_READY, "the first attempt is still in flight", {
-        retryAfterMs: 20,
-      });
-    if (!response || response.error) throw error;
-    return response;
-  }
 }

@@ -12,6 +12,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needAccess, needFeature, onHandle, position, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { asWrite, READING, WRITING } from "./io.js";
+import { locate } from "../files/locate.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */
 export async function setSparse(
@@ -64,7 +65,7 @@ export function rangesCall(core: NodeCore, call: Call, request: v1.IRangesReques
     const file = await descriptor(core, handle);
     const range = upTo((await file.stat()).size, wanted);
     if (range.length === 0) return { ranges: {} };
-    const isSparse = ((await handle.vfs.stat(handle.path))?.marks ?? 0) & Attribute.SPARSE_FILE;
+    const isSparse = ((await locate(core, handle))?.stat.marks ?? 0) & Attribute.SPARSE_FILE;
     const found = isSparse && file.sparse ? await file.sparse.dataRanges(range, limit + 1) : [range];
     return { ranges: { ranges: found.slice(0, limit), more: found.length > limit } };
   });

@@ -52,7 +52,7 @@ export async function openUnlogged(core: NodeCore, call: Call, request: v1.IOpen
       // A client that cached writes may have flushed them and closed the file meanwhile.
       const now = await file.stat();
       const id = core.options.runtime.random.bytes(limits.guidBytes);
-      const asked = { ...ordinary, path, ignoreCase: false };
+      const asked = { ...ordinary, path, ignoreCase: false, disposition: v1.Disposition.OPEN };
       core.admitReply(call.session);
       const running = new Running();
       unloggedReads.set(idKey(id), {

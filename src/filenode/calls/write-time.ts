@@ -10,6 +10,7 @@ import { stillWanted } from "./barrier.js";
 import { type Call, firstUse } from "./call.js";
 import { changeLocally } from "../commit/local.js";
 import { modeOf } from "../commit/policy.js";
+import { locate } from "../files/locate.js";
 
 /** False: the change needs an intent, although a part of it may have been made. */
 export async function setWriteTime(
@@ -55,7 +56,7 @@ async function setAndSync(
     if (HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED) return false;
     throw error;
   }
-  const stat = await handle.vfs.stat(handle.path);
+  const located = await locate(core, handle);
   // A time that is put back after a write must not clear the archive attribute again (vfs/metadata.ts).
-  return stat !== null && stat.fileId === handle.record.fileId && !stat.archived;
+  return located !== null && !located.stat.archived;
 }

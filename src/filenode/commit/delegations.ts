@@ -2,6 +2,7 @@ import type { Take } from "../../coordinator/api.js";
 import type { Runtime, Timer } from "../../runtime/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isSamePath } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { isBelow, parentOf } from "../../wire/paths.js";
@@ -269,7 +270,9 @@ function namesOf({ openHandle, beginEffect }: v1.ICommand): Name[] {
   return [{ share, path: path ?? "" }, ...(targetPath ? [{ share, path: targetPath }] : [])];
 }
 
-/** The same name, or a directory and something in it. */
+/** The same name in any case, or a directory and something in it. */
 function meet(a: Name, b: Name): boolean {
-  return a.share === b.share && (a.path === b.path || isBelow(a.path, b.path) || isBelow(b.path, a.path));
+  return (
+    a.share === b.share && (isSamePath(a.path, b.path) || isBelow(a.path, b.path) || isBelow(b.path, a.path))
+  );
 }

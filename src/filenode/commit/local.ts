@@ -3,6 +3,7 @@ import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import { checkSyncable } from "../../vfs/permissions.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
@@ -97,11 +98,12 @@ async function create(
   }
 }
 
-/** The local state does not know yet that a handle has this name, lease key or create guid. */
+/** The local state does not know yet that a handle has this name, lease key or create guid, or that a case variant was created. */
 function meetsUnrecorded(core: NodeCore, session: OwnedSession, open: v1.IOpenHandle): boolean {
   const isSame = (a?: Uint8Array | null, b?: Uint8Array | null) => !!a?.length && sameBytes(a, b);
   return core.deferred.commandsOf(session.id).some(({ useDelegation }) => {
-    const other = useDelegation?.open;
+    const { created, path, open: other } = useDelegation ?? {};
+    if (created && !open.observed?.exists && isSamePath(path ?? "", open.path ?? "")) return true;
     if (!other) return false;
     return (
       (other.share === open.share && other.path === open.path) ||

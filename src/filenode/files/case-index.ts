@@ -1,6 +1,5 @@
 import type { CoordinatorClient } from "../../coordinator/api.js";
 import type { Runtime } from "../../runtime/api.js";
-import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { folded } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
@@ -24,6 +23,14 @@ interface Entry {
 /** The same with its parent directory, which the caller has to close. */
 export interface Found extends Entry {
   readonly parent: OpenDirectory;
+}
+
+/** One lookup. */
+export interface Lookup {
+  readonly share: string;
+  readonly options?: StatOptions | undefined;
+  /** True if nothing else would notice that a variant of an absent name was made a moment ago, at another node. */
+  readonly needsProof: (path: string, isLast: boolean) => boolean;
 }
 
 /** The names in one directory, by their case-folded form. */
@@ -50,20 +57,20 @@ export class CaseIndex {
    * An exact match wins over a case variant. If neither exists, the result is the path for a new file: its directories as the
    * share has them, its last component as asked. Throws OBJECT_PATH_NOT_FOUND if a directory is missing.
    */
-  async find(vfs: Vfs, share: string, path: string, options?: StatOptions): Promise<Found> {
+  async find(vfs: Vfs, path: string, lookup: Lookup): Promise<Found> {
     const exact = await openDirectory(vfs, parentOf(path))
-      .then((parent) => this.findIn(parent, share, path, options))
+      .then((parent) => this.findIn(parent, path, lookup, true))
       .catch(noPath);
-    return exact ?? this.walk(vfs, share, path.split("/"));
+    return exact ?? this.walk(vfs, path.split("/"), lookup);
   }
 
   /** Each step starts at the directory of the step before, so the cost is linear in depth. */
-  private async walk(vfs: Vfs, share: string, components: readonly string[]): Promise<Found> {
+  private async walk(vfs: Vfs, components: readonly string[], lookup: Lookup): Promise<Found> {
     let parent = await openDirectory(vfs, "");
     let directory = "";
     for (const [i, name] of components.slice(0, -1).entries()) {
       const above = parent;
-      const { path, stat } = await this.findIn(above, share, below(directory, name));
+      const { path, stat } = await this.findIn(above, below(directory, name), lookup, false);
       try {
         if (!stat?.directory) {
           const rest = [path, ...components.slice(i + 1)].join("/");
@@ -76,42 +83,44 @@ export class CaseIndex {
         above.close();
       }
     }
-    return this.findIn(parent, share, below(directory, components.at(-1) ?? ""));
+    return this.findIn(parent, below(directory, components.at(-1) ?? ""), lookup, true);
   }
 
   /** Closes `parent` if it throws. */
-  private async findIn(
-    parent: OpenDirectory,
-    share: string,
-    path: string,
-    options?: StatOptions,
-  ): Promise<Found> {
+  private async findIn(parent: OpenDirectory, path: string, lookup: Lookup, isLast: boolean): Promise<Found> {
+    const { vfs } = parent;
     try {
-      return copyOf(await this.entry(parent.vfs, share, path, options), { parent });
+      const stat = await vfs.stat(path, isLast ? lookup.options : undefined);
+      if (stat !== null || path === "") return { path, stat, parent };
+      let variant = await this.variantOf(vfs, lookup.share, path, true);
+      if (variant === null && lookup.needsProof(path, isLast))
+        variant = await this.variantOf(vfs, lookup.share, path, false);
+      return { path: variant?.path ?? path, stat: variant?.stat ?? null, parent };
     } catch (error) {
       parent.close();
       throw error;
     }
   }
 
-  private async entry(vfs: Vfs, share: string, path: string, options?: StatOptions): Promise<Entry> {
-    const stat = await vfs.stat(path, options);
-    if (stat !== null || path === "") return { path, stat };
+  /** `stale`: by what this node has applied. Otherwise it catches up with the leader first. */
+  private async variantOf(vfs: Vfs, share: string, path: string, stale: boolean): Promise<Entry | null> {
     const [directory, name] = [parentOf(path), baseName(path)];
-    await this.noteEarlyEffects(share, directory);
+    const { error, effects, delegated } = await this.coordinator.query({
+      stale,
+      effects: { share, directory },
+    });
+    if (error) throw HoldfastError.fromDetail(error);
+    // Their clients may have a response, while the event of the outcome is still to come (semantics.md C7).
+    for (const effect of effects ?? []) if (effect.early) this.changed(effect);
+    // The log may not have heard yet of a file that was created under the delegation (semantics.md C9).
+    if (delegated && !stale) this.directories.delete(keyOf(share, directory));
     const variants = (await this.namesOf(vfs, share, directory)).get(folded(name)) ?? [];
     for (const variant of [...variants].sort()) {
       const found = below(directory, variant);
-      const seen = variant === name ? null : await vfs.stat(found);
-      if (seen !== null) return { path: found, stat: seen };
+      const stat = variant === name ? null : await vfs.stat(found);
+      if (stat !== null) return { path: found, stat };
     }
-    return { path, stat: null };
-  }
-
-  /** Their clients may have a response, while the event of the outcome is still to come (semantics.md C7). */
-  private async noteEarlyEffects(share: string, directory: string): Promise<void> {
-    const { effects } = await this.coordinator.query({ stale: true, effects: { share, directory } });
-    for (const effect of effects ?? []) if (effect.early) this.changed(effect);
+    return null;
   }
 
   /** An effect has changed names, here or at another node. Removed names are noticed at their next lookup. */

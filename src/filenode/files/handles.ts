@@ -1,18 +1,18 @@
 import { Attribute } from "../../wire/attributes.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { OPEN_FILE_REPLACED } from "../../vfs/names.js";
+import { ABSENT } from "../../vfs/names.js";
 import { idKey } from "../ids.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import { OpenHandle, type OwnedSession } from "../sessions/sessions.js";
 import { WritePipe } from "./write-pipe.js";
 import { interceptFile } from "../../vfs/intercept.js";
+import { atPath, isFileOf, replaced } from "./locate.js";
 
 /**
  * Adds the handle from a command's result, or updates the existing one. A cached result may be stale: its
@@ -100,18 +100,13 @@ function closeDescriptor(core: NodeCore, handle: OpenHandle): void {
     core.options.runtime.scheduler.soon(() => void file.then((open) => open.close()).catch(() => {}));
 }
 
-/**
- * The handle's descriptor, opened at first need. What stands at the path must be the file that the handle was granted:
- * a program outside Holdfast may have put another one there.
- */
+/** The handle's descriptor, opened at first need. */
 export function descriptor(core: NodeCore, handle: OpenHandle): Promise<VfsFile> {
   core.descriptors.delete(handle);
   core.descriptors.add(handle);
-  if (handle.file !== null) return handle.file;
-  return holdDescriptor(
-    core,
-    handle,
-    async (onStale) => (await openExpected(handle, handle.vfs, onStale)).file,
+  return (
+    handle.file ??
+    holdDescriptor(core, handle, async (onStale) => (await openOwn(core, handle, handle.vfs, onStale)).file)
   );
 }
 
@@ -120,7 +115,7 @@ export async function openDescriptor(core: NodeCore, handle: OpenHandle, vfs: Vf
   let stat: VfsStat | null = null;
   core.descriptors.add(handle);
   await holdDescriptor(core, handle, async (onStale) => {
-    const opened = await openExpected(handle, vfs, onStale);
+    const opened = await openOwn(core, handle, vfs, onStale);
     stat = opened.stat;
     return opened.file;
   });
@@ -168,22 +163,24 @@ function holdDescriptor(
   return file;
 }
 
-async function openExpected(handle: OpenHandle, vfs: Vfs, onStale: () => void) {
+/** Whatever the failure, it may be that of another file, or of none, at a path that is out of date. */
+function openOwn(core: NodeCore, handle: OpenHandle, vfs: Vfs, onStale: () => void) {
+  return openAt(handle, vfs, handle.path, onStale).catch(() =>
+    atPath(core, handle, (path) => openAt(handle, handle.vfs, path, onStale), true),
+  );
+}
+
+async function openAt(handle: OpenHandle, vfs: Vfs, path: string, onStale: () => void) {
   const write = (handle.access & (access.writeData | access.appendData)) !== 0;
-  const file = await vfs.open(handle.path, { write, onStale, isVerified: !handle.record.directory });
+  const file = await vfs.open(path, { write, onStale, isVerified: !handle.record.directory });
   const stat = await file.stat().catch(async (error: unknown) => {
     await file.close();
     throw error;
   });
-  // In a new cluster, a host without birth times may have opened it before the nodes had agreed on file ids.
-  const isSame = [stat.fileId, withoutBirth(stat.fileId)].includes(handle.record.fileId ?? "");
-  if (isSame) return { file: isNamed(handle) ? file : syncingName(handle, file), stat };
+  if (isFileOf(handle.record, stat))
+    return { file: isNamed(handle) ? file : syncingName(handle, file), stat };
   await file.close();
-  throw new HoldfastError(
-    OPEN_FILE_REPLACED,
-    `${handle.path}: another file has this name now; it was replaced past Holdfast`,
-    { next: "open the file again" },
-  );
+  throw replaced(path);
 }
 
 /** True when the create of this handle has fsynced the name of the file. */
@@ -209,16 +206,16 @@ function syncingName(handle: OpenHandle, file: VfsFile): VfsFile {
     stat: () => file.stat(),
     close: () => file.close(),
     sync: async () => {
-      named ??= handle.vfs.syncDirectory(parentOf(handle.path)).catch(unlessUnreadable);
+      named ??= handle.vfs.syncDirectory(parentOf(handle.path)).catch(unlessNeedless);
       named.catch(() => (named = null));
       await Promise.all([file.sync(), named]);
     },
   };
 }
 
-/** No node creates a file in a directory that it cannot read, and so cannot fsync. */
-function unlessUnreadable(error: unknown): void {
-  if (errnoOf(error) !== "EACCES") throw error;
+/** No node creates a file in a directory that it cannot read. If the directory is gone, a rename has fsynced the new name. */
+function unlessNeedless(error: unknown): void {
+  if (errnoOf(error) !== "EACCES" && !ABSENT.has(HoldfastError.from(error).code)) throw error;
 }
 
 // The set is in order of use: its first idle member is the least recently used.

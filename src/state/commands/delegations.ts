@@ -6,6 +6,7 @@ import { fileOfStream, parentOf } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf } from "../ids.js";
 import { Access, accessOf } from "../rules/access.js";
+import { variantsOfOpen } from "../steps/case-variants.js";
 import { addDelegation, delegationOf, endDelegation, updateDelegation } from "../steps/delegation-rows.js";
 import { isAwaited, isListingCached, mayBeDeleted } from "../steps/early.js";
 import { enterSession } from "../steps/fence.js";
@@ -165,7 +166,7 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   if (openProblem(tx, session, open) !== null || !concernsNobody(tx, session, open)) return null;
   const fileId = open.observed?.fileId ?? "";
   if (hasHandles(tx, open, fileId)) return null;
-  const outcome = outcomeOf(open);
+  const outcome = outcomeOf(tx, open);
   const refusal = plainRules(tx, session, open, outcome);
   if (refusal !== null) return refusal;
   const creates = outcome.kind === "effect";
@@ -205,6 +206,7 @@ function concernsNobody(tx: Tx, session: SessionRow, open: Decoded<v1.IOpenHandl
     pending.ofFile(share, fileId).length === 0 &&
     !isAwaited(tx, share, path) &&
     presentFileId(tx, share, fileId) === fileId &&
+    variantsOfOpen(tx, open) === null &&
     !linkedSince(tx, share, fileId, observed?.revision ?? 0) &&
     !changedSince(tx, share, path, observed?.revision ?? 0)
   );

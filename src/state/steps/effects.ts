@@ -14,6 +14,7 @@ import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { type Actor, breakLeases, breakOne, isOwn } from "./breaks.js";
+import { variantsOfEffect } from "./case-variants.js";
 import { parentKeyOf, passDelete } from "./changes.js";
 import { recallBeforeEffect } from "./delegations.js";
 import { allowEarly } from "./early.js";
@@ -91,7 +92,10 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   const stale = observationProblem(tx, effect, handle);
   if (stale !== null) return stale;
   const step =
-    recallForEffect(tx, effect) ?? RULES[effect.kind ?? 0](tx, attempt) ?? removalFirst(tx, effect);
+    variantsOfEffect(tx, attempt.command, effect) ??
+    recallForEffect(tx, effect) ??
+    RULES[effect.kind ?? 0](tx, attempt) ??
+    removalFirst(tx, effect);
   if (step === "done")
     return { effect: { status: v1.EffectResult.Status.DONE, fileId: effect.fileId ?? "" } };
   if (step !== null) {

@@ -139,9 +139,11 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
   const handle = handleOfEffect(tx, effect);
   if (handle === undefined || handle.state !== v1.HandleState.HANDLE_PENDING || handle.effectId !== r.id)
     return finishChange(tx, effect, outcome);
+  const isSuperseded =
+    r.kind === v1.EffectKind.EFFECT_OVERWRITE && handle.createAction === v1.CreateAction.SUPERSEDED;
   const result = completeOpen(tx, handle, {
     fileId: outcome.fileId || r.fileId,
-    action: outcome.createAction || handle.createAction,
+    action: isSuperseded ? handle.createAction : outcome.createAction || handle.createAction,
     directory: outcome.directory || r.directory,
     lease: handle.extras?.leaseRequest ?? null,
     promised: r.early,

@@ -11,6 +11,7 @@ import { shareBits } from "../tables/small-fields.js";
 import { fail, type Tx } from "../tx.js";
 import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
+import { variantsOfOpen } from "./case-variants.js";
 import { closeAllDoomed, closeHandle } from "./closing.js";
 import { recallBeforeOpen } from "./delegations.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
@@ -42,10 +43,16 @@ export interface OpenAttempt {
 }
 
 /** What the create does with what is there. */
-export function outcomeOf(command: Decoded<v1.IOpenHandle>): DispositionOutcome {
+export function outcomeOf(tx: Tx, command: Decoded<v1.IOpenHandle>): DispositionOutcome {
   const observed = command.observed;
   const there = !observed?.exists ? "absent" : observed.directory ? "directory" : "file";
-  return dispositionOutcome(command.disposition, there);
+  const outcome = dispositionOutcome(command.disposition, there);
+  if (outcome.kind !== "effect" || outcome.effect !== v1.EffectKind.EFFECT_SUPERSEDE) return outcome;
+  // Other handles would go on with a file that has lost its name.
+  const isOpen = tx.store.handles.ofFile(command.share, observed?.fileId ?? "").some(({ holds }) => holds);
+  return isOpen && tx.has("supersedeInPlace")
+    ? { ...outcome, effect: v1.EffectKind.EFFECT_OVERWRITE }
+    : outcome;
 }
 
 function aspirantOf(session: SessionRow, command: Decoded<v1.IOpenHandle>): Aspirant {
@@ -103,6 +110,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} has another id now`, { retryAfterMs: 1 }) };
   if (changedSince(tx, share, path, command.observed?.revision ?? 0))
     return { refuse: fail(ErrorCode.NOT_READY, `${share}:${path} changed meanwhile`, { retryAfterMs: 1 }) };
+  const variant = variantsOfOpen(tx, command);
+  if (variant !== null) return variant;
   if (takeoverBefore(tx, share, fileId, attempt.parked)) return { waitFor: TAKEN_FROM };
   const recall = recallForOpen(tx, share, path, fileId) ?? recallLeaseKey(tx, aspirant);
   if (recall !== null) return recall;

@@ -25,7 +25,7 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
     : null;
   const ending = untilEnded(tx, attempt, reserved);
   if (ending !== null) return ending;
-  const outcome = outcomeOf(command);
+  const outcome = outcomeOf(tx, command);
   const step = mayOpen(tx, attempt, reserved, outcome);
   if (step !== null) {
     if ("refuse" in step) return step.refuse;

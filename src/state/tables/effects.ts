@@ -6,10 +6,13 @@ import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
 import { PathIndex } from "./path-index.js";
 import type { EffectRow } from "./records.js";
 import { fileKey } from "./crowds.js";
+import { VariantIndex } from "./variant-index.js";
 
 /** Announced effects without an outcome, findable by path (source and target), file, owner, session and handle. */
 export class EffectTable {
   readonly byId = new Map<number, EffectRow>();
+  /** By the name that it may add. */
+  readonly variants = new VariantIndex<EffectRow>();
   readonly #paths = new PathIndex<EffectRow>();
   readonly #files = new Map<string, EffectRow | EffectRow[]>();
   readonly #owners = new SetIndex<string, EffectRow>();
@@ -22,6 +25,7 @@ export class EffectTable {
     this.byId.set(r.id, row);
     if (r.path !== "" || r.share !== "") this.#paths.add(r.share, r.path, row);
     if (r.targetPath !== "") this.#paths.add(r.share, r.targetPath, row);
+    this.variants.add(r.share, r.targetPath || r.path, row);
     if (r.fileId !== "") addTo(this.#files, fileKey(r.share, r.fileId), row);
     this.#owners.add(r.owner, row);
     if (r.sessionId !== 0) this.#sessions.add(r.sessionId, row);
@@ -34,6 +38,7 @@ export class EffectTable {
     this.byId.delete(r.id);
     if (r.path !== "" || r.share !== "") this.#paths.remove(r.share, r.path, row);
     if (r.targetPath !== "") this.#paths.remove(r.share, r.targetPath, row);
+    this.variants.remove(r.share, r.targetPath || r.path, row);
     if (r.fileId !== "") removeFrom(this.#files, fileKey(r.share, r.fileId), row);
     this.#owners.remove(r.owner, row);
     if (r.sessionId !== 0) this.#sessions.remove(r.sessionId, row);

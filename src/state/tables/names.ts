@@ -1,20 +1,24 @@
 import { isBelow, parentOf } from "../../wire/paths.js";
 import { PathIndex } from "./path-index.js";
 import type { NameChangeRow } from "./records.js";
+import { VariantIndex } from "./variant-index.js";
 
 /** The latest name changes, so that an observation made before one of them is refused. */
 export class NameTable {
   readonly byNumber = new Map<number, NameChangeRow>();
+  readonly variants = new VariantIndex<NameChangeRow>();
   readonly #paths = new PathIndex<NameChangeRow>();
 
   add(row: NameChangeRow): void {
     this.byNumber.set(row.r.number, row);
     this.#paths.add(row.r.share, row.r.path, row);
+    this.variants.add(row.r.share, row.r.path, row);
   }
 
   remove(row: NameChangeRow): void {
     this.byNumber.delete(row.r.number);
     this.#paths.remove(row.r.share, row.r.path, row);
+    this.variants.remove(row.r.share, row.r.path, row);
   }
 
   oldest(): NameChangeRow | undefined {

@@ -3,11 +3,13 @@ import { addTo, listOf, removeFrom } from "./row-index.js";
 import { PathIndex } from "./path-index.js";
 import { fileKey } from "./crowds.js";
 import type { PendingRow } from "./records.js";
+import { VariantIndex } from "./variant-index.js";
 
 /** Parked calls, findable by the file that they wait at, by session and by the node whose answer a lock waits for. */
 export class PendingTable {
   readonly byId = new Map<number, PendingRow>();
   readonly paths = new PathIndex<PendingRow>();
+  readonly variants = new VariantIndex<PendingRow>();
   readonly #files = new Map<string, PendingRow | PendingRow[]>();
   readonly #sessions = new Map<string, PendingRow | PendingRow[]>();
 
@@ -16,6 +18,7 @@ export class PendingTable {
     this.byId.set(r.id, row);
     this.paths.add(r.share, r.path, row);
     if (r.targetPath !== "") this.paths.add(r.share, r.targetPath, row);
+    for (const path of [r.path, r.targetPath]) this.variants.add(r.share, path, row);
     if (r.fileId !== "") addTo(this.#files, fileKey(r.share, r.fileId), row);
     addTo(this.#sessions, String(r.sessionId), row);
   }
@@ -25,6 +28,7 @@ export class PendingTable {
     this.byId.delete(r.id);
     this.paths.remove(r.share, r.path, row);
     if (r.targetPath !== "") this.paths.remove(r.share, r.targetPath, row);
+    for (const path of [r.path, r.targetPath]) this.variants.remove(r.share, path, row);
     if (r.fileId !== "") removeFrom(this.#files, fileKey(r.share, r.fileId), row);
     removeFrom(this.#sessions, String(r.sessionId), row);
   }

@@ -7,6 +7,7 @@ import type { ClusterSettings } from "./cluster-settings.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import { directoryLeases } from "./directory-scene.js";
 import { folderFilled } from "./fill-scene.js";
+import { lateMember } from "./late-member-scene.js";
 import { contentsPut } from "./put-scene.js";
 import type { EditClient } from "./edit-client.js";
 import {
@@ -74,7 +75,12 @@ export class Scenes implements Stage {
     while (!this.stopped) {
       // Last, and with chance of its own: the others go as they went before it was there.
       if (order.length === 0)
-        order = [() => contentsPut(this), () => directoryLeases(this), ...this.prng.shuffle(scenes)];
+        order = [
+          () => lateMember(this),
+          () => contentsPut(this),
+          () => directoryLeases(this),
+          ...this.prng.shuffle(scenes),
+        ];
       await this.allServe();
       await (soloScenes.get(this.world)?.(this) ?? order.pop()?.());
     }
