@@ -4,7 +4,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { auditFile } from "./audit.js";
 import { modifiedOf } from "./conditions.js";
 import { copyProperties } from "./dead-properties.js";
-import { DavError, NoAnswer } from "./errors.js";
+import { DavError } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import type { Failure } from "./multistatus.js";
@@ -51,7 +51,7 @@ class CopyWalk {
       await this.copyOne(copy);
       await this.copyBelow(copy);
     } catch (error) {
-      if (!(error instanceof NoAnswer)) await removeListed(this.exchange, this.created);
+      await removeListed(this.exchange, this.created);
       throw error;
     }
   }

@@ -189,9 +189,9 @@ async function inPlaceOf<T>(
     hasProperties = true;
     return { aside, result: await fill({ ...transfer, there: null }) };
   } catch (error) {
-    // The session is lost, and `fill` may still take effect.
-    if (error instanceof NoAnswer) throw error;
+    // It replaces nothing, so it is safe also where the outcome of `fill` is unknown.
     await files.change({ rename: { ...aside, targetPath: to.path } }).catch((why: unknown) => {
+      if (error instanceof NoAnswer) throw error;
       if (why instanceof NoAnswer) throw why;
       const href = urls.href(aside, displaced.directory ?? false);
       throw new DavError(500, `${(error as Error).message}; what was to be replaced is now at ${href}`);

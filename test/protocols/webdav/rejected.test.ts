@@ -124,6 +124,15 @@ describe("a WebDAV request on a tree", function () {
       for (const to of ONTO) await rejected(507, "COPY", "/demo/from", to);
     });
 
+    it("when a member stays unavailable", async () => {
+      onCall = (call, path) => {
+        if (call !== "open" || path !== "from/sub/b") return;
+        at.world.skip(4_000);
+        throw new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, "its holder is away");
+      };
+      await rejected(503, "COPY", "/demo/from", "/demo/to");
+    });
+
     it("if it is a part of a file, and a lock covers only its end", async () => {
       const size = limits.pieceBytesMax + 10;
       writeFileSync(at.at("/demo/big"), "o".repeat(size));
