@@ -162,6 +162,24 @@ describe("work on many files of a share with ACLs", function () {
       assert.equal(await bensRead("outside"), "read");
     });
 
+    it("goes on in a directory that is renamed meanwhile, and names no hard link that follows its directory", async () => {
+      write("office/before/local");
+      linkSync(local("office/before/local"), local("office/before/second"));
+      assert.equal(await acl(context(), "office:/before", { allow: ["cert:operator=read"] }), 0);
+      await anna.writeFile("office:/before/stored", "text");
+      let renamed: Promise<void> | undefined;
+      const session = {
+        open: (...args: Parameters<Session["open"]>) => anna.open(...args),
+        async securityDescriptor(file: string) {
+          await (renamed ??= ben.rename("office:/before", "office:/after"));
+          return anna.securityDescriptor(file);
+        },
+      } as Session;
+      const wanted = decodeDescriptor(await anna.securityDescriptor("office:/private"));
+      assert.deepEqual([...(await setAclOfTree(session, "office:/before", true, wanted))], []);
+      assert.equal(await bensRead("after/stored"), "ACCESS_DENIED");
+    });
+
     it("finishes a tree of a local program that it closes to its caller", async () => {
       write("office/handed/sub/a");
       await anna.writeFile("office:/handed/sub/b", "text");

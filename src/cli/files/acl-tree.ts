@@ -60,7 +60,9 @@ class AclWalk {
     // A client may have moved a file from where the walk had not been yet to where it had.
     for (let passes = 1; passes < PASSES_MAX; passes++) {
       const before = this.changes;
-      await this.visitContent(top, true);
+      // A client may have renamed it, too.
+      const file = `${top.file.slice(0, top.file.indexOf(":"))}:/${(await top.handle.stat()).path ?? ""}`;
+      await this.visitContent({ ...top, file }, true);
       if (this.changes === before) return;
     }
     this.kept.set(`some of the content of ${top.file}`, "clients keep moving files with other ACLs");
@@ -109,7 +111,7 @@ class AclWalk {
   private async visitContent({ file, handle, mayList, wanted }: Opened, again: boolean): Promise<void> {
     if (!mayList) return;
     for await (const entry of handle.list()) {
-      const isDone = this.done.has(entry.fileId ?? "");
+      const isDone = this.done.has(entry.fileId ?? "") && !hasHardLinks(entry);
       // The target of a link inherits from its own directory.
       if (entry.link || (isDone && !(again && entry.directory))) continue;
       const child = `${file.replace(/\/$/, "")}/${entry.name}`;
@@ -130,13 +132,15 @@ class AclWalk {
     const listed = decodeDescriptor(await this.session.securityDescriptor(file));
     const now = reinherit(parent, listed, directory);
     const differs = !isSame(now, listed);
+    // A file without a descriptor has followed its directory since the last visit.
+    if (!differs) this.kept.delete(file);
     if (!differs && (!directory || now === listed)) return void this.done.add(entry.fileId ?? "");
     const { handle, mayList } = await this.open(file, directory, differs);
     try {
       // Only the handle is sure to stay with one file: a link may have taken its name, or that of a directory above.
-      const { fileId, path, linkCount } = handle.info;
+      const { fileId, path } = handle.info;
       if (file.slice(file.indexOf(":/") + 2) !== path) return;
-      if (!directory && (linkCount ?? 1) > 1)
+      if (hasHardLinks(handle.info))
         return void this.kept.set(file, "it has hard links, which may be in other directories");
       const present = decodeDescriptor(await handle.securityDescriptor());
       const opened = { file, handle, mayList, wanted: reinherit(parent, present, directory) };
@@ -147,6 +151,10 @@ class AclWalk {
       await handle.close();
     }
   }
+}
+
+function hasHardLinks({ directory, linkCount }: v1.IFileInfo): boolean {
+  return !directory && (linkCount ?? 1) > 1;
 }
 
 function isSame(a: Descriptor, b: Descriptor): boolean {
