@@ -127,6 +127,7 @@ function stateFor(state: v1.INodeState, view: View): v1.INodeState {
   return {
     ...state,
     errors: state.errors?.map(view.text) ?? [],
+    warnings: state.warnings?.filter(view.mayRead) ?? [],
     shares: shares.map((share) => ({ ...share, problem: view.text(share.problem) })),
   };
 }

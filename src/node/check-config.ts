@@ -1,15 +1,17 @@
-import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
 import { plainName, plainPrincipal } from "../auth/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
+import { shareKey } from "../wire/share-key.js";
 import { errnoOf } from "../wire/errno.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataFolderProblem, storeProblem } from "./data-folder.js";
+import { withoutOverlaps } from "./shares/overlap.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /** The principal of every gRPC client where there is no `tls`. */
@@ -34,8 +36,10 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
   const users = readFiles(config);
   const members = config.cluster.members.map((member) => member.name).join(", ");
   const lines = [`the configuration is valid: ${config.name} of cluster ${config.cluster.id} (${members})`];
-  if (config.shares.length > 0)
-    lines.push(`it serves ${config.shares.map(({ name, path }) => `${name} from ${path}`).join(", ")}`);
+  const aliases = new Map(config.shares.map(({ path }) => [path, [realpathSync(path)]]));
+  const { served, withheld } = withoutOverlaps(config.shares, aliases);
+  if (served.length > 0)
+    lines.push(`it serves ${served.map(({ name, path }) => `${name} from ${path}`).join(", ")}`);
   if (certificates !== null)
     lines.push(
       certificates.problem() || `its certificates expire in ${Math.floor(certificates.daysLeft())} days`,
@@ -44,6 +48,8 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
   const data = dataFolderProblem(config.data) ?? storeProblem(config.data, config.store);
   const warnings = [
     ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
+    ...withheld.map(({ why }) => why),
+    ...namedAlike(config),
     ...auditProblem(config),
     ...(users?.latin1
       ? [
@@ -64,6 +70,15 @@ function directoryProblem(path: string): string | null {
     if (errno !== "ENOENT" && errno !== "ENOTDIR") return `${path} cannot be reached: ${errno}`;
   }
   return `there is no directory ${path}`;
+}
+
+function namedAlike({ shares }: NodeConfig): string[] {
+  return shares.flatMap(({ name }, i) => {
+    const twin = shares.slice(0, i).find((other) => shareKey(other.name) === shareKey(name))?.name;
+    return twin === undefined
+      ? []
+      : [`shares ${twin} and ${name} differ only in case: a client that changes the case gets ${twin}`];
+  });
 }
 
 /** Whether this user could append to the audit log, as far as that shows without making it. */

@@ -3,7 +3,6 @@ import type { z } from "zod";
 import { plainPrincipal } from "../auth/users/users-file.js";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
 import { HoldfastError } from "../wire/errors.js";
-import { shareKey } from "../wire/share-key.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
@@ -293,17 +292,13 @@ function checkMembers(config: ParsedConfig): void {
 
 /** Checks the rules between shares, and adds the canonical spelling of each principal. */
 export function checkShares(config: Pick<ParsedConfig, "shares">): void {
-  const names = new Map<string, string>();
+  const names = new Set<string>();
   for (const share of config.shares) {
     const { name } = share;
-    const twin = names.get(shareKey(name));
-    if (twin === name) refuse(`configuration: shares: ${name} appears twice`, "give each share its own name");
-    if (twin !== undefined)
-      refuse(
-        `configuration: shares: ${twin} and ${name} differ only in case or Unicode form, which clients ignore`,
-        "give each share its own name",
-      );
-    names.set(shareKey(name), name);
+    // `Docs` beside `docs` is accepted, as earlier releases did: the exact name wins.
+    if (names.has(name))
+      refuse(`configuration: shares: ${name} appears twice`, "give each share its own name");
+    names.add(name);
     // The entry stays as written too: the users file may give somebody just that principal.
     for (const field of ["users", "writers"] as const) {
       const entries = share[field];

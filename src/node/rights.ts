@@ -13,6 +13,7 @@ import { every } from "../runtime/wait.js";
 import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { aliasesOf } from "./shares/overlap.js";
 import { type Catalog, catalogOf, type Share } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
@@ -32,6 +33,7 @@ export class Rights {
   private records: readonly v1.IShareRecord[] = [];
   private inForce: Catalog;
   private readonly shareRoots: readonly string[];
+  private readonly aliases = new Map<string, readonly string[]>();
   private judge: ReturnType<typeof rightsOf>;
   /** `networks`, `encrypt` and `hidden`, by share; undefined while none has any. */
   exposures: ReturnType<typeof exposuresOf>;
@@ -70,8 +72,7 @@ export class Rights {
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
     this.shareRoots = config.shareRoots;
     this.inForce = catalogOf(shares, [], []);
-    this.judge = rightsOf(shares);
-    this.exposures = exposuresOf(shares);
+    this.apply();
     const file = sources?.file;
     const isFile = file !== undefined && statSync(file, { throwIfNoEntry: false })?.isFile();
     this.sources = sources && isFile ? { ...sources, file } : null;
@@ -104,6 +105,14 @@ export class Rights {
 
   get catalog(): Catalog {
     return this.inForce;
+  }
+
+  /** Looks where the directories of a share lead, once its storage is there. Resolves with why it is withheld; empty if it is not. */
+  async locate(share: Share): Promise<string> {
+    const known = JSON.stringify([...this.aliases]);
+    for (const [path, aliases] of await aliasesOf([share])) this.aliases.set(path, aliases);
+    if (JSON.stringify([...this.aliases]) !== known) this.apply();
+    return this.inForce.withheld.find((each) => each.share.name === share.name)?.why ?? "";
   }
 
   get sharesInFile(): readonly Share[] {
@@ -199,7 +208,7 @@ export class Rights {
   }
 
   private apply(): void {
-    this.inForce = catalogOf(this.rules.shares, this.records, this.shareRoots);
+    this.inForce = catalogOf(this.rules.shares, this.records, this.shareRoots, this.aliases);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.exposures = exposuresOf(shares);

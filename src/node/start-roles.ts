@@ -38,6 +38,7 @@ import { ServedShares } from "./shares/served-shares.js";
 import { aclModeOf, settingDoubts } from "./shares/share-settings.js";
 import { ReportedSize } from "../vfs/reported-size.js";
 import type { v1 } from "../wire/index.js";
+import { SnapshotWatch } from "./shares/snapshot-watch.js";
 import { shareStates } from "./shares/share-states.js";
 
 /** What the roles stand on. */
@@ -218,6 +219,7 @@ async function startFileNode(
   if (fence !== null) fence.lease = lease;
   coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
   const shares = new Map<string, Vfs>();
+  const snapshots = new SnapshotWatch(runtime.clock);
   const served: ServedShares = new ServedShares({
     node: config.name,
     runtime,
@@ -226,7 +228,14 @@ async function startFileNode(
     labels,
     forClients: shares,
     wanted: () => config.shares,
-    keeperOf: keeperMaker({ ...parts, opened: async (share, path) => fence?.opened(share, path) }),
+    keeperOf: keeperMaker({
+      ...parts,
+      opened: async (share, path) => fence?.opened(share, path),
+      located(share) {
+        snapshots.begin(share);
+        return parts.rights.locate(share);
+      },
+    }),
     vfsOf: (keeper) => keeper.forClients(lease, fence?.changes),
     // The watchdog has to sync that share too, should this process crash.
     added: () => lease.incarnation > 0 && parts.companionship.begin(),
@@ -291,6 +300,7 @@ async function startFileNode(
         await lease.start();
         if (stopped) return;
         log.info({ incarnation: lease.incarnation }, "registered");
+        for (const warning of rights.catalog.warnings) log.warn({}, warning);
         for (const protocol of protocols) await protocol.start();
       })().catch((error: unknown) => {
         // A protocol whose port is taken, for example: as for the node's own ports.
@@ -310,7 +320,11 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(atStart),
     ],
-    warnings: () => fence?.warnings() ?? [],
+    warnings: () => [
+      ...(fence?.warnings() ?? []),
+      ...rights.catalog.warnings,
+      ...snapshots.warnings(config.shares),
+    ],
     shareStates: () => shareStates(served.all, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),

@@ -2,8 +2,10 @@ import type { Random } from "../runtime/api.js";
 import type { HoldfastError } from "../wire/errors.js";
 import type { ShareFeatures, Vfs } from "./api.js";
 import { PosixVfs } from "./posix-vfs.js";
-import { Snapshots, withSnapshots } from "./previous-versions.js";
+import { withSnapshots } from "./previous-versions.js";
 import type { OpenedShare } from "./shares/keeper.js";
+import { Snapshots } from "./snapshot-list.js";
+import { snapshotsInside } from "./snapshots.js";
 import { withStreams } from "./streams.js";
 import { withSymlinks } from "./symlinks.js";
 
@@ -13,15 +15,18 @@ export async function openShare(
   random: Random,
   onFailure?: (error: HoldfastError) => void,
 ): Promise<OpenedShare> {
+  const snapshots = share.snapshots === undefined ? null : new Snapshots(share.path, share.snapshots);
+  // A snapshot that is a copy of the share has the older ones in the same place.
+  const inside = snapshots === null ? [] : await snapshotsInside(share.path, snapshots.pattern);
   const open = async (root: string, readOnly: boolean): Promise<OpenedShare> => {
-    const options = { listsLinks: !!share.followSymlinks, readsSamba: !!share.streams };
+    const options = { listsLinks: !!share.followSymlinks, readsSamba: !!share.streams, snapshots: inside };
     const posix = await PosixVfs.open(root, onFailure, undefined, options);
     try {
       let vfs: Vfs = posix;
       if (share.followSymlinks) vfs = withSymlinks(posix, share.path);
       if (share.streams) vfs = await withStreams(vfs, posix, readOnly ? null : random);
-      if (share.snapshots !== undefined && !readOnly)
-        vfs = withSnapshots(vfs, new Snapshots(root, share.snapshots), (snapshot) => open(snapshot, true));
+      if (snapshots !== null && !readOnly)
+        vfs = withSnapshots(vfs, snapshots, (snapshot) => open(snapshot, true));
       return vfs === posix ? posix : { ...vfs, place: () => posix.place(), close: () => posix.close() };
     } catch (error) {
       await posix.close();

@@ -30,7 +30,8 @@ import { PosixFile, SyncGuard } from "./posix-file.js";
 import { toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
-import { rejectSnapshots, snapshotName } from "./snapshots.js";
+import type { SnapshotPattern } from "./snapshot-pattern.js";
+import { SnapshotGuard, snapshotName } from "./snapshots.js";
 import { StatThread } from "./stat-thread.js";
 
 const OPEN_FLAGS = constants.O_NOFOLLOW | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -40,6 +41,8 @@ export interface PosixOptions {
   readonly listsLinks?: boolean;
   /** A file without DOS attributes of Holdfast's has those that Samba left. */
   readonly readsSamba?: boolean;
+  /** From `snapshotsInside`. */
+  readonly snapshots?: readonly SnapshotPattern[];
 }
 
 /**
@@ -52,8 +55,7 @@ export class PosixVfs implements Vfs {
     private readonly guard: SyncGuard,
     private readonly setTimes: SetTimes,
     private readonly extended: InodeMetadata | null,
-    /** The name that is rejected in every directory. */
-    private readonly snapshots: string | null,
+    private readonly snapshots: SnapshotGuard,
     private readonly options: PosixOptions,
     private readonly stats = new StatThread(),
     /** How many descriptors each file has. */
@@ -72,7 +74,8 @@ export class PosixVfs implements Vfs {
   ): Promise<PosixVfs> {
     const walk = await PosixWalk.open(root);
     try {
-      const snapshots = snapshotName(await mountOf((await walk.place()).mountId));
+      const name = snapshotName(await mountOf((await walk.place()).mountId));
+      const snapshots = new SnapshotGuard(name, options.snapshots);
       const extended = await inodeMetadata(options.readsSamba);
       return new PosixVfs(walk, new SyncGuard(onFailure), await exactTimes(), extended, snapshots, options);
     } catch (error) {
@@ -148,7 +151,11 @@ export class PosixVfs implements Vfs {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.between(from, to, `rename ${from} to ${to}`, rename);
+    const what = `rename ${from} to ${to}`;
+    return this.between(from, to, what, async (source, target) => {
+      this.snapshots.checkRename(from, to, what);
+      await rename(source, target);
+    });
   }
 
   async renameNew(from: string, to: string): Promise<boolean> {
@@ -157,6 +164,7 @@ export class PosixVfs implements Vfs {
     // NFS and CephFS reject the flag. On other network storage a failure might be the repeat of a rename that was done.
     if (renameNew === null || !this.walk.isLocal) return false;
     const what = `rename ${from} to ${to}`;
+    this.snapshots.checkRename(from, to, what);
     return this.at(from, what, (source) => this.at(to, what, (target) => renameNew(source, target)));
   }
 
@@ -232,7 +240,8 @@ export class PosixVfs implements Vfs {
   async *names(path: string): AsyncGenerator<readonly string[]> {
     const entries = await this.entries(path);
     try {
-      yield* servedNames(entries, this.options.listsLinks);
+      for await (const names of servedNames(entries, this.options.listsLinks))
+        yield this.snapshots.listed(path, names);
     } catch (error) {
       throw fileError(error, placeOf(path));
     }
@@ -302,7 +311,7 @@ export class PosixVfs implements Vfs {
 
   async openDirectory(path: string): Promise<OpenDirectory> {
     const what = placeOf(path);
-    rejectSnapshots(this.snapshots, path, what);
+    this.snapshots.check(path, what);
     const { walk, close } = await this.walk.anchoredAt(path, what);
     const { guard, setTimes, extended, snapshots, options, stats, openInodes } = this;
     return {
@@ -348,7 +357,7 @@ export class PosixVfs implements Vfs {
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    rejectSnapshots(this.snapshots, path, what);
+    this.snapshots.check(path, what);
     return this.walk.inDirectory(path, what, use).catch((error: unknown) => {
       throw fileError(error, what);
     });
@@ -356,7 +365,7 @@ export class PosixVfs implements Vfs {
 
   /** For the layers above: runs `use` with a name by which system calls reach the entry. A link at its end is not resolved. */
   async at<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
-    rejectSnapshots(this.snapshots, path, what);
+    this.snapshots.check(path, what);
     try {
       return await this.walk.inParent(path, what, use);
     } catch (error) {

@@ -2,78 +2,19 @@
  * The storage's snapshots, read-only, as `.holdfast-snapshots/@GMT-YYYY.MM.DD-HH.MM.SS`. Holdfast makes none. A snapshot is open only
  * for the length of a call, so that the storage can destroy it.
  */
-import { lstat, readdir } from "node:fs/promises";
-import { resolve } from "node:path";
-import { errnoOf } from "../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { isInSnapshot, SNAPSHOTS, snapshotToken } from "../wire/paths.js";
+import { isInSnapshot, SNAPSHOTS } from "../wire/paths.js";
 import type { Vfs, VfsFile, VfsStat } from "./api.js";
-import { extendedAttributes } from "./extended-attributes.js";
 import { page } from "./sorted-parts.js";
-import { fileError } from "./posix-errors.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
+import type { Snapshots } from "./snapshot-list.js";
 import { readDescriptor } from "./directory.js";
 
 /** Opens the share's root in one snapshot. */
 type OpenSnapshot = (root: string) => Promise<Vfs & { close(): Promise<void> }>;
 
-/** Year to minute or second, with at most one character between them, as in scheduled-2026-01-31-23_00_00_UTC. */
-const TIME_IN_NAME = /(?<!\d)(\d{4})\D?(\d\d)\D?(\d\d)\D?(\d\d)\D?(\d\d)(?:\D?(\d\d))?(?!\d)/;
-
 /** A descriptor that cannot be read grants nothing, but to administrators. */
 const UNREADABLE = Uint8Array.of(0);
-
-/** Milliseconds since 1970; NaN if the name holds no time. */
-export function timeInName(name: string): number {
-  const [, year, month, day, hour, minute, second = "00"] = TIME_IN_NAME.exec(name) ?? [];
-  return year === undefined ? Number.NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
-}
-
-/** The snapshots of one share. */
-export class Snapshots {
-  private readonly directory: string;
-  /** From a snapshot's directory to the share's root in it. */
-  private readonly below: string;
-  private roots = new Map<string, string>();
-
-  /** `pattern`: their directory, relative to the share's `root`; or a path in which `*` stands for a snapshot's name. */
-  constructor(root: string, pattern: string) {
-    const [directory = "", below = ""] = `${pattern}/`.split("*/");
-    this.directory = resolve(root, directory);
-    this.below = below;
-  }
-
-  /** Their tokens. One whose time is unknown is left out. */
-  async list(): Promise<string[]> {
-    const entries = await readdir(this.directory, { withFileTypes: true }).catch((error: unknown) => {
-      if (errnoOf(error) === "ENOENT") return [];
-      throw fileError(error, "the directory of snapshots");
-    });
-    const roots = new Map<string, string>();
-    for (const entry of entries) {
-      if (!entry.isDirectory()) continue;
-      const path = `${this.directory}/${entry.name}`;
-      const ms = timeInName(entry.name) || (await cephTime(path));
-      if (!Number.isNaN(ms)) roots.set(snapshotToken(ms), resolve(path, this.below));
-    }
-    this.roots = roots;
-    return [...roots.keys()];
-  }
-
-  /** Null: there is no such snapshot, or the share did not exist then. */
-  async rootOf(token: string): Promise<string | null> {
-    if (!this.roots.has(token)) await this.list();
-    const root = this.roots.get(token);
-    const stats = root === undefined ? null : await lstat(root).catch(() => null);
-    return stats?.isDirectory() ? (root ?? null) : null;
-  }
-}
-
-/** CephFS tells when a snapshot was taken, in seconds. */
-async function cephTime(path: string): Promise<number> {
-  const value = await (await extendedAttributes())?.get(path, "ceph.snap.btime", 64).catch(() => null);
-  return Number.parseFloat(value?.toString() ?? "") * 1000;
-}
 
 export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: OpenSnapshot): Vfs {
   const route: Route = async (path, kind, use) => {

@@ -22,6 +22,26 @@ export function matchesName({ prefix, suffix }: SnapshotPattern, name: string): 
   return name.length > prefix.length + suffix.length && name.startsWith(prefix) && name.endsWith(suffix);
 }
 
+/** True if every entry of the directory may be a snapshot. */
+export function hasBareName({ prefix, suffix }: SnapshotPattern): boolean {
+  return prefix === "" && suffix === "";
+}
+
+/** Year to minute or second, with at most one character between them, as in scheduled-2026-01-31-23_00_00_UTC. */
+const TIME_IN_NAME = /(?<!\d)(\d{4})\D?(\d\d)\D?(\d\d)\D?(\d\d)\D?(\d\d)(?:\D?(\d\d))?(?!\d)/;
+
+/** Milliseconds since 1970; NaN if the name holds no time. */
+export function timeInName(name: string): number {
+  const [, year, month, day, hour, minute, second = "00"] = TIME_IN_NAME.exec(name) ?? [];
+  return year === undefined ? Number.NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
+}
+
+/** What stands before the time in a snapshot's name: `photos` in `photos_20260131T230000`. */
+export function labelInName(name: string): string {
+  const match = new RegExp(`^(.*)(?=${TIME_IN_NAME.source})`, "s").exec(name);
+  return (match?.[1] ?? name).replace(/[-_@. ]+$/, "");
+}
+
 /** True if what follows `*` leads out of the snapshot. */
 export function leavesSnapshot({ below }: SnapshotPattern): boolean {
   return isAbsolute(below) || below.split("/")[0] === "..";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { linkSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { timeInName } from "../../src/vfs/previous-versions.js";
+import { timeInName } from "../../src/vfs/snapshot-pattern.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { useDiskShare } from "./disk-share.js";

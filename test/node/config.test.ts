@@ -127,7 +127,7 @@ describe("node configuration", () => {
       shares: names.map((name) => ({ name, path: name })),
     });
     assert.match(refusal(shares("plans", "plans")).message, /plans appears twice/);
-    assert.match(refusal(shares("plans", "Plans")).message, /plans and Plans differ only in case/);
+    assert.equal(checkConfig(shares("plans", "Plans"), "/").shares.length, 2);
   });
 
   it("compares names in permissions as a login does", () => {

@@ -19,6 +19,8 @@ interface Row {
   readonly name: string;
   readonly source: string;
   readonly nodes: readonly string[];
+  /** Why it is not served; absent if it is. */
+  readonly withheld?: string;
   readonly settings: {
     readonly path: string;
     readonly users?: string[];
@@ -62,11 +64,12 @@ const POLL_MS = 250;
 /** `holdfast shares list`. */
 export async function listShares(context: CliContext): Promise<number> {
   const { shares } = await askAny(context, "ListShares", { stale: context.stale });
-  const rows = shares.map(({ name, inCluster, inFile, nodes, settings }) => ({
+  const rows = shares.map(({ name, inCluster, inFile, nodes, settings, withheld }) => ({
     name,
     source: inCluster ? (inFile ? "cluster, hides file" : "cluster") : "file",
     nodes,
     settings: JSON.parse(settings) as Row["settings"],
+    ...(withheld === "" ? {} : { withheld }),
   }));
   const rare = RARE_COLUMNS.filter(({ show }) =>
     rows.some((row) => show(row) !== "all" && show(row) !== "-"),
@@ -77,6 +80,7 @@ export async function listShares(context: CliContext): Promise<number> {
     rows,
     empty: "no shares. Next: holdfast shares add NAME",
   });
+  for (const { withheld } of rows) if (withheld !== undefined) context.say(`warning: ${withheld}`);
   return EXIT.ok;
 }
 

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
+import { withoutOverlaps } from "../../node/shares/overlap.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { userContext } from "../context-file.js";
@@ -112,6 +113,8 @@ export async function init(
       context.say(
         `warning: ${name} is not beside cluster.yaml, so each host needs it as ${posix.join(ETC, name)}`,
       );
+  // Only cluster.yaml can have them, and a refresh also renews certificates.
+  for (const { why } of withoutOverlaps(shares).withheld) context.say(`warning: ${why}`);
   if (plan.hosts.length < 3)
     context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)

@@ -8,10 +8,12 @@ import {
   writeFileSync,
 } from "node:fs";
 import { homedir } from "node:os";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { askAny } from "../../admin/ask.js";
+import { aliasesOf, overlapOf, type Placed } from "../../node/shares/overlap.js";
 import { isWithin } from "../../runtime/is-within.js";
+import { realPathOf } from "../../runtime/real-path.js";
 import { shareKey } from "../../wire/share-key.js";
 import { type CliContext, usageError } from "../context.js";
 import type { LocalShare } from "../local-cluster.js";
@@ -38,14 +40,14 @@ export async function ownShares(
 ): Promise<LocalShare[]> {
   if (words.length === 0) return [];
   const shares = words.map(shareOf);
-  await checkShares(shares);
+  await checkShares(shares, { isHere: true });
   const { ownersOf } = await import("../../node/preflight/directory.js");
   const { checkContent } = await import("../../node/preflight/share-content.js");
   const uidFile = join(place.nodeData, CLUSTER_UID_FILE);
   const uid = existsSync(uidFile) ? readFileSync(uidFile, "utf8").trim() : "";
-  const data = realPathOf(place.data);
+  const data = await realPathOf(resolve(place.data));
   for (const { path } of shares) {
-    if (isWithin(path, data) || isWithin(realPathOf(place.nodeData), path))
+    if (isWithin(path, data) || isWithin(await realPathOf(resolve(place.nodeData)), path))
       throw usageError(
         `${path} and the data directory ${data} overlap`,
         "choose another with --data DIRECTORY",
@@ -93,8 +95,12 @@ function shareOf(word: string): LocalShare {
   return { name: name ?? basename(given), path: realpathSync(given) };
 }
 
-/** Rejects invalid or equal names, and nested directories: locks taken through one share would not hold in the other. */
-export async function checkShares(shares: readonly LocalShare[]): Promise<void> {
+/** Rejects invalid or equal names, and overlaps, also with those that are `served` already. `isHere`: this host has the storage. */
+export async function checkShares(
+  shares: readonly LocalShare[],
+  { served = [], isHere = false }: { readonly served?: readonly Placed[]; readonly isHere?: boolean } = {},
+): Promise<void> {
+  const aliases = isHere ? await aliasesOf([...served, ...shares]) : undefined;
   const { shareSchema } = await import("../../node/schema/share.js");
   for (const [i, share] of shares.entries()) {
     const { error } = shareSchema.safeParse(share);
@@ -103,19 +109,14 @@ export async function checkShares(shares: readonly LocalShare[]): Promise<void> 
         `${JSON.stringify(share.name)} is no share name (${error.issues[0]?.message})`,
         "give one as NAME=DIRECTORY",
       );
-    for (const other of shares.slice(0, i)) {
-      if (shareKey(other.name) === shareKey(share.name))
-        throw usageError(
-          `two shares are named ${share.name}`,
-          "give each a name of its own, as NAME=DIRECTORY",
-        );
-      if (isWithin(other.path, share.path) || isWithin(share.path, other.path))
-        throw usageError(`shares ${other.name} and ${share.name} overlap`, "share only the outer directory");
-    }
+    const others = [...served, ...shares.slice(0, i)];
+    if (others.some(({ name }) => shareKey(name) === shareKey(share.name)))
+      throw usageError(
+        `two shares are named ${share.name}`,
+        "give each a name of its own, as NAME=DIRECTORY",
+      );
+    const overlap = overlapOf(share, others, aliases);
+    if (overlap !== null)
+      throw usageError(`share ${share.name} ${overlap}`, "share only the outer directory");
   }
-}
-
-/** Also of a path that does not exist yet. */
-function realPathOf(path: string): string {
-  return existsSync(path) ? realpathSync(path) : join(realPathOf(dirname(path)), basename(path));
 }

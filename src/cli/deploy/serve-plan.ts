@@ -130,7 +130,7 @@ async function withShare({ path, plan, config, document }: Former, share: LocalS
       `${path} has grown into a cluster, whose hosts must all have the same shares`,
       `start it with ${served.map((each) => `${each.name}=${each.path}`).join(" or ")}`,
     );
-  await checkShares([...served, share]);
+  await checkShares([share], { served: config.shares, isHere: true });
   if (document.has("shares")) document.addIn(["shares"], document.createNode(share));
   else document.set("shares", document.createNode([share]));
   const planned = (plan.settings["shares"] ?? []) as LocalShare[];

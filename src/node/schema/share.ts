@@ -22,7 +22,7 @@ const name = z
 /** One entry of `shares`. */
 export const shareSchema = z.strictObject({
   name: name.describe(
-    "The share's name, case-insensitive and in any Unicode form. Up to 80 characters; spaces, `$` and accents are allowed.",
+    "The share's name, case-insensitive and in any Unicode form; of two that differ only so, the exact one wins. Up to 80 characters; spaces, `$` and accents are allowed.",
   ),
   path: z
     .string()
@@ -46,7 +46,7 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe(
-      "Serves the share although its directory or snapshots overlap an earlier share. Locks and permissions of one then do not hold in the other.",
+      "Serves the share although its directory or snapshots overlap another share. Locks and permissions of one then do not hold in the other. Without it, the second of the two is withheld.",
     ),
   acls: z
     .boolean()

@@ -31,6 +31,8 @@ interface ShareParts {
   fatal(error: NodeExitError): void;
   /** Awaited each time a share's path was opened, before anything is served from it: a fence has to know the mount. */
   opened?(share: string, path: string): Promise<void>;
+  /** Asked when another directory is at a share's path: why that overlaps another share; empty if it does not. */
+  located?(share: Share): Promise<string>;
 }
 
 /** Makes the keepers of a node's shares; each checks its share once it is started. */
@@ -80,7 +82,7 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
       get acceptIncoherent() {
         return current().acceptIncoherent ?? false;
       },
-      contentRejection: () => sambaAclRejection(path, current()),
+      contentRejection: async () => (await parts.located?.(share)) || sambaAclRejection(path, current()),
     });
   };
 }
@@ -91,7 +93,7 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
  */
 export async function startShares(
   parts: ShareParts,
-  shares: Pick<ServedShares, "begin">,
+  shares: Pick<ServedShares, "begin" | "all">,
   stopped: () => boolean,
 ): Promise<boolean> {
   const { config, runtime, replica } = parts;
@@ -109,9 +111,8 @@ export async function startShares(
       "file times are set with millisecond precision, so Windows may copy files again: the package koffi does not work here",
     );
   if (stopped()) return false;
-  const keepers = shares.begin();
-  await Promise.all(keepers.map((keeper) => keeper.start()));
-  for (const { unserved } of keepers)
+  await Promise.all(shares.begin().map((keeper) => keeper.start()));
+  for (const { unserved } of shares.all)
     if (unserved !== "")
       process.stderr.write(`holdfast: ${config.name} serves no files for now: ${unserved}\n`);
   return !stopped();

@@ -2,9 +2,10 @@
  * One directory is served once. Locks, share modes and permissions belong to a share, so a second way to the same files would
  * bypass them. Every entrance asks here: configuration, `shares add`, `up`, `serve`, `init` and the import.
  */
-import { readFile, realpath } from "node:fs/promises";
-import { basename, dirname, join, relative } from "node:path";
+import { readFile } from "node:fs/promises";
+import { join, relative } from "node:path";
 import { isWithin } from "../../runtime/is-within.js";
+import { realPathOf } from "../../runtime/real-path.js";
 import { pathInFileSystem } from "../../vfs/shares/mounts.js";
 import { matchesName, type SnapshotPattern, snapshotPattern, subjectOf } from "../../vfs/snapshot-pattern.js";
 
@@ -20,8 +21,8 @@ export interface Placed {
 export type Aliases = ReadonlyMap<string, readonly string[]>;
 
 /**
- * How a share overlaps the first of the `others` that it does, in words that follow its name; null if it overlaps none, or has
- * `acceptOverlap`. Without `aliases` it goes by the paths as they are written, and asks no storage.
+ * How a share overlaps the first of the `others` that it does, in words that follow its name; null if it overlaps none. It is
+ * enough if one of two has `acceptOverlap`. Without `aliases` it goes by the paths as they are written, and asks no storage.
  */
 export function overlapOf(
   share: Placed,
@@ -55,6 +56,7 @@ export function overlapOf(
     isNamedAlike(a, b) &&
     meets(join("/", a.below), join("/", b.below));
   for (const other of others) {
+    if (other.acceptOverlap) continue;
     const that = `share ${other.name} (${other.path})`;
     if (meets(share.path, other.path)) return `overlaps ${that}`;
     if (snapshotsMeet(other, share)) return `overlaps the snapshots of ${that}`;
@@ -62,6 +64,32 @@ export function overlapOf(
     if (haveSameSnapshots(patternOf(share), patternOf(other))) return `has the same snapshots as ${that}`;
   }
   return null;
+}
+
+/** A share that is not served because of an overlap. */
+export interface Withheld<Share> {
+  readonly share: Share;
+  /** For an operator. */
+  readonly why: string;
+}
+
+/** For shares that are defined already, and must not keep a node from its start: of two that overlap, the second is withheld. */
+export function withoutOverlaps<Share extends Placed>(
+  shares: readonly Share[],
+  aliases?: Aliases,
+): { readonly served: Share[]; readonly withheld: Withheld<Share>[] } {
+  const served: Share[] = [];
+  const withheld: Withheld<Share>[] = [];
+  for (const share of shares) {
+    const overlap = overlapOf(share, served, aliases);
+    if (overlap === null) served.push(share);
+    else {
+      const next =
+        "acceptOverlap: true serves it all the same, although locks and permissions of one do not hold in the other";
+      withheld.push({ share, why: `share ${share.name} is withheld: it ${overlap}. ${next}` });
+    }
+  }
+  return { served, withheld };
 }
 
 /** Asks this host's storage where symbolic links and bind mounts lead. A directory need not exist. */
@@ -79,18 +107,11 @@ export async function aliasesOf(shares: readonly Placed[]): Promise<Aliases> {
   return aliases;
 }
 
-/** Also of a path that does not exist yet. */
-export function realPathOf(path: string): Promise<string> {
-  return realpath(path).catch(async () =>
-    path === dirname(path) ? path : join(await realPathOf(dirname(path)), basename(path)),
-  );
-}
-
 function patternOf({ path, snapshots }: Placed): SnapshotPattern | null {
   return snapshots === undefined ? null : snapshotPattern(path, snapshots);
 }
 
-/** `photos_*` and `photos_old_*` count as different: a snapshot's name goes on with its time. */
+/** `photos_*` and `photos_old_*` count as different: a share's list leaves out what is named after its neighbours. */
 function isNamedAlike(a: SnapshotPattern, b: SnapshotPattern): boolean {
   const [first, second] = [a, b].map(({ prefix, suffix }) => `${prefix}*${suffix}`);
   return first === second || first === "*" || second === "*";

@@ -1,9 +1,11 @@
 import { createHash } from "node:crypto";
 import { isAbsolute } from "node:path";
 import { isWithin } from "../../runtime/is-within.js";
+import { leavesSnapshot, snapshotPattern, subjectOf } from "../../vfs/snapshot-pattern.js";
 import type { v1 } from "../../wire/index.js";
 import { checkShares, type NodeConfig } from "../config.js";
 import { shareSchema } from "../schema/share.js";
+import { type Aliases, type Withheld, withoutOverlaps } from "./overlap.js";
 
 export type Share = NodeConfig["shares"][number];
 
@@ -13,26 +15,34 @@ export const REMOVED = "null";
 /** The shares of a node: those of its file, and above them those that operators have defined in the cluster. */
 export interface Catalog {
   readonly shares: Share[];
-  /** Removed, or defined in a way that this node rejects. They are closed to all clients. */
+  readonly withheld: readonly Withheld<Share>[];
+  /** Those, and the ones that are removed or defined in a way that this node rejects. They are closed to all clients. */
   readonly closed: readonly string[];
   readonly problems: readonly string[];
+  /** What leaves the node healthy: an earlier release has served it, and a rolling upgrade has to go on. */
+  readonly warnings: readonly string[];
 }
 
 export function catalogOf(
   inFile: readonly Share[],
   records: readonly v1.IShareRecord[],
   roots: readonly string[],
+  aliases?: Aliases,
 ): Catalog {
   const shares = new Map(inFile.map((share) => [share.name, share]));
   const closed: string[] = [];
   const problems: string[] = [];
+  const warnings: string[] = [];
   for (const record of records) {
     const { definition } = record;
     if (!definition) continue;
     const name = record.name ?? "";
     try {
       if (definition !== REMOVED) {
-        shares.set(name, definedShare(name, definition, shares.get(name), roots));
+        const share = definedShare(name, definition, shares.get(name), roots);
+        const why = hasOwnPath(definition) ? snapshotsRejection(share, roots) : "";
+        if (why !== "") warnings.push(`share ${name} has no previous versions here: ${why}`);
+        shares.set(name, why === "" ? share : { ...share, snapshots: undefined });
         continue;
       }
     } catch (error) {
@@ -41,7 +51,29 @@ export function catalogOf(
     shares.delete(name);
     closed.push(name);
   }
-  return { shares: [...shares.values()], closed, problems };
+  const { served, withheld } = withoutOverlaps([...shares.values()], aliases);
+  closed.push(...withheld.map(({ share }) => share.name));
+  warnings.push(...withheld.map(({ why }) => why));
+  return { shares: served, withheld, closed, problems, warnings };
+}
+
+const hasOwnPath = (definition: string) => (JSON.parse(definition) as Partial<Share>).path !== undefined;
+
+/**
+ * Why an added share may not have its `snapshots`; empty if it may. As with its path, they must be below a root, unless they are
+ * the storage's own snapshots of that path. `directory`: where theirs really is.
+ */
+export function snapshotsRejection(
+  { path, snapshots }: Share,
+  roots: readonly string[],
+  directory?: string,
+): string {
+  if (snapshots === undefined) return "";
+  const pattern = snapshotPattern(path, snapshots);
+  if (leavesSnapshot(pattern)) return `snapshots: ${pattern.below} leads out of each snapshot`;
+  const where = directory ?? pattern.directory;
+  if (subjectOf(pattern) === path || roots.some((root) => isWithin(root, where))) return "";
+  return `snapshots: ${where} is not below shareRoots (${roots.join(", ")})`;
 }
 
 /**

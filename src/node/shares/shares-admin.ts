@@ -1,21 +1,24 @@
 import { constants } from "node:fs";
-import { access, realpath, stat } from "node:fs/promises";
+import { access, stat } from "node:fs/promises";
 import { resolve } from "node:path";
 import type { UntypedServiceImplementation } from "@grpc/grpc-js";
 import { unary } from "../../admin-server/service.js";
 import type { Replica } from "../../replica/api.js";
 import type { Clock } from "../../runtime/api.js";
 import { isWithin } from "../../runtime/is-within.js";
+import { realPathOf } from "../../runtime/real-path.js";
 import { supports } from "../../state/index.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
+import { snapshotPattern } from "../../vfs/snapshot-pattern.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { shareKey } from "../../wire/share-key.js";
 import type { NodeConfig } from "../config.js";
 import { ownersOf } from "../preflight/directory.js";
 import type { Rights } from "../rights.js";
+import { aliasesOf, overlapOf } from "./overlap.js";
 import { isInUse } from "./served-shares.js";
-import { definedShare, REMOVED, type Share } from "./share-catalog.js";
+import { definedShare, REMOVED, type Share, snapshotsRejection } from "./share-catalog.js";
 import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
@@ -53,12 +56,13 @@ class SharesAdmin {
     const { replica, rights } = this.parts;
     if (!stale) await replica.readBarrier(this.deadlineMs());
     const up = [...replica.state.nodes()].filter(({ foreign }) => !foreign);
-    const shares = rights.catalog.shares.map((share) => ({
+    const shares = this.all.map((share) => ({
       name: share.name,
       settings: JSON.stringify(share),
       inCluster: this.definitionOf(share.name) !== "",
       inFile: this.inFile(share.name) !== undefined,
       nodes: up.flatMap((node) => (node.shares.includes(share.name) ? [node.name] : [])),
+      withheld: rights.catalog.withheld.find((each) => each.share === share)?.why ?? "",
     }));
     return { shares };
   }
@@ -91,8 +95,8 @@ class SharesAdmin {
 
   /** The definition that a request leaves. */
   private changed(name: string, { action, settings }: v1.IChangeShareRequest): string {
-    const { rights, replica, config } = this.parts;
-    const { shares } = rights.catalog;
+    const { replica, config } = this.parts;
+    const shares = this.all;
     const given = fieldsOf(settings ?? "");
     const before = this.definitionOf(name);
     const isDefined = before !== "" && before !== REMOVED;
@@ -154,10 +158,10 @@ class SharesAdmin {
     }
   }
 
-  private async checkDirectory({ path, adopt }: Share): Promise<void> {
-    const { config, rights, replica } = this.parts;
+  private async checkDirectory(share: Share): Promise<void> {
+    const { config, replica } = this.parts;
+    const { path, adopt, snapshots } = share;
     const where = `${path} at ${config.name}`;
-    const real = (each: string) => realpath(each).catch(() => each);
     try {
       if (!(await stat(path)).isDirectory()) throw new Error("it is not a directory");
       await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
@@ -167,18 +171,21 @@ class SharesAdmin {
         `on a host: install -d -o ${process.getuid?.()} ${path}`,
       );
     }
-    const own = await real(path);
-    if (!(await Promise.all(config.shareRoots.map(real))).some((root) => isWithin(root, own)))
+    const own = await realPathOf(path);
+    const roots = await Promise.all(config.shareRoots.map(realPathOf));
+    if (!roots.some((root) => isWithin(root, own)))
       throw invalid(
         `${where} leads to ${own}, which is not below shareRoots`,
         "choose a directory on the shared storage",
       );
-    for (const other of rights.catalog.shares) {
-      const theirs = await real(other.path);
-      // Locks taken through one share would not hold in the other.
-      if (isWithin(theirs, own) || isWithin(own, theirs))
-        throw notNow(`${where} overlaps share ${other.name}`, "choose another directory");
+    if (snapshots !== undefined) {
+      const directory = await realPathOf(snapshotPattern(path, snapshots).directory);
+      const why = snapshotsRejection(share, config.shareRoots) || snapshotsRejection(share, roots, directory);
+      if (why !== "")
+        throw invalid(`share ${share.name} at ${config.name}: ${why}`, "see docs/streams-and-snapshots.md");
     }
+    const overlap = overlapOf(share, this.all, await aliasesOf([share, ...this.all]));
+    if (overlap !== null) throw notNow(`${where} ${overlap}`, "choose another directory");
     const { uid, formerUids } = replica.state.cluster();
     const owner = (await ownersOf(path)).find(
       ({ cluster }) => cluster !== uid && !formerUids.includes(cluster),
@@ -192,10 +199,16 @@ class SharesAdmin {
 
   /** ACLs must not silently lose their effect. Other changes leave the storage alone, which may hang. */
   private async checkAcls(share: Share): Promise<void> {
-    const before = this.parts.rights.catalog.shares.find(({ name }) => name === share.name);
+    const before = this.all.find(({ name }) => name === share.name);
     if (before && before.acls === share.acls && before.acceptSambaAcls === share.acceptSambaAcls) return;
     const why = await sambaAclRejection(share.path, share);
     if (why !== "") throw notNow(`share ${share.name}: ${why}`, "give that setting with --set FIELD=true");
+  }
+
+  /** Also those that are withheld. */
+  private get all(): Share[] {
+    const { shares, withheld } = this.parts.rights.catalog;
+    return [...shares, ...withheld.map(({ share }) => share)];
   }
 
   private definitionOf(name: string): string {

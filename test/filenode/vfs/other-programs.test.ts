@@ -82,7 +82,7 @@ describe("what other programs keep in a share", () => {
     for (const type of ["ceph", "fuse.ceph-fuse"])
       it(`is out of reach on ${type}`, async () => {
         const ceph = await on(type);
-        const refused = { code: ErrorCode.ACCESS_DENIED, message: /snapshots of CephFS/ };
+        const refused = { code: ErrorCode.ACCESS_DENIED, message: /the storage's snapshots/ };
         await assert.rejects(ceph.stat("d/.snap"), refused);
         await assert.rejects(ceph.list("d/.snap", "", 10), refused);
         await assert.rejects(ceph.statAll("d/.snap", ["monday"]), refused);
