@@ -1,7 +1,6 @@
 import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
-import { plainName, plainPrincipal } from "../auth/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
@@ -11,11 +10,9 @@ import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataFolderProblem, storeProblem } from "./data-folder.js";
+import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
-
-/** The principal of every gRPC client where there is no `tls`. */
-const ANONYMOUS = "anonymous";
 
 /**
  * What `holdfast node --check` says of a configuration, in lines: read as a start would read it, with its certificates, its users
@@ -56,7 +53,10 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
           `users file ${config.users} is not UTF-8 and is read as Latin-1: check the names with holdfast users list`,
         ]
       : []),
-    ...unknownUsers(config, users),
+    ...new AccountCheck(
+      config,
+      users && { members: users.users.values(), source: "the users file" },
+    ).warnings(config),
     ...openToAnybody(config),
   ];
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
@@ -113,32 +113,6 @@ function readFiles({ dav, users }: NodeConfig): ReadUsers | null {
     if (!(error instanceof HoldfastError)) throw error;
     throw new NodeExitError(NODE_EXIT.usage, error.message, error.extras.next ?? "correct the file", error);
   }
-}
-
-/** Entries of permissions that nobody can log in as. The names of certificates and the users in the cluster cannot be known here. */
-function unknownUsers({ shares, console, tls }: NodeConfig, read: ReadUsers | null): string[] {
-  const users = read?.users ?? new Map<string, never>();
-  const principals = new Set([...users.values()].map(({ principal }) => principal));
-  const warnings: string[] = [];
-  const missing = (who: string) => read !== null && warnings.push(`${who} is not in the users file`);
-  for (const share of shares) {
-    const entries = [...(share.users ?? []), ...(share.writers ?? [])];
-    const seen = new Set(entries.filter((entry) => principals.has(entry)).map(plainPrincipal));
-    for (const entry of entries) {
-      if (seen.has(plainPrincipal(entry)) || /^(group|sid):/.test(entry)) continue;
-      seen.add(plainPrincipal(entry));
-      const meant = users.get(plainName(entry.replace(/^user:/, "")));
-      const begins = `share ${share.name}: ${entry}`;
-      if (meant !== undefined)
-        warnings.push(`${begins} does not mean the user ${meant.name}: write ${meant.principal}`);
-      else if (entry.startsWith("user:")) missing(begins);
-      else if (tls === undefined && entry !== ANONYMOUS)
-        warnings.push(`${begins} can only be the name of a certificate, and tls is not set`);
-    }
-  }
-  for (const name of console?.operators ?? [])
-    if (!users.has(plainName(name))) missing(`console.operators: ${name}`);
-  return warnings;
 }
 
 /** Passwords guard SMB, WebDAV and the console. Only `tls` guards gRPC. */

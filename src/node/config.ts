@@ -1,12 +1,12 @@
 import { dirname, resolve } from "node:path";
 import type { z } from "zod";
-import { plainPrincipal } from "../auth/users/users-file.js";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
 import { HoldfastError } from "../wire/errors.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
 import { findPath } from "./paths.js";
+import { principalOf, withPrincipals } from "./principals.js";
 import { readYamlFile } from "./yaml-file.js";
 
 type ParsedConfig = z.infer<typeof configSchema>;
@@ -172,7 +172,9 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   checkDav(config);
   checkConsole(config);
   checkMembers(config);
-  checkShares(config);
+  checkShares(config, config.domain !== undefined);
+  if (config.domain?.administrators !== undefined)
+    config.domain.administrators = withPrincipals(config.domain.administrators, true);
   const member = config.cluster.members.find((each) => each.name === config.name);
   if (!config.roles.includes("coordinator")) {
     refuse(
@@ -291,7 +293,7 @@ function checkMembers(config: ParsedConfig): void {
 }
 
 /** Checks the rules between shares, and adds the canonical spelling of each principal. */
-export function checkShares(config: Pick<ParsedConfig, "shares">): void {
+export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = false): void {
   const names = new Set<string>();
   for (const share of config.shares) {
     const { name } = share;
@@ -299,18 +301,19 @@ export function checkShares(config: Pick<ParsedConfig, "shares">): void {
     if (names.has(name))
       refuse(`configuration: shares: ${name} appears twice`, "give each share its own name");
     names.add(name);
-    // The entry stays as written too: the users file may give somebody just that principal.
     for (const field of ["users", "writers"] as const) {
       const entries = share[field];
-      if (entries) share[field] = [...new Set(entries.flatMap((entry) => [entry, plainPrincipal(entry)]))];
+      if (entries) share[field] = withPrincipals(entries, hasDomain);
     }
-    const { users, writers } = share;
+    // As if there were no domain: what an earlier release accepted has to start.
+    const users = share.users && withPrincipals(share.users, false);
+    const { writers } = share;
     // Who is in a group cannot be known here.
     const isGroup = (entry: string) => entry.startsWith("group:");
     const stranger =
       users === undefined || users.some(isGroup)
         ? undefined
-        : writers?.find((writer) => !isGroup(writer) && !users.includes(plainPrincipal(writer)));
+        : writers?.find((writer) => !isGroup(writer) && !users.includes(principalOf(writer, false)));
     if (stranger !== undefined)
       refuse(
         `configuration: shares: ${name}: ${stranger} is among its writers, but not among its users`,

@@ -13,8 +13,9 @@ import { every } from "../runtime/wait.js";
 import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
+import { AccountCheck, isQualified, type Lists } from "./principals.js";
 import { aliasesOf } from "./shares/overlap.js";
-import { type Catalog, catalogOf, type Share } from "./shares/share-catalog.js";
+import { type Catalog, catalogOf, type Host, type Share } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
 /** The part of a configuration that says who may do what. */
@@ -32,7 +33,9 @@ export class Rights {
   private rules: Rules;
   private records: readonly v1.IShareRecord[] = [];
   private inForce: Catalog;
-  private readonly shareRoots: readonly string[];
+  private readonly host: Host;
+  /** Null: something has changed since they were asked for. */
+  private doubts: readonly string[] | null = null;
   private readonly aliases = new Map<string, readonly string[]>();
   private judge: ReturnType<typeof rightsOf>;
   /** `networks`, `encrypt` and `hidden`, by share; undefined while none has any. */
@@ -67,11 +70,14 @@ export class Rights {
         ...this.inForce.shares.flatMap(({ users = [], writers = [] }) => [...users, ...writers]),
       ],
     });
-    this.onChange(() => this.accounts.refresh());
+    this.onChange(() => {
+      this.accounts.refresh();
+      this.doubts = null;
+    });
     this.hasTls = tls !== undefined;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
-    this.shareRoots = config.shareRoots;
-    this.inForce = catalogOf(shares, [], []);
+    this.host = { shareRoots: config.shareRoots, domain: config.domain };
+    this.inForce = catalogOf(shares, [], this.host);
     this.apply();
     const file = sources?.file;
     const isFile = file !== undefined && statSync(file, { throwIfNoEntry: false })?.isFile();
@@ -138,8 +144,32 @@ export class Rights {
     return this.rules.operators;
   }
 
+  /** Only local users sign in there: `OFFICE\anna` must not make the local anna an operator. */
   get consoleOperators(): readonly string[] {
-    return this.rules.consoleOperators;
+    return this.rules.consoleOperators.filter((name) => this.host.domain === undefined || !isQualified(name));
+  }
+
+  /** Judges the entries of lists by the users that there are now. */
+  accountCheck(): AccountCheck {
+    const members = this.users?.members() ?? [];
+    return new AccountCheck(this.lists, { members, source: "the cluster", awaitsOperators: true });
+  }
+
+  /** Shares that are withheld, and entries of lists that may not mean what they seem to. */
+  get warnings(): readonly string[] {
+    this.doubts ??= this.accountCheck().warnings(this.lists);
+    return [...this.inForce.warnings, ...this.doubts];
+  }
+
+  private get lists(): Lists {
+    const { operators, consoleOperators } = this.rules;
+    const tls = this.hasTls ? { operators } : undefined;
+    return {
+      shares: this.inForce.shares,
+      tls,
+      domain: this.host.domain,
+      console: { operators: consoleOperators },
+    };
   }
 
   /** The same at nodes whose shares have the same rights. */
@@ -208,7 +238,7 @@ export class Rights {
   }
 
   private apply(): void {
-    this.inForce = catalogOf(this.rules.shares, this.records, this.shareRoots, this.aliases);
+    this.inForce = catalogOf(this.rules.shares, this.records, this.host, this.aliases);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.exposures = exposuresOf(shares);

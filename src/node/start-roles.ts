@@ -300,7 +300,7 @@ async function startFileNode(
         await lease.start();
         if (stopped) return;
         log.info({ incarnation: lease.incarnation }, "registered");
-        for (const warning of rights.catalog.warnings) log.warn({}, warning);
+        for (const warning of rights.warnings) log.warn({}, warning);
         for (const protocol of protocols) await protocol.start();
       })().catch((error: unknown) => {
         // A protocol whose port is taken, for example: as for the node's own ports.
@@ -320,11 +320,7 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(atStart),
     ],
-    warnings: () => [
-      ...(fence?.warnings() ?? []),
-      ...rights.catalog.warnings,
-      ...snapshots.warnings(config.shares),
-    ],
+    warnings: () => [...(fence?.warnings() ?? []), ...rights.warnings, ...snapshots.warnings(config.shares)],
     shareStates: () => shareStates(served.all, lease.doubts),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),

@@ -132,7 +132,8 @@ export async function changeShare(
   if (action !== "remove" && running.length > 0)
     for (const answer of await askEach(context, "ChangeShare", { ...request, checkOnly: true }))
       if ("error" in answer) throw answer.error;
-  await askInTurn(context, "ChangeShare", request);
+  const { warnings } = await askInTurn(context, "ChangeShare", request);
+  for (const warning of warnings) context.say(`warning: ${warning}`);
   if (silent.length > 0)
     context.say(`warning: not checked at ${silent.join(", ")}, which will apply the change later`);
   const lagging = action === "set" ? [] : await untilApplied(context, request.name, action === "add");

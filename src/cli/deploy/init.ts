@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
+import { AccountCheck } from "../../node/principals.js";
 import { withoutOverlaps } from "../../node/shares/overlap.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -114,7 +115,9 @@ export async function init(
         `warning: ${name} is not beside cluster.yaml, so each host needs it as ${posix.join(ETC, name)}`,
       );
   // Only cluster.yaml can have them, and a refresh also renews certificates.
-  for (const { why } of withoutOverlaps(shares).withheld) context.say(`warning: ${why}`);
+  const doubts = configs.slice(0, 1).flatMap((config) => new AccountCheck(config, null).warnings(config));
+  for (const text of [...withoutOverlaps(shares).withheld.map(({ why }) => why), ...doubts])
+    context.say(`warning: ${text}`);
   if (plan.hosts.length < 3)
     context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)

@@ -68,7 +68,7 @@ export const shareSchema = z.strictObject({
     .array(principalEntry)
     .optional()
     .describe(
-      "Who may use the share: `user:NAME`, `group:NAME`, of a domain `sid:SID` and `group:SID`, and programs by the common name of their certificate. If unset, all.",
+      "Who may use the share: `user:NAME`, `group:NAME`, of a domain `sid:SID` and `group:SID`, and programs by the common name of their certificate, bare or as `cert:NAME`. If unset, all.",
     ),
   writers: z
     .array(principalEntry)

@@ -23,10 +23,13 @@ export interface Catalog {
   readonly warnings: readonly string[];
 }
 
+/** What a node's configuration says about the shares that operators define. */
+export type Host = Pick<NodeConfig, "shareRoots" | "domain">;
+
 export function catalogOf(
   inFile: readonly Share[],
   records: readonly v1.IShareRecord[],
-  roots: readonly string[],
+  host: Host,
   aliases?: Aliases,
 ): Catalog {
   const shares = new Map(inFile.map((share) => [share.name, share]));
@@ -39,8 +42,8 @@ export function catalogOf(
     const name = record.name ?? "";
     try {
       if (definition !== REMOVED) {
-        const share = definedShare(name, definition, shares.get(name), roots);
-        const why = hasOwnPath(definition) ? snapshotsRejection(share, roots) : "";
+        const share = definedShare(name, definition, shares.get(name), host);
+        const why = hasOwnPath(definition) ? snapshotsRejection(share, host.shareRoots) : "";
         if (why !== "") warnings.push(`share ${name} has no previous versions here: ${why}`);
         shares.set(name, why === "" ? share : { ...share, snapshots: undefined });
         continue;
@@ -84,7 +87,7 @@ export function definedShare(
   name: string,
   definition: string,
   inFile: Share | undefined,
-  roots: readonly string[],
+  { shareRoots: roots, domain }: Host,
 ): Share {
   const fields = JSON.parse(definition) as Partial<Share>;
   if (fields.path === undefined && inFile === undefined)
@@ -103,7 +106,7 @@ export function definedShare(
     throw new Error(
       `${share.path} is not below shareRoots (${roots.join(", ") || "not set in the configuration"})`,
     );
-  checkShares({ shares: [share] });
+  checkShares({ shares: [share] }, domain !== undefined);
   return share;
 }
 

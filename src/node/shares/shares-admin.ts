@@ -23,9 +23,9 @@ import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
 export interface SharesAdminParts {
-  readonly config: Pick<NodeConfig, "name" | "shareRoots">;
+  readonly config: Pick<NodeConfig, "name" | "shareRoots" | "domain">;
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
-  readonly rights: Pick<Rights, "catalog" | "sharesInFile">;
+  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck">;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
@@ -81,16 +81,17 @@ class SharesAdmin {
     const newer = NEWER_FIELDS.find((field) => share?.[field] !== undefined);
     if (newer !== undefined && !supports(replica.state.cluster(), "shareExposure"))
       throw notNow(`share ${name}: some nodes are too old for the setting ${newer}`, "holdfast upgrade");
+    const warnings = share === undefined ? [] : this.checkLists(share);
     if (isNew && share) await this.checkDirectory(share);
     if (share) await this.checkAcls(share);
-    if (request.checkOnly) return {};
+    if (request.checkOnly) return { warnings };
     const record = { ...(share && settingsOf(share)), name, definition };
     const { error } = await replica.propose(
       { defineShare: { share: record, replaces, isNew } },
       { deadlineMs },
     );
     if (error) throw HoldfastError.fromDetail(error);
-    return {};
+    return { warnings };
   }
 
   /** The definition that a request leaves. */
@@ -149,13 +150,26 @@ class SharesAdmin {
         },
       );
     try {
-      return definedShare(name, definition, this.inFile(name), config.shareRoots);
+      return definedShare(name, definition, this.inFile(name), config);
     } catch (error) {
       throw invalid(
         `share ${name} at ${config.name}: ${(error as Error).message}`,
         "see shares in docs/configuration.md",
       );
     }
+  }
+
+  /** Throws for a new entry of `users` or `writers` that is wrong; returns warnings of those that may be. */
+  private checkLists({ name, users = [], writers = [] }: Share): string[] {
+    const before = this.all.find((share) => share.name === name);
+    const known = new Set([...(before?.users ?? []), ...(before?.writers ?? [])]);
+    const doubts = this.parts.rights.accountCheck().doubts([...users, ...writers]);
+    return doubts.flatMap(({ entry, why, isWrong }) => {
+      if (known.has(entry)) return [];
+      const text = `share ${name}: ${entry} ${why}`;
+      if (isWrong) throw invalid(text, "correct the entry");
+      return [text];
+    });
   }
 
   private async checkDirectory(share: Share): Promise<void> {

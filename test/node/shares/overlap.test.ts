@@ -54,11 +54,9 @@ describe("the overlap of two shares", () => {
 describe("a share that an earlier release has added", () => {
   it("is served without snapshots that are outside shareRoots", () => {
     const catalog = (snapshots: string) =>
-      catalogOf(
-        [],
-        [{ name: "a", definition: JSON.stringify({ path: "/tank/shares/a", snapshots }) }],
-        ["/tank/shares"],
-      );
+      catalogOf([], [{ name: "a", definition: JSON.stringify({ path: "/tank/shares/a", snapshots }) }], {
+        shareRoots: ["/tank/shares"],
+      });
     for (const snapshots of ["/etc", "./*/../../.."]) {
       const { shares, warnings } = catalog(snapshots);
       assert.deepEqual(

@@ -86,6 +86,18 @@ describe("a node whose configuration has shares that overlap, or are named alike
       await assert.rejects(node.change("add", "new", settings), why);
   });
 
+  it("rejects a new entry of a list that is wrong, and warns of one that may be", async () => {
+    await assert.rejects(
+      node.change("set", "nas", { users: ["anna"] }),
+      /anna does not mean .* write user:anna/,
+    );
+    const reply = (await node.change("set", "nas", {
+      users: ["user:anna", "user:carl"],
+    })) as v1.IChangeShareReply;
+    assert.deepEqual(reply.warnings, ["share nas: user:carl is not in the cluster"]);
+    assert.ok((await warnings()).includes("share nas: user:carl is not in the cluster"));
+  });
+
   it("serves a withheld share once an operator accepts the overlap", async () => {
     await node.change("set", "inner", { acceptOverlap: true });
     await until("it is served", WITHIN_MS, async () => (await status("/inner/")) === 207);
