@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore clean
+.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore record clean
 
 .DEFAULT_GOAL := help
 
@@ -86,6 +86,9 @@ bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restar
 
 bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory MARKDOWN=file
 	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/stores.js
+
+record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs
+	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"
 
 clean: ## remove build output and generated code
 	rm -rf dist src/gen

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { firstProgram, NoFirstProgram } from "../upgrade/first-program.js";
-import { readFolder, type Records, replayed } from "../upgrade/folder.js";
+import { assertSame, readFolder, replayed } from "../upgrade/folder.js";
+import { FIRST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
 import { TestCluster, until } from "./cluster.js";
 
@@ -20,13 +19,7 @@ describe("a cluster of two programs", function () {
   let works: readonly Work[];
 
   before(async function () {
-    try {
-      program = firstProgram();
-    } catch (error) {
-      if (!(error instanceof NoFirstProgram)) throw error;
-      console.log(`      SKIPPED: ${error.message}`);
-      this.skip();
-    }
+    program = programOrSkip(this, FIRST_RELEASE);
     cluster = await TestCluster.create();
     for (const { name, config } of cluster.nodes) {
       cluster.programs.set(name, program);
@@ -42,7 +35,7 @@ describe("a cluster of two programs", function () {
       cluster.startNode(name);
       await cluster.untilReady([name]);
     }
-    const older = (await import(join(program, "dist/src/client/index.js"))) as ClientLibrary;
+    const older = await moduleOf<ClientLibrary>(program, "client/index.js");
     works = [new Work(present, addresses(), "present"), new Work(older, addresses(), "older")];
   });
   after(async () => {
@@ -136,11 +129,3 @@ describe("a cluster of two programs", function () {
     assert.match(stderr, new RegExp(`${versions}.*start a version of holdfast at least as new`));
   });
 });
-
-/** Record by record, so that a difference names itself. */
-function assertSame(written: Records, made: Records, name: string): void {
-  const keys = new Set([...written.keys(), ...made.keys()]);
-  const differing = [...keys].filter((key) => written.get(key) !== made.get(key));
-  const shown = differing.slice(0, 5).map((key) => `${key}: ${written.get(key)} and ${made.get(key)}`);
-  assert.deepEqual(shown, [], `${differing.length} records of ${name} differ`);
-}

@@ -38,8 +38,8 @@ const NEEDS_ROOT = /\.root\.(slow|soak)$|^(shared-storage|kernel|lab|chaos|proto
 
 /** These compare with files outside the checkout, or with its git history, and may skip where there are none. */
 const REFERENCES = ["oracle/oracle", "mutants/lessons-table", "torture/source-cases"];
-const MIXED_PROGRAMS = "integration/mixed-programs";
-export const MAY_SKIP = [...REFERENCES, MIXED_PROGRAMS];
+const MIXED_PROGRAMS = ["integration/mixed-programs", "integration/rolling-upgrade"];
+export const MAY_SKIP = [...REFERENCES, ...MIXED_PROGRAMS];
 
 /** These try other owners and groups where the caller may. */
 const OWNERS = ["filenode/vfs/belongs", "filenode/vfs/kept"];
@@ -47,7 +47,7 @@ const OWNERS = ["filenode/vfs/belongs", "filenode/vfs/kept"];
 const DISKS = ["integration/disk-fails", "integration/disk-full", "integration/hung-share"];
 const FULL_STORES = ["storage/rocks-full.slow", "storage/journal/journal-full.slow"];
 /** These mount something, or build with the caller's npm settings. */
-const AS_CALLER = ["integration/alerts", "integration/caching-mounts", MIXED_PROGRAMS];
+const AS_CALLER = ["integration/alerts", "integration/caching-mounts", ...MIXED_PROGRAMS];
 /** These assert no times, and a stall of the machine costs them no lease. */
 const PAIRED = [
   ...["deployment", "suites"].map((name) => `shared-storage/${name}.slow`),

@@ -1,21 +1,11 @@
-import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { gunzipSync } from "node:zlib";
-import { createStateMachine } from "../../src/state/index.js";
-import { decodeCommand } from "../../src/wire/decoded.js";
-import { type LoggedRun, recordsDigest } from "./recorded.js";
+import { join } from "node:path";
+import { assertReplays } from "./logs.js";
+import { DATA, type LoggedRun, readCompressed } from "./recorded.js";
 
 /** Random locks, unlocks, cancels and closes of three handles at two nodes, with the digests of a program of level 6. */
-const LOG = new URL("../../../test/data/level-6/locks.json.gz", import.meta.url);
+const LOG = join(DATA, "level-6", "locks.json.gz");
 
 describe("what a program of cluster level 6 wrote", () => {
-  it("a log of byte-range locks gives the same state, entry by entry", () => {
-    const { entries, records } = JSON.parse(gunzipSync(readFileSync(LOG)).toString()) as LoggedRun;
-    const machine = createStateMachine();
-    for (const [index, clusterTimeMs, bytes, digest] of entries) {
-      machine.apply(decodeCommand(Buffer.from(bytes, "base64")), { index, clusterTimeMs });
-      assert.equal(machine.digest(), digest, `entry ${index}`);
-    }
-    assert.equal(recordsDigest(machine.takeDirty()), records);
-  });
+  it("a log of byte-range locks gives the same state, entry by entry", () =>
+    assertReplays(readCompressed<LoggedRun>(LOG)));
 });

@@ -1,15 +1,65 @@
 import { createHash } from "node:crypto";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { gunzipSync, gzipSync } from "node:zlib";
 
-/** Made by the first program (see record.ts), and opened by every later one. */
-export const DATA = fileURLToPath(new URL("../../../test/data/format-1/", import.meta.url));
-/** Logs, with the digest of the state after each entry: JSON, compressed. */
-export const LOGS = join(DATA, "logs.json.gz");
-/** Data folders of nodes: "killed" at work, and "stopped" in order. */
-export const FOLDERS = join(DATA, "folders.tgz");
-/** What the program said of each just before. */
-export const LISTS = join(DATA, "lists.json");
+/** Written by earlier programs, and opened by every later one. */
+export const DATA = fileURLToPath(new URL("../../../test/data/", import.meta.url));
+const RELEASES = join(DATA, "releases");
+
+/** The commits of the releases that record.ts has recorded. */
+export function recordedReleases(): string[] {
+  return readdirSync(RELEASES).sort();
+}
+
+/** Where the recording of a release is. */
+export function recordingOf(commit: string) {
+  const directory = join(RELEASES, commit);
+  return {
+    directory,
+    /** `RecordedLogs`. */
+    logs: join(directory, "logs.json.gz"),
+    /** A `Tree` with a member's data directory `n1`, and `snapshot`, `users` and `share`. */
+    files: join(directory, "files.json.gz"),
+    /** `Expected`. */
+    expected: join(directory, "expected.json"),
+  };
+}
+
+export function readCompressed<T>(file: string): T {
+  return JSON.parse(gunzipSync(readFileSync(file)).toString()) as T;
+}
+
+export function writeCompressed(file: string, value: unknown): void {
+  writeFileSync(file, gzipSync(JSON.stringify(value), { level: 9 }));
+}
+
+export interface RecordedLogs {
+  /** The names of all commands that the release knew. */
+  readonly commands: readonly string[];
+  readonly runs: readonly LoggedRun[];
+}
+
+/** What a release itself made of the files that it wrote. */
+export interface Expected {
+  /** Its newest cluster version. */
+  readonly version: number;
+  /** Of the data directory. */
+  readonly stored: { readonly entries: number; readonly applied: number; readonly records: number };
+  /** Just before the snapshot was saved and the member was killed. */
+  readonly listed: Listed;
+  /** The JSON of `snapshot status`, without the file's name. */
+  readonly snapshot: Plain;
+  /** A WebDAV token of the users file. */
+  readonly token: string;
+  /** What clients saw of the share. */
+  readonly seen: Plain;
+}
+
+export function expectedOf(commit: string): Expected {
+  return JSON.parse(readFileSync(recordingOf(commit).expected, "utf8")) as Expected;
+}
 
 /** One entry: its index, cluster time, encoded command (base64), and the digest of the state behind it. */
 export type LoggedEntry = readonly [index: number, clusterTimeMs: number, command: string, digest: number];

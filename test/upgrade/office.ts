@@ -1,0 +1,134 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { parse, stringify } from "yaml";
+import type { Session } from "../../src/client/index.js";
+import { freePorts, type TestCluster } from "../integration/cluster.js";
+import { type Plain, plain } from "./recorded.js";
+import type { ClientLibrary } from "./work.js";
+
+const PASSWORD = "pass wörd";
+/** The first cluster versions with users in the cluster, and with ACLs, groups and streams. */
+const CLUSTER_USERS = 4;
+const ACLS = 5;
+const STREAM = "demo:/plan.txt/.holdfast-streams/Zone.Identifier";
+const PROPERTY = '<z:colour xmlns:z="urn:example">grün</z:colour>';
+
+/** Runs a command of some program with this input, and returns what it printed. */
+export type Command = (args: readonly string[], input?: string) => string;
+
+/**
+ * Users, and files with all that a share keeps beside their content, as far as a release of cluster version `version` had
+ * it. That release makes them, and `seen` has to be the same with every later program.
+ */
+export class Office {
+  private constructor(
+    private readonly cluster: TestCluster,
+    private readonly version: number,
+    private readonly smbPort: number,
+    private readonly davPort: number,
+  ) {}
+
+  /** Configures the nodes, before they start. n1 serves SMB and WebDAV. */
+  static async of(cluster: TestCluster, version: number): Promise<Office> {
+    const [smbPort = 0, davPort = 0] = await freePorts(2);
+    for (const { name, config } of cluster.nodes) {
+      const settings = parse(readFileSync(config, "utf8")) as { shares: object[] };
+      const more = version < ACLS ? {} : { acls: true, streams: true };
+      const shares = settings.shares.map((share) => ({ ...share, ...more }));
+      const listeners = { smb: { listen: `127.0.0.1:${smbPort}` }, dav: { listen: `127.0.0.1:${davPort}` } };
+      const users = join(cluster.folder, "users");
+      writeFileSync(config, stringify({ ...settings, shares, users, ...(name === "n1" ? listeners : {}) }));
+    }
+    return new Office(cluster, version, smbPort, davPort);
+  }
+
+  /** Writes the users file. Returns anna's token. */
+  makeUsers(command: Command): string {
+    const users = (...args: string[]) =>
+      command(["users", ...args, "--users", join(this.cluster.folder, "users")], `${PASSWORD}\n`);
+    for (const name of ["anna", "ben", "carl"]) users("passwd", name);
+    users("passwd", "carl", "--disable");
+    if (this.version >= ACLS) {
+      users("group", "anna", "sales");
+      users("sid", "ben", "S-1-5-21-1-2-3-1104");
+    }
+    return users("token", "anna", "phone").trim();
+  }
+
+  async makeFiles(command: Command, library: ClientLibrary): Promise<void> {
+    if (this.version >= CLUSTER_USERS) command(["users", "passwd", "dora"], `${PASSWORD}\n`);
+    await this.withSession(library, async (session) => {
+      await session.mkdir("demo:/sales");
+      for (const name of ["plan.txt", "final.txt", "sales/pay.txt"])
+        await session.writeFile(`demo:/${name}`, `this is ${name}`);
+      await session.setAttributes("demo:/final.txt", { readOnly: true });
+      if (this.version < ACLS) return;
+      const stream = await session.open(STREAM, { disposition: "create" });
+      await stream.write(0, Buffer.from("ZoneId=3"));
+      await stream.close();
+    });
+    const times = "2001:02:03-04:05:06 -1 2002:03:04-05:06:07 -1";
+    await this.smb("anna", `setmode plan.txt +hs; setmode sales +h; utimes plan.txt ${times}`);
+    const update = `<propertyupdate xmlns="DAV:"><set><prop>${PROPERTY}</prop></set></propertyupdate>`;
+    for (const path of ["plan.txt", "sales/"])
+      assert.equal((await this.dav("anna", PASSWORD, "PROPPATCH", path, update)).status, 207);
+    if (this.version < ACLS) return;
+    const allowed = ["group:sales=modify", "anonymous=full"].flatMap((entry) => ["--allow", entry]);
+    command(["files", "acl", "demo:/sales", "--inherit", "off", ...allowed]);
+    command(["files", "acl", "demo:/plan.txt", "--deny", "ben=read"]);
+  }
+
+  /** What clients of each protocol see. */
+  async seen(library: ClientLibrary, token: string): Promise<Plain> {
+    const seen: Record<string, unknown> = {};
+    await this.withSession(library, async (session) => {
+      for (const name of ["plan.txt", "final.txt", "sales", "sales/pay.txt"]) {
+        const { attributes, modifiedMs, createdMs } = await session.stat(`demo:/${name}`);
+        const descriptor = this.version < ACLS ? null : await session.securityDescriptor(`demo:/${name}`);
+        // The creation time of the others is the storage's own.
+        seen[name] = { attributes, descriptor, ...(name === "plan.txt" ? { createdMs, modifiedMs } : {}) };
+      }
+      if (this.version < ACLS) return;
+      const stream = await session.open(STREAM, { disposition: "open" });
+      seen["stream"] = Buffer.from(await stream.read(0, 100)).toString();
+    });
+    const find = '<propfind xmlns="DAV:"><prop><colour xmlns="urn:example"/></prop></propfind>';
+    for (const path of ["plan.txt", "sales/"]) {
+      const { text } = await this.dav("anna", PASSWORD, "PROPFIND", path, find);
+      seen[`property of ${path}`] = /colour[^>]*>([^<]+)</.exec(text)?.[1];
+    }
+    for (const path of ["plan.txt", "sales/pay.txt"])
+      for (const user of ["anna", "ben", "carl", "dora"])
+        seen[`${user} gets ${path}`] = (await this.dav(user, PASSWORD, "GET", path)).status;
+    seen["with the token"] = (await this.dav("anna", token, "GET", "sales/pay.txt")).text;
+    for (const user of this.version < CLUSTER_USERS ? ["anna"] : ["anna", "dora"])
+      seen[`${user} over SMB`] = await this.smb(user, "get final.txt -");
+    return plain(seen) as Plain;
+  }
+
+  private async withSession(library: ClientLibrary, use: (session: Session) => Promise<void>): Promise<void> {
+    const session = await library.connect({ nodes: this.cluster.endpoints.split(","), deadlineMs: 60_000 });
+    try {
+      await use(session);
+    } finally {
+      await session.close();
+    }
+  }
+
+  private async dav(user: string, password: string, method: string, path: string, body?: string) {
+    const authorization = `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
+    const headers = { authorization, depth: "0", "content-type": "application/xml" };
+    const url = `http://127.0.0.1:${this.davPort}/demo/${path}`;
+    const response = await fetch(url, { method, headers, body: body ?? null });
+    return { status: response.status, text: await response.text() };
+  }
+
+  private async smb(user: string, commands: string): Promise<string> {
+    const login = ["-s", "/dev/null", "-t", "60", "-p", String(this.smbPort), "-U", `${user}%${PASSWORD}`];
+    const args = [...login, "-E", "//127.0.0.1/demo", "-c", commands];
+    return (await promisify(execFile)("smbclient", args, { env: { ...process.env, TZ: "UTC" } })).stdout;
+  }
+}

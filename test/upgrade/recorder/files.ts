@@ -1,0 +1,97 @@
+/** Runs a cluster of a release, and keeps what it leaves on disks together with what it says of that. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { askAny } from "../../../src/admin/ask.js";
+import { TestCluster, until } from "../../integration/cluster.js";
+import { readFolder } from "../folder.js";
+import { type Command, Office } from "../office.js";
+import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
+import { moduleOf } from "../release-program.js";
+import { readTree } from "../tree.js";
+import { type ClientLibrary, Work } from "../work.js";
+
+const CALL_MS = 60_000;
+/** Nothing is to fail over by itself between the lists and the snapshot. */
+const OPTIONS = { leaseMs: 10_000, leaseMarginMs: 500, tickMs: 100 };
+
+export async function recordFiles(commit: string, program: string): Promise<void> {
+  const library = await moduleOf<ClientLibrary>(program, "client/index.js");
+  const storage = await moduleOf<typeof import("../../../src/storage/index.js")>(program, "storage/index.js");
+  const { NEWEST_LEVEL: version } = await moduleOf<typeof import("../../../src/state/index.js")>(
+    program,
+    "state/index.js",
+  );
+  const cluster = await TestCluster.create(3, OPTIONS);
+  const endpoints = cluster.nodes.map(({ grpc }) => grpc);
+  const work = new Work(library, endpoints, "recorded");
+  const command: Command = (args, input = "") => {
+    const bin = [join(program, "bin", "holdfast.js"), "--endpoints", cluster.endpoints, "--timeout", "60s"];
+    return execFileSync(process.execPath, [...bin, ...args], { input, encoding: "utf8" });
+  };
+  try {
+    const office = await Office.of(cluster, version);
+    const token = office.makeUsers(command);
+    for (const { name } of cluster.nodes) cluster.programs.set(name, program);
+    cluster.startAll();
+    await cluster.untilReady();
+    await until("the cluster has its version", CALL_MS, async () => {
+      const { clusterLevel } = await askAny({ endpoints, timeoutMs: CALL_MS }, "GetStatus", {});
+      return clusterLevel === version;
+    });
+    await work.begin();
+    await work.round();
+    await restartUntilTable(cluster);
+    await work.round();
+    await work.closeByForce();
+    await office.makeFiles(command, library);
+    const seen = await office.seen(library, token);
+
+    const listed = await listedBy(cluster, work);
+    const file = join(cluster.folder, "snapshot");
+    command(["snapshot", "save", file]);
+    await cluster.kill("n1");
+    const { file: _, ...snapshot } = JSON.parse(command(["snapshot", "status", file, "-o", "json"])) as Plain;
+    const recording = recordingOf(commit);
+    writeCompressed(recording.files, await readTree(cluster.folder, ["n1/db", "snapshot", "users", "share"]));
+    const { entries, applied, state } = await readFolder(cluster.node("n1").data, storage);
+    const stored = { entries: entries.length, applied, records: state.size };
+    const expected: Expected = { version, stored, listed, snapshot, token, seen };
+    writeFileSync(recording.expected, `${JSON.stringify(expected, null, 1)}\n`);
+  } finally {
+    work.abandon();
+    await cluster.destroy();
+  }
+}
+
+/** Each start begins a segment of the journal, and a few segments make a table. */
+async function restartUntilTable(cluster: TestCluster): Promise<void> {
+  const hasTable = () =>
+    readdirSync(join(cluster.node("n1").data, "db")).some((name) => name.endsWith(".table"));
+  for (let starts = 0; !hasTable(); starts++) {
+    assert.ok(starts < 10, "n1 writes no table");
+    await cluster.kill("n1", "SIGTERM");
+    cluster.startNode("n1");
+    await cluster.untilReady();
+  }
+}
+
+/** What stays as it is: not the sessions and handles of the protocols, which time out. */
+async function listedBy(cluster: TestCluster, work: Work): Promise<Listed> {
+  const n1 = { endpoints: [cluster.node("n1").grpc], timeoutMs: CALL_MS };
+  const { sessions } = await askAny(n1, "ListSessions", {});
+  const { handles } = await askAny(n1, "ListHandles", {});
+  const { nodes } = await askAny(n1, "ListNodes", {});
+  const { members } = await askAny(n1, "ListMembers", {});
+  return plain({
+    sessions: sessions?.filter(({ id }) => id === work.sessionId),
+    // Lists show a hash in place of a lease key.
+    handles: handles
+      ?.filter(({ sessionId }) => sessionId === work.sessionId)
+      .map((handle) => ({ ...handle, leaseKey: null })),
+    nodes,
+    members,
+    keys: [await work.keyRecord()],
+  }) as Listed;
+}

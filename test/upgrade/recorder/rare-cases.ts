@@ -1,0 +1,102 @@
+/** Runs among the tests of a release, with its harness: logs for the checks of the cluster version that those do not reach. */
+import { join } from "node:path";
+import { Access } from "../../../src/state/index.js";
+import { Attribute } from "../../../src/wire/attributes.js";
+import { v1 } from "../../../src/wire/index.js";
+import { limits } from "../../../src/wire/limits.js";
+
+type Harness = typeof import("../../state/harness.js");
+const { World, ALL, READ, RH, WRITE } = (await import(
+  join(process.cwd(), "dist/test/state/harness.js")
+)) as Harness;
+
+describe("rare cases", () => {
+  for (const whenWanted of [false, true])
+    it(`a client closes its orphaned handle${whenWanted ? " when it is wanted" : ""}`, () => {
+      const world = new World();
+      const before = world.client("anna");
+      const handle = world.opened(before);
+      world.disconnect(before);
+      const after = world.client("anna", "n2", { previousSessionId: before.sessionId });
+      world.close(after, handle, undefined, { orphan: true, whenWanted });
+      world.open(world.client("ben"), { shareMode: {} });
+    });
+
+  it("a fence is recorded before its node is down", () => {
+    const world = new World();
+    world.opened(world.client("anna"));
+    world.run({ nodeDown: { node: "n1", incarnation: 1, beginFence: true } });
+    world.register("n1", 2);
+    world.run({ nodeDown: { node: "n1", incarnation: 1, cause: "lease lapsed" } });
+  });
+
+  it("a writer sets the sparse attribute", () => {
+    const world = new World();
+    const client = world.client("anna");
+    const handleId = world.opened(client, { access: WRITE }).id ?? null;
+    const effect = { kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES, handleId, attributes: Attribute.SPARSE_FILE };
+    world.perform(world.run({ beginEffect: { fence: world.fence(client), effect } }));
+  });
+
+  it("a handle with the right to change an ACL sets attributes", () => {
+    const world = new World();
+    const client = world.client("anna");
+    const handleId = world.opened(client, { access: Access.writeDac }).id ?? null;
+    const effect = { kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES, handleId };
+    world.perform(world.run({ beginEffect: { fence: world.fence(client), effect } }));
+  });
+
+  it("a client with a login and one address comes to a cordoned node", () => {
+    const world = new World();
+    world.client("anna", "n1", { login: "token phone" });
+    world.run({ scheduleNode: { node: "n1", cordoned: true } });
+    const session = { clientGuid: new Uint8Array(16), resumeToken: new Uint8Array(16), principal: "ben" };
+    world.run({ openSession: { ...session, node: "n1", nodeIncarnation: 1, oneAddress: true } });
+  });
+
+  it("a WebDAV lock is taken on a share that is not continuously available", () => {
+    const world = new World();
+    const { openHandle } = world.openCommand(world.client("anna"), { share: "plain" });
+    world.perform(world.run({ openHandle: { ...openHandle, putsOnly: true } }));
+  });
+
+  it("a file is deleted on close while another client caches its handle", () => {
+    const world = new World();
+    const [anna, ben] = [world.client("anna"), world.client("ben")];
+    const handle = world.opened(anna, { access: ALL, deleteOnClose: true });
+    world.opened(ben, { access: READ, leaseKey: "k", lease: RH });
+    world.close(anna, handle);
+  });
+
+  it("the caller of a waiting lock has gone", () => {
+    const world = new World();
+    const [holder, waiter] = [world.client("anna"), world.client("ben")];
+    world.lock(holder, world.opened(holder), 0, 1);
+    const elements = [{ offset: 0, length: 1, exclusive: true }];
+    world.run(
+      world.lockCommand(waiter, world.opened(waiter), elements, { request: { slot: 0, sequence: 1 } }),
+    );
+    const pendingId = [...world.machine.pending()][0]?.id ?? 0;
+    world.run({ cancelPending: { fence: world.fence(waiter), pendingId, callerGone: true } });
+  });
+
+  it("a session ends with more handles than one entry closes", () => {
+    const world = new World();
+    const client = world.client("anna");
+    world.file("file");
+    const open = () => world.openCommand(client, { access: READ, kind: v1.HandleKind.PLAIN });
+    for (let opened = 0; opened <= limits.closesPerEntryMax; opened += limits.batchCommandsMax)
+      world.run({ batch: { commands: Array.from({ length: limits.batchCommandsMax }, open) } });
+    world.disconnect(client);
+    world.pass(1);
+  });
+
+  it("too many locks wait for one file", () => {
+    const world = new World();
+    const [holder, waiter] = [world.client("anna"), world.client("ben")];
+    world.lock(holder, world.opened(holder), 0, 1);
+    const handle = world.opened(waiter);
+    for (let i = 0; i <= limits.waitingLocksPerFileMax; i++)
+      world.lock(waiter, handle, 0, 1, { failImmediately: false });
+  });
+});

@@ -1,0 +1,90 @@
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { homedir } from "node:os";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** The oldest program whose data every later one opens, and beside which every later one runs during an upgrade. */
+export const FIRST_RELEASE = "0628d62";
+export const LATEST_RELEASE = "8172e4c2";
+
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+/** What a release needs to run. */
+const PARTS = [
+  ".npmrc",
+  "src",
+  "proto",
+  "scripts",
+  "bin",
+  "package.json",
+  "package-lock.json",
+  "tsconfig.json",
+];
+const TEST_PARTS = ["test", "bench", "examples"];
+const BUILD_WITHIN_MS = 500_000;
+
+/** Why there is none here: a test that needs it is skipped, and says this. */
+export class NoProgram extends Error {}
+
+/**
+ * The directory of a release, built from the history of this repository at the first call and kept beside other caches of
+ * the user. Throws NoProgram where that cannot be.
+ */
+export function releaseProgram(commit: string, { withTests = false } = {}): string {
+  const cache = join(process.env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "holdfast");
+  const directory = join(cache, `${withTests ? "tested" : "program"}-${commit}`);
+  if (!existsSync(directory)) {
+    if (!run("git", ["-C", ROOT, "cat-file", "-e", `${commit}^{commit}`], ROOT).ok)
+      throw new NoProgram(`this checkout has no commit ${commit} in its history`);
+    mkdirSync(cache, { recursive: true });
+    build(commit, withTests, directory);
+  }
+  // The binding of its database ends newer Nodes as soon as it is loaded.
+  if (commit === FIRST_RELEASE && !run(process.execPath, ["-e", 'require("rocksdb")'], directory).ok)
+    throw new NoProgram(`the database of ${commit} cannot be loaded by Node ${process.version}`);
+  return directory;
+}
+
+/** For a `before` hook: skips the tests where there is no such program. */
+export function programOrSkip(context: Mocha.Context, commit: string): string {
+  try {
+    return releaseProgram(commit);
+  } catch (error) {
+    if (!(error instanceof NoProgram)) throw error;
+    console.log(`      SKIPPED: ${error.message}`);
+    return context.skip();
+  }
+}
+
+/** A module of a release's `src`. Its type is that of today's module, so use only what both have. */
+export async function moduleOf<T>(program: string, path: string): Promise<T> {
+  return (await import(join(program, "dist", "src", path))) as T;
+}
+
+/** Aside first, so that half a build is never taken for one, and two at the same time do not meet. */
+function build(commit: string, withTests: boolean, directory: string): void {
+  const made = mkdtempSync(join(dirname(directory), "building-"));
+  try {
+    const tar = join(made, "program.tar");
+    must("git", ["-C", ROOT, "archive", "-o", tar, commit, ...PARTS, ...(withTests ? TEST_PARTS : [])], made);
+    must("tar", ["-xf", tar], made);
+    rmSync(tar);
+    must("npm", ["ci", "--no-audit", "--no-fund", "--loglevel=error"], made);
+    must("npm", ["run", "--silent", "build"], made);
+    if (!withTests) must("npm", ["prune", "--omit=dev", "--no-audit", "--no-fund"], made);
+    if (!existsSync(directory)) renameSync(made, directory);
+  } finally {
+    rmSync(made, { recursive: true, force: true });
+  }
+}
+
+function must(command: string, args: readonly string[], cwd: string): void {
+  const { ok, said } = run(command, args, cwd);
+  if (!ok) throw new Error(`${command} ${args.join(" ")} failed: ${said}`);
+}
+
+function run(command: string, args: readonly string[], cwd: string): { ok: boolean; said: string } {
+  const options = { cwd, encoding: "utf8", timeout: BUILD_WITHIN_MS } as const;
+  const { status, stdout, stderr, error } = spawnSync(command, args, options);
+  return { ok: status === 0, said: `${stderr ?? ""}${stdout ?? ""}${error?.message ?? ""}` };
+}

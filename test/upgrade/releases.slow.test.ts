@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import * as present from "../../src/client/index.js";
+import { run, TestCluster } from "../integration/cluster.js";
+import { Office } from "./office.js";
+import { expectedOf, type Plain, readCompressed, recordedReleases, recordingOf } from "./recorded.js";
+import { type Tree, writeTree } from "./tree.js";
+
+for (const commit of recordedReleases())
+  describe(`a node with the snapshot, the users file and the share of release ${commit}`, function () {
+    this.timeout(300_000);
+    const { version, snapshot, token, seen } = expectedOf(commit);
+    let cluster: TestCluster;
+    let file: string;
+
+    before(async function () {
+      if (spawnSync("smbclient", ["--version"]).status !== 0) {
+        console.log("      SKIPPED: apt-get install smbclient");
+        this.skip();
+      }
+      cluster = await TestCluster.create(1, { leaseMs: 10_000 });
+      file = join(cluster.folder, "snapshot");
+      const files = readCompressed<Tree>(recordingOf(commit).files);
+      for (const top of ["snapshot", "users", "share"]) await writeTree(files, top, cluster.folder);
+    });
+    after(() => cluster?.destroy());
+
+    it("says of the snapshot what the release said", async () => {
+      const status = JSON.parse((await run(["snapshot", "status", file, "-o", "json"])).stdout) as Plain;
+      for (const [key, value] of Object.entries(snapshot)) assert.deepEqual(status[key], value, key);
+    });
+
+    it("lets the same users in, and shows the same attributes, properties, ACLs and streams", async () => {
+      const office = await Office.of(cluster, version);
+      const restored = await run([
+        "snapshot",
+        "restore",
+        file,
+        "--config",
+        cluster.node("n1").config,
+        "--yes",
+      ]);
+      assert.equal(restored.code, 0, restored.stderr);
+      cluster.startAll();
+      await cluster.untilReady();
+      assert.deepEqual(await office.seen(present, token), seen);
+    });
+  });

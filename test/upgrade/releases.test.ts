@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
+import { assertLists, assertSame, opened, readFolder, replayed } from "./folder.js";
+import { assertReplays, commandsIn } from "./logs.js";
+import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
+import { LATEST_RELEASE } from "./release-program.js";
+import { type Tree, writeTree } from "./tree.js";
+
+describe("the latest release", () => {
+  it("is recorded", () => assert.ok(recordedReleases().includes(LATEST_RELEASE)));
+});
+
+for (const commit of recordedReleases())
+  describe(`what release ${commit} wrote`, () => {
+    const { commands, runs } = readCompressed<RecordedLogs>(recordingOf(commit).logs);
+    const files = readCompressed<Tree>(recordingOf(commit).files);
+    const { stored, listed } = expectedOf(commit);
+    let directory: string;
+    beforeEach(() => {
+      directory = mkdtempSync(join(tmpdir(), "holdfast-release-"));
+    });
+    afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+    it(`${runs.length} logs give the same state, entry by entry`, () => runs.forEach(assertReplays));
+
+    it(`they have each of its ${commands.length} commands`, () => {
+      const there = commandsIn(runs);
+      assert.deepEqual(
+        commands.filter((name) => !there.has(name)),
+        [],
+      );
+    });
+
+    it("the data directory of a killed member holds the state that its log gives", async () => {
+      await writeTree(files, "n1", directory);
+      const names = readdirSync(join(directory, "n1", "db")).join();
+      for (const part of [".journal", ".table", "MANIFEST-format-2"]) assert.ok(names.includes(part), part);
+      const { entries, applied, state } = await readFolder(join(directory, "n1"));
+      assert.deepEqual({ entries: entries.length, applied, records: state.size }, stored);
+      assertSame(state, replayed(entries, applied), "n1");
+    });
+
+    it("it opens whole: every session, handle, lock, node and key that was there", async () => {
+      await writeTree(files, "n1", directory);
+      const replica = await opened(join(directory, "n1", "db"), 1);
+      try {
+        assertLists(replica.state, listed);
+      } finally {
+        await replica.stop();
+      }
+    });
+
+    it("a snapshot loads with the same", async () => {
+      await writeTree(files, "snapshot", directory);
+      assertLists(await loadSnapshot(await openSnapshot(join(directory, "snapshot"))), listed);
+    });
+  });
