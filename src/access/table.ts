@@ -202,6 +202,57 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   closeSession: "client",
 };
 
+/** What a call on an open handle needs, besides its row in FILE_REQUESTS. */
+export interface HandleRow {
+  /** A change is stopped by an old channel sequence and in a snapshot. */
+  readonly is: "query" | "lock" | "change";
+  /** One of these bits was granted to the handle. */
+  readonly granted?: number;
+  /** Its user may write the file: the handle shows it, or else the ACL says so now. */
+  readonly byWriter?: true;
+  /** For errors, in front of the path. */
+  readonly verb: string;
+}
+
+export const WRITES_DATA = access.writeData | access.appendData;
+const DATA = access.readData | WRITES_DATA;
+
+export const HANDLE_CALLS = {
+  stat: { is: "query", verb: "query" },
+  listStreams: { is: "query", verb: "list the streams of" },
+  flush: { is: "query", verb: "flush" },
+  read: { is: "query", granted: access.readData | access.execute, verb: "read" },
+  copy: { is: "query", granted: access.readData, verb: "copy" },
+  list: { is: "query", granted: access.readData, verb: "list" },
+  ranges: { is: "query", granted: access.readData, verb: "query the allocated ranges of" },
+  readAcl: { is: "query", granted: access.readControl, verb: "read the ACL of" },
+  unlock: { is: "lock", verb: "unlock" },
+  lockShared: { is: "lock", granted: DATA, verb: "lock" },
+  // Windows programs take it on handles for reading. It stops the reads of others.
+  lockExclusive: { is: "lock", granted: DATA, byWriter: true, verb: "lock" },
+  write: { is: "change", granted: access.writeData, verb: "write" },
+  append: { is: "change", granted: WRITES_DATA, verb: "append to" },
+  zero: { is: "change", granted: access.writeData, verb: "zero a range of" },
+  put: { is: "change", granted: access.writeData, verb: "put" },
+  setEndOfFile: { is: "change", granted: access.writeData, verb: "set the end of" },
+  setSparse: {
+    is: "change",
+    granted: WRITES_DATA | access.writeAttributes,
+    verb: "set the sparse attribute of",
+  },
+  setAttributes: { is: "change", granted: access.writeAttributes, verb: "set attributes of" },
+  // Then by the next two, for the parts that it has.
+  setSecurity: { is: "change", verb: "change the descriptor of" },
+  setDacl: { is: "change", granted: access.writeDac, verb: "change the ACL of" },
+  setOwner: { is: "change", granted: access.writeOwner, verb: "change the owner of" },
+  setDeletePending: { is: "change", granted: access.delete, verb: "delete" },
+  rename: { is: "change", granted: access.delete, verb: "rename" },
+  // Linux links through a handle for attributes alone.
+  link: { is: "change", byWriter: true, verb: "link" },
+} as const satisfies Readonly<Record<string, HandleRow>>;
+
+export type HandleCall = keyof typeof HANDLE_CALLS;
+
 /** A field whose values a reader may not all use: the open is refused, or goes on with less. */
 export type OpenRow =
   | "reader"

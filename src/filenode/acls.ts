@@ -80,18 +80,18 @@ export class Permissions {
   }
 
   /** The user's rights. The parent is read only where it could add some of `wanted`. */
-  async rightsTo(entry: Entry, wanted = 0): Promise<number> {
+  async rightsTo(entry: Entry, wanted = 0, fromParent = FROM_PARENT): Promise<number> {
     if (isAdministrator(this.identity)) return access.all;
     const own = grantedBy(await this.descriptorOf(entry), this.sids);
     if (entry.path === "") return own | access.readAttributes;
     const lacking = (wanted & access.maximumAllowed ? access.all : mapGeneric(wanted)) & ~own;
-    if ((lacking & FROM_PARENT) === 0) return own;
-    return own | grantedByParent(await this.rightsTo(parentEntry(entry.path)));
+    if ((lacking & fromParent) === 0) return own;
+    return own | (fromParent & grantedByParent(await this.rightsTo(parentEntry(entry.path))));
   }
 
   /** Returns the user's rights, with those that the user `holds` already; throws ACCESS_DENIED unless they include `wanted`. */
-  async check(entry: Entry, wanted: number, holds = 0): Promise<number> {
-    const rights = (await this.rightsTo(entry, wanted)) | holds;
+  async check(entry: Entry, wanted: number, holds = 0, fromParent = FROM_PARENT): Promise<number> {
+    const rights = (await this.rightsTo(entry, wanted, fromParent)) | holds;
     // Servers ignore SYNCHRONIZE (MS-SMB2 2.2.13.1.1).
     const lacking = mapGeneric(wanted) & access.all & ~access.synchronize & ~rights;
     if (lacking !== 0) throw this.denied(entry.path, `lacks the permission ${formatRights(lacking)}`);

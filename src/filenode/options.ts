@@ -20,6 +20,8 @@ export const filenodeLimits = {
   writesPerSyncMax: 32,
   /** Descriptors kept open between calls; a million idle handles need none. */
   openFilesMax: 4096,
+  /** Handles of one session that show only attributes (`calls/attribute-handle.ts`); a further one closes the oldest. */
+  attributeHandlesMax: 1024,
   /** Calls of one client connection in flight at once. */
   callsPerChannelMax: 1024,
   /** Channels of one session: what a client may hold of sockets here. */

@@ -44,6 +44,8 @@ export interface Wanted {
   readonly use: Use;
   /** Access mask, if the file exists. */
   readonly access: number;
+  /** Where `access` names none: the caller needs some right to the file. */
+  readonly needsAnyRight?: boolean;
   /** What the call creates if the file does not exist. */
   readonly creates?: "file" | "directory" | undefined;
   /** It adds a name to the directory even if it replaces a file. */
@@ -201,19 +203,14 @@ async function resolveStream(
   // A symbolic link may lead there.
   if (isRoot(file.path))
     throw new HoldfastError(ErrorCode.OBJECT_NAME_INVALID, "the root of a share has no streams");
-  // The right to delete that one directory gives must not reach what the file's other names have.
-  if (
-    permissions !== null &&
-    wanted.access & access.delete &&
-    !file.stat.directory &&
-    file.stat.linkCount > 1
-  ) {
-    if (!((await permissions.rightsTo({ path: file.path, directory: false })) & access.delete))
-      throw new HoldfastError(
-        ErrorCode.ACCESS_DENIED,
-        `${file.path} has hard links, and its own ACL denies deleting`,
-      );
-  }
+  // Listing a directory shows no streams. Its right to delete must not reach what the file's other names have.
+  const { directory: isDirectory, linkCount, descriptor: stored } = file.stat;
+  const own = await permissions?.check(
+    { path: file.path, directory: isDirectory, stored },
+    orAnyRight(wanted.access),
+    await wanted.holds?.(file.path),
+    isDirectory || linkCount === 1 ? access.delete : 0,
+  );
   const directory = streamsDirectory(file.path);
   const { path, stat, parent } = await core.caseIndex.find(
     vfs,
@@ -229,7 +226,8 @@ async function resolveStream(
       await wanted.holds?.(file.path),
     );
     if (file.stat.readOnly) throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${file.path} is read-only`);
-    if ((await vfs.list(directory, "", limits.streamsPerFileMax - 1)).more)
+    // A rename leaves their number as it is.
+    if (!wanted.replaces && (await vfs.list(directory, "", limits.streamsPerFileMax - 1)).more)
       throw new HoldfastError(
         ErrorCode.LIMIT_EXCEEDED,
         `${file.path} has ${limits.streamsPerFileMax} named streams`,
@@ -238,7 +236,7 @@ async function resolveStream(
         },
       );
   }
-  return { ...file, path, stat, link: undefined };
+  return { ...file, path, stat, rights: file.rights & (own ?? access.all), link: undefined };
 }
 
 function checkMayCreate(core: NodeCore, caller: Caller, share: string, path: string): void {
@@ -282,9 +280,14 @@ async function authorizeFile(
   if (stat === null) return access.all;
   return permissions.check(
     { path, directory: stat.directory, stored: stat.descriptor },
-    wanted.access,
+    wanted.needsAnyRight ? orAnyRight(wanted.access) : wanted.access,
     await wanted.holds?.(path),
   );
+}
+
+/** Servers ignore SYNCHRONIZE (MS-SMB2 2.2.13.1.1). */
+function orAnyRight(mask: number): number {
+  return mask & ~access.synchronize ? mask : access.maximumAllowed;
 }
 
 /** For reads that bypass the log: the file that was opened must be the one whose ACL was checked. */

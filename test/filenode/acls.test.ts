@@ -152,8 +152,8 @@ describe("ACLs in the file node", () => {
 
   it("stay with a file that has only inherited them when it is linked elsewhere", async () => {
     await (await vfs.create("private/local")).close();
-    const { handle = null } = await ben.openFile("private/local", opening(access.synchronize));
-    await ben.must({ link: { handle, targetPath: "mine" } });
+    const { handle = null } = await anna.openFile("private/local", opening(access.synchronize));
+    await anna.must({ link: { handle, targetPath: "mine" } });
     await ben.refused(ACCESS_DENIED, { fetch: at("mine") });
     await anna.must({ fetch: at("mine") });
   });

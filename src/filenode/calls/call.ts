@@ -1,7 +1,6 @@
 import type { Ingress } from "../../access/exposure.js";
 import type { Take } from "../../coordinator/api.js";
 import type { Feature } from "../../state/versions.js";
-import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toBigInt, v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
@@ -13,6 +12,8 @@ import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
 import { isInSnapshot } from "../../wire/paths.js";
+import { HANDLE_CALLS, type HandleCall, type HandleRow } from "../../access/table.js";
+import { needAccess, needWriter } from "./handle-access.js";
 
 /** One call of a client on an attached session, as the handlers see it. */
 export interface Call extends Caller {
@@ -86,23 +87,6 @@ export function findHandle(
   if (handle === undefined || handle.closed) return undefined;
   if (handle.record.volatileId !== id?.volatile) return undefined;
   return handle;
-}
-
-/** Throws ACCESS_DENIED unless the handle was granted one of these bits. */
-export function needAccess(handle: OpenHandle, bits: number, what: string): void {
-  if ((bits & (access.writeData | access.appendData)) !== 0 && handle.record.putsOnly)
-    throw new HoldfastError(
-      ErrorCode.ACCESS_DENIED,
-      `${what} ${handle.path}: the handle is for whole content`,
-      {
-        next: "put the content",
-      },
-    );
-  if ((handle.access & bits) !== 0) return;
-  throw new HoldfastError(
-    ErrorCode.ACCESS_DENIED,
-    `${what} ${handle.path}: the handle was opened without this right (granted 0x${handle.access.toString(16)})`,
-  );
 }
 
 /**
@@ -188,34 +172,32 @@ export async function cancelParked(core: NodeCore, call: Call, callerGone = fals
   core.pending.done(pendingId, { error: { code: ErrorCode.CANCELLED, message: "cancelled by the client" } });
 }
 
-/** What an operation on a handle does. */
-export interface OperationRules {
-  /** One that an older channel sequence stops (semantics.md B4). */
-  readonly modifying: boolean;
-  /** It goes through the log itself, which records the use of the handle there. */
-  readonly recorded: boolean;
-}
-
 /**
- * Runs an operation on a handle under the rules that hold for all of them: channel sequence, first use, lease
- * and ownership before it starts and before its response.
+ * Runs an operation on a handle under the rules that hold for all of them: its row of the authorization table, channel sequence,
+ * first use, lease and ownership before it starts and before its response. `modifying`: an older channel sequence stops it
+ * (semantics.md B4).
  */
 export async function onHandle<T>(
   core: NodeCore,
   call: Call,
   handle: OpenHandle,
-  rules: OperationRules,
+  name: HandleCall,
   operation: () => Promise<T>,
+  modifying = HANDLE_CALLS[name].is === "change",
 ): Promise<T> {
+  const row: HandleRow = HANDLE_CALLS[name];
   core.admit(call.session);
-  if (rules.modifying && isInSnapshot(handle.path)) throw writeProtected(handle.path);
+  needAccess(handle, name);
+  if (modifying && isInSnapshot(handle.path)) throw writeProtected(handle.path);
   // From here on a close of the handle waits for it.
   handle.running.begin();
   call.counted.push(handle.running);
   let ticket: SequenceTicket | null = null;
   try {
-    ticket = await enter(core, call, handle, rules.modifying);
-    const result = await (rules.recorded
+    ticket = await enter(core, call, handle, modifying);
+    if (row.byWriter) await needWriter(core, call, handle);
+    // Locks and changes go through the log, which records the use of the handle.
+    const result = await (row.is !== "query"
       ? handle.commitState.whileInDoubt(operation)
       : withFirstUse(core, handle, operation));
     core.admitReply(call.session);

@@ -4,6 +4,7 @@ import type { NodeCore } from "../core.js";
 import { closeDirectories } from "../resolve.js";
 import { dropSession } from "../sessions/load-session.js";
 import { rejectWhileFrozen } from "../sessions/release.js";
+import { callForAttributes } from "./attribute-handle.js";
 import { apart, type Call, rejectWhileEnding, type Reply } from "./call.js";
 import { setInfoCall, spaceCall, statCall } from "./info.js";
 import { fetchCall } from "./fetch.js";
@@ -36,8 +37,8 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   }
 }
 
-function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
-  const unlogged = callUnlogged(core, call, request);
+function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {
+  const unlogged = callUnlogged(core, call, request) ?? callForAttributes(core, call, request);
   if (unlogged !== null) return unlogged;
   if (request.write) return writeCall(core, call, request.write);
   if (request.read) return readCall(core, call, request.read);

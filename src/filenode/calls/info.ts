@@ -9,16 +9,7 @@ import { checkDeletable } from "../../vfs/permissions.js";
 import { modeOf } from "../commit/policy.js";
 import { deletePendingCommitted } from "../commit/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import {
-  type Call,
-  handleOf,
-  needAccess,
-  needFeature,
-  onHandle,
-  position,
-  type Reply,
-  executeToEnd,
-} from "./call.js";
+import { type Call, handleOf, needFeature, onHandle, position, type Reply, executeToEnd } from "./call.js";
 import { effectCall } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
 import { setSparse } from "./sparse.js";
@@ -26,22 +17,22 @@ import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
 import { atPath, mustLocate } from "../files/locate.js";
+import type { HandleCall } from "../../access/table.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
-    const rules = { modifying: request.modifying ?? false, recorded: false };
-    return onHandle(core, call, handle, rules, async () => {
+    const query = async (): Promise<Reply> => {
       const { path, stat } = await mustLocate(core, handle);
       const info = fileInfo(path, stat);
       info.deletePending = await isDeletePending(core, handle);
       if (!request.descriptor) return { stat: { info } };
-      needAccess(handle, access.readControl, "read the ACL of");
       const { share, vfs } = handle;
       const read = (path: string) => descriptorFor(core, call, { share, vfs, path }, stat.directory);
       return { stat: { info, descriptor: await atPath(core, handle, read) } };
-    });
+    };
+    return onHandle(core, call, handle, request.descriptor ? "readAcl" : "stat", query, !!request.modifying);
   }
   core.admit(call.session);
   const needed =
@@ -97,16 +88,15 @@ export function missing(path: string): never {
 /** Sets delete pending, the end of the file, attributes or the modification time. */
 export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  return onHandle(core, call, handle, { modifying: true, recorded: true }, () => {
-    if (request.deleteOnClose !== null && request.deleteOnClose !== undefined)
-      return setDisposition(core, call, handle, request.deleteOnClose);
-    if (request.endOfFile !== null && request.endOfFile !== undefined)
-      return setEnd(core, call, handle, request.endOfFile);
-    if (request.security) return setSecurity(core, call, handle, request.security);
-    if (request.sparse !== null && request.sparse !== undefined)
-      return setSparse(core, call, handle, request.sparse);
-    return setAttributes(core, call, handle, request);
-  });
+  const { deleteOnClose, endOfFile, security, sparse } = request;
+  const as = (name: HandleCall, set: () => Promise<Reply>) => onHandle(core, call, handle, name, set);
+  if (typeof deleteOnClose === "boolean")
+    return as("setDeletePending", () => setDisposition(core, call, handle, deleteOnClose));
+  if (endOfFile !== null && endOfFile !== undefined)
+    return as("setEndOfFile", () => setEnd(core, call, handle, endOfFile));
+  if (security) return as("setSecurity", () => setSecurity(core, call, handle, security));
+  if (typeof sparse === "boolean") return as("setSparse", () => setSparse(core, call, handle, sparse));
+  return as("setAttributes", () => setAttributes(core, call, handle, request));
 }
 
 async function setDisposition(
@@ -115,7 +105,6 @@ async function setDisposition(
   handle: OpenHandle,
   pending: boolean,
 ): Promise<Reply> {
-  needAccess(handle, access.delete, "delete");
   const revision = core.revision;
   const stat = (await statOfHandle(core, handle))?.stat ?? null;
   if (pending && stat !== null) await atPath(core, handle, (path) => checkDeletable(handle.vfs, path, stat));
@@ -143,7 +132,6 @@ async function setDisposition(
 }
 
 async function setEnd(core: NodeCore, call: Call, handle: OpenHandle, endOfFile: number): Promise<Reply> {
-  needAccess(handle, access.writeData, "set the end of");
   const length = position(endOfFile, "end of file");
   const fileId = handle.record.fileId ?? "";
   return withWriteBarrier(core, call, handle.share, fileId, (file, hold) =>
@@ -173,7 +161,6 @@ async function setAttributes(
   handle: OpenHandle,
   request: v1.ISetInfoRequest,
 ): Promise<Reply> {
-  needAccess(handle, access.writeAttributes, "set attributes of");
   const change: v1.ISetInfoRequest = {};
   if (request.attributes !== null && request.attributes !== undefined) change.attributes = request.attributes;
   else if (request.modifiedMs !== null && request.modifiedMs !== undefined)

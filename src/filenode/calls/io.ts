@@ -1,7 +1,6 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { access } from "../../wire/access.js";
 import type { ByteRange } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { digestOf } from "../effects/append.js";
@@ -9,26 +8,16 @@ import { descriptor, pipeOf } from "../files/handles.js";
 import type { BarrierHold } from "../files/write-barrier.js";
 import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import {
-  type Call,
-  firstUse,
-  handleOf,
-  needAccess,
-  onHandle,
-  position,
-  type Reply,
-  executeToEnd,
-} from "./call.js";
+import { type Call, firstUse, handleOf, onHandle, position, type Reply, executeToEnd } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } from "./barrier.js";
 
 /** Reads; beyond end of file the result is empty, which is no error. */
 export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  needAccess(handle, access.readData | access.execute, "read");
   const offset = position(request.offset, "offset");
   const length = checkedLength(request.length ?? 0);
-  return onHandle(core, call, handle, READING, async () => {
+  return onHandle(core, call, handle, "read", async () => {
     const { share, record } = handle;
     const { fileId, shareMode, grantedAccess } = record;
     const of = { share, fileId: fileId ?? "", deniesWrite: shareMode?.write === false, grantedAccess };
@@ -45,10 +34,9 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
   const data = request.data ?? new Uint8Array(0);
   checkedLength(data.length);
   if (request.append) return appendCall(core, call, handle, data);
-  needAccess(handle, access.writeData, "write");
   const offset = position(request.offset, "offset");
   position(offset + data.length, "end of the write");
-  return onHandle(core, call, handle, WRITING, async () => {
+  return onHandle(core, call, handle, "write", async () => {
     await asWrite(
       core,
       call,
@@ -113,10 +101,6 @@ async function breakLeases(core: NodeCore, call: Call, handle: OpenHandle): Prom
   handle.record = { ...handle.record, replayEligible: false };
 }
 
-export const READING = { modifying: false, recorded: false };
-/** The use of the handle is recorded beside the first write, or with the break of leases that it asks for. */
-export const WRITING = { modifying: true, recorded: true };
-
 /** The length of one piece of data; throws when it is more than one call may carry. */
 export function checkedLength(length: number): number {
   if (length <= limits.pieceBytesMax) return length;
@@ -172,8 +156,7 @@ function checkLocks(handle: OpenHandle, offset: number, length: number, write: b
 
 // An append is not idempotent: the log assigns its offset, and keeps its outcome (semantics.md B5).
 function appendCall(core: NodeCore, call: Call, handle: OpenHandle, data: Uint8Array): Promise<Reply> {
-  needAccess(handle, access.writeData | access.appendData, "append to");
-  return onHandle(core, call, handle, { modifying: true, recorded: true }, () => {
+  return onHandle(core, call, handle, "append", () => {
     const turn = handle.openFile.appends.then(() =>
       queued(core, data.length, () =>
         withWriteBarrier(core, call, handle.share, handle.record.fileId ?? "", (file, hold) =>
@@ -219,7 +202,7 @@ async function appendEffect(
 /** Everything written through this handle is on stable storage when it resolves. */
 export function flushCall(core: NodeCore, call: Call, request: v1.IFlushRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  return onHandle(core, call, handle, READING, async () => {
+  return onHandle(core, call, handle, "flush", async () => {
     await flush(core, handle);
     return { done: {} };
   });

@@ -5,7 +5,7 @@ import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, resolve, type Resolved } from "../resolve.js";
 import { entryInfo } from "../files/handles.js";
-import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
+import { type Call, handleOf, onHandle, type Reply } from "./call.js";
 import { missing } from "./info.js";
 import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
@@ -19,13 +19,12 @@ type Place = Pick<Resolved, "vfs" | "share" | "path">;
 export async function listCall(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
-    if (!request.streams) needAccess(handle, access.readData, "list");
     const { vfs, share } = handle;
     const list = (path: string) =>
       request.streams
         ? listStreams(core, { vfs, share, path })
         : listDirectory(core, call, { vfs, share, path }, request);
-    return onHandle(core, call, handle, { modifying: false, recorded: false }, () =>
+    return onHandle(core, call, handle, request.streams ? "listStreams" : "list", () =>
       atPath(core, handle, list),
     );
   }

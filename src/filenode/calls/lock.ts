@@ -1,3 +1,4 @@
+import type { HandleCall } from "../../access/table.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { type Call, handleOf, onHandle, type Reply, executeToEnd } from "./call.js";
@@ -9,7 +10,7 @@ import { closeOrphans, inWayOfLock } from "./orphans.js";
  */
 export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  return onHandle(core, call, handle, { modifying: false, recorded: true }, async () => {
+  return onHandle(core, call, handle, rowOf(request.elements ?? []), async () => {
     // Its close frees ranges that other nodes may enforce.
     handle.commitState.endSole();
     if (!request.elements?.[0]?.unlock) await closeOrphans(core, call, inWayOfLock(handle));
@@ -28,6 +29,12 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     await handle.openFile.settled();
     return { lock: { held: result.lock?.held ?? [], revision: result.revision ?? 0 } };
   });
+}
+
+function rowOf(elements: readonly v1.ILockElement[]): HandleCall {
+  const locks = elements.filter(({ unlock }) => !unlock);
+  if (locks.length === 0) return "unlock";
+  return locks.some(({ exclusive }) => exclusive) ? "lockExclusive" : "lockShared";
 }
 
 /** Acknowledges a lease break. */

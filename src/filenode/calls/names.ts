@@ -3,11 +3,11 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
-import { type Named, resolve, type Resolved, resolveShare, type Wanted } from "../resolve.js";
+import { type Named, resolve, type Resolved, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needAccess, onHandle, type Reply } from "./call.js";
+import { type Call, handleOf, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
 import { stagedFiles } from "./staged-files.js";
@@ -22,8 +22,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
   const newName = newNameOf(core, call, request);
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
-    needAccess(handle, access.delete, "rename");
-    return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
+    return onHandle(core, call, handle, "rename", () =>
       effectCall(core, call, async (seenRevision) => ({
         kind: v1.EffectKind.EFFECT_RENAME,
         handle,
@@ -60,12 +59,10 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
 /** Gives an open file a second name. */
 export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  // A second name takes no right to the file itself.
-  resolveShare(core, core.identityOf(call.session), handle.share, "write");
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
   const newName = newNameOf(core, call, request);
-  return onHandle(core, call, handle, { modifying: true, recorded: true }, () =>
+  return onHandle(core, call, handle, "link", () =>
     effectCall(core, call, async (seenRevision) => ({
       kind: v1.EffectKind.EFFECT_LINK,
       handle,

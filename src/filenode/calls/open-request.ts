@@ -21,7 +21,8 @@ export function replacesContent(request: v1.IOpenRequest): boolean {
 
 export function wantedBy(request: v1.IOpenRequest): Wanted {
   const { disposition, wantDirectory } = request;
-  const wanted = { use: useOf(request), opens: true, allowsStream: true, access: accessNeeded(request) };
+  const needs = { access: accessNeeded(request), needsAnyRight: disposition !== CREATE };
+  const wanted = { use: useOf(request), opens: true, allowsStream: true, ...needs };
   if (disposition === OPEN) return { allowsRoot: true, ...wanted };
   return { creates: wantDirectory ? "directory" : "file", ...wanted };
 }

@@ -17,6 +17,7 @@ import { observed, takeHandle, takenHandle } from "../files/handles.js";
 import { parsePath } from "../files/lookup.js";
 import { resolve, type Resolved } from "../resolve.js";
 import { checkGuid } from "./attach.js";
+import { isForAttributes, openForAttributes } from "./attribute-handle.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { type Call, needFeature, type Reply, executeToEnd } from "./call.js";
 import { closeCall } from "./close.js";
@@ -24,6 +25,7 @@ import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
 import { checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
+import { withinAcl } from "./rights.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
 
 /** One attempt at an open, once its file is known. */
@@ -51,9 +53,11 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     const file = await resolve(core, call, request, copyOf(wantedBy(request), { holds }));
     const { vfs, path, stat } = file;
     checkDisposition(file, request);
+    if (isForAttributes(file, request)) return openForAttributes(core, call, file, request, handleId);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
-      const permitted = stat === null ? request : await permittedOpen(vfs, path, stat, request);
+      const permitted =
+        stat === null ? request : await permittedOpen(vfs, path, stat, withinAcl(request, file.rights));
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
       if (request.ignoreCase && core.has("askedPaths")) command.askedPath = file.asked;
       if (file.permissions !== null || file.link !== undefined)

@@ -9,10 +9,10 @@ import { digestOf } from "../effects/append.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { dropHandle, takeHandle } from "../files/handles.js";
 import { clientName, clientPath } from "../../vfs/paths.js";
-import { type Call, handleOf, needAccess, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, onHandle, position, type Reply } from "./call.js";
 import { type EffectRequest, effectOnce, untilNotOvertaken } from "./effect.js";
 import { checkTime } from "./info.js";
-import { checkedLength, queued, READING, withoutConflict } from "./io.js";
+import { checkedLength, queued, withoutConflict } from "./io.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { atPath, isFileOf } from "../files/locate.js";
@@ -67,10 +67,9 @@ async function copyCall(
   from: v1.IHandleId,
 ): Promise<Reply> {
   const source = handleOf(call.session, from);
-  needAccess(source, access.readData, "copy");
   if (source.share !== to.share)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path} is in share ${source.share}`);
-  return onHandle(core, call, source, READING, () =>
+  return onHandle(core, call, source, "copy", () =>
     withoutConflict(source, 0, Number.MAX_SAFE_INTEGER, false, async () => {
       await atPath(core, source, (path) => core.staging.copy(call.session, vfs, to, path));
       return { done: {} };
@@ -146,9 +145,7 @@ export async function putCall(core: NodeCore, call: Call, request: v1.IPutReques
     });
   };
   const run = () => queued(core, content?.length ?? 0, () => untilNotOvertaken(core, call, once));
-  const reply = await (handle === undefined
-    ? run()
-    : onHandle(core, call, handle, { modifying: true, recorded: true }, run));
+  const reply = await (handle === undefined ? run() : onHandle(core, call, handle, "put", run));
   if (handle !== undefined && handle.record.fileId !== handle.openFile.fileId) {
     // Another file has the name now, and the handle goes on with that.
     dropHandle(core, handle);

@@ -1,4 +1,5 @@
-import { FILE_REQUESTS, OPEN_FIELDS } from "../../access/table.js";
+import { FILE_REQUESTS, OPEN_FIELDS, WRITES_DATA } from "../../access/table.js";
+import { access } from "../../wire/access.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
@@ -41,6 +42,15 @@ const ROWS = Object.values(OPEN_FIELDS).filter((row) => row !== "reader");
 /** What an open is to the share, if a file is there. */
 export function useOf(open: v1.IOpenRequest): Use {
   return ROWS.some((row) => "forWriters" in row && row.forWriters(open)) ? "write" : "read";
+}
+
+/** An open of an existing file, as far as its ACL lets the user hold others off. It gives a reader no more than a share does. */
+export function withinAcl(open: v1.IOpenRequest, rights: number): v1.IOpenRequest {
+  if (rights & WRITES_DATA) return open;
+  // MAXIMUM_ALLOWED is cut to the ACL's rights later.
+  const narrowed = copyOf(forReader(open), { desiredAccess: open.desiredAccess ?? 0 });
+  if ((rights & (access.readData | access.execute)) === 0) narrowed.lease = null;
+  return narrowed;
 }
 
 function forReader(open: v1.IOpenRequest): v1.IOpenRequest {

@@ -8,10 +8,11 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, type Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, needAccess, type Reply } from "./call.js";
+import { type Call, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
+import { needAccess } from "./handle-access.js";
 
 /** The descriptor in force, as clients get it. */
 export async function descriptorFor(
@@ -30,7 +31,7 @@ export async function aclFieldsOf(
   request: v1.IOpenRequest,
 ): Promise<v1.IOpenHandle> {
   if (permissions === null) return link === undefined ? {} : { limitsAccess: true, maximalAccess: rights };
-  // With zero the state would take what was asked for.
+  // With zero the state would take what was asked for. A CREATE of a file that exists needs no right.
   if (stat !== null || fileOfStream(path) !== null)
     return { limitsAccess: true, maximalAccess: rights || access.synchronize };
   if (request.disposition === v1.Disposition.OPEN || request.disposition === v1.Disposition.OVERWRITE)
@@ -55,8 +56,8 @@ export async function setSecurity(
     });
   const given = decodeDescriptor(change.descriptor ?? new Uint8Array(0));
   const parts = partsGiven(given, change.parts ?? 0);
-  if (parts & Part.DACL) needAccess(handle, access.writeDac, "change the ACL of");
-  if (parts & (Part.OWNER | Part.GROUP)) needAccess(handle, access.writeOwner, "change the owner of");
+  if (parts & Part.DACL) needAccess(handle, "setDacl");
+  if (parts & (Part.OWNER | Part.GROUP)) needAccess(handle, "setOwner");
   if (parts === 0) return { done: {} };
   const check = async (path: string) => {
     const entry = { path, directory: handle.record.directory ?? false };

@@ -1,7 +1,6 @@
 // Sparse files (semantics.md F7).
 
 import type { ByteRange } from "../../vfs/api.js";
-import { access } from "../../wire/access.js";
 import { Attribute } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -9,9 +8,9 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, pipeOf } from "../files/handles.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, needAccess, needFeature, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needFeature, onHandle, position, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
-import { asWrite, READING, WRITING } from "./io.js";
+import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */
@@ -22,11 +21,6 @@ export async function setSparse(
   sparse: boolean,
 ): Promise<Reply> {
   needFile(handle);
-  needAccess(
-    handle,
-    access.writeData | access.appendData | access.writeAttributes,
-    "set the sparse attribute of",
-  );
   needFeature(core, "sparseFiles", "sparse files");
   return effectCall(core, call, async () => ({
     kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES,
@@ -43,9 +37,8 @@ export async function setSparse(
 export function zeroCall(core: NodeCore, call: Call, request: v1.IZeroRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   needFile(handle);
-  needAccess(handle, access.writeData, "zero a range of");
   const wanted = rangeOf(request);
-  return onHandle(core, call, handle, WRITING, async () => {
+  return onHandle(core, call, handle, "zero", async () => {
     // Locks beyond the end of the file do not count.
     const range = upTo((await (await descriptor(core, handle)).stat()).size, wanted);
     if (range.length > 0)
@@ -58,10 +51,9 @@ export function zeroCall(core: NodeCore, call: Call, request: v1.IZeroRequest): 
 export function rangesCall(core: NodeCore, call: Call, request: v1.IRangesRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   needFile(handle);
-  needAccess(handle, access.readData, "query the allocated ranges of");
   const wanted = rangeOf(request);
   const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);
-  return onHandle(core, call, handle, READING, async () => {
+  return onHandle(core, call, handle, "ranges", async () => {
     const file = await descriptor(core, handle);
     const range = upTo((await file.stat()).size, wanted);
     if (range.length === 0) return { ranges: {} };

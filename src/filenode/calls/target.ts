@@ -13,6 +13,8 @@ export interface Target {
   readonly share?: string | undefined;
   readonly path?: string | undefined;
   readonly handle?: OpenHandle;
+  /** Of a handle that the state does not have. */
+  readonly key?: string;
 }
 
 interface Naming {
@@ -35,6 +37,8 @@ export function targetOf(
   const key = idKey(id.persistent);
   const handle = session.handles.get(key);
   if (handle !== undefined) return { kind, share: handle.share, path: handle.path, handle };
+  const seen = session.attributeHandles.get(key);
+  if (seen !== undefined) return { kind, share: seen.share, path: seen.info.path ?? "", key };
   const read = unloggedReads.get(key);
   return { kind, share: read?.request.share ?? undefined, path: read?.path };
 }

@@ -110,6 +110,8 @@ export class OpenHandle {
 /** A session that this node owns, under one epoch. A change of epoch makes another object. */
 export class OwnedSession {
   readonly handles = new Map<string, OpenHandle>();
+  /** See `calls/attribute-handle.ts`. */
+  readonly attributeHandles = new Map<string, { readonly share: string; readonly info: v1.IFileInfo }>();
   /** Resolves when what was inherited is resolved: before that the session cannot be used (semantics.md C5). */
   ready: Promise<void> = Promise.resolve();
   /** Channels that serve it (semantics.md H 26), oldest first. Empty: its client is disconnected. */
