@@ -173,7 +173,10 @@ describe("a node that applies the log late", () => {
           const both = Promise.all([made, makeSecond(bob, "E\u0301TE\u0301")]);
           while (!(await Promise.race([both, quiet()]))) world.catchUp();
           const codes = (await both).map(({ error }) => error?.code ?? 0);
-          assert.deepEqual(isAwaited ? codes : codes.sort(), [0, ErrorCode.OBJECT_NAME_COLLISION]);
+          assert.deepEqual(isAwaited ? codes : codes.sort((a, b) => a - b), [
+            0,
+            ErrorCode.OBJECT_NAME_COLLISION,
+          ]);
         });
 
   it("a client that heeds case may create the variant", async () => {

@@ -8,6 +8,7 @@ const ASCII = /^[\0-\x7f]*$/;
  * them have: Latin, Greek, Cyrillic, Armenian, Arabic, Devanagari, Hangul and kana. The stability policy fixes their forms.
  */
 const STABLE =
+  // oxlint-disable-next-line no-misleading-character-class -- combining marks are meant one by one
   /[\0-\u0377\u037a-\u037f\u0384-\u038a\u038c\u038e-\u03a1\u03a3-\u052f\u0531-\u0556\u0561-\u0587\u0620-\u06ff\u0900-\u097f\u1100-\u11ff\u1e00-\u1eff\u2126\u212a\u212b\u2160-\u217f\u24b6-\u24e9\u3041-\u3096\u3099-\u30ff\uac00-\ud7a3\uff21-\uff5a]+/g;
 
 /** Equal for case variants. In lower case, because a letter may get its capital in a later version of Unicode. */
