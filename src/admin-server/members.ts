@@ -1,6 +1,7 @@
 import type { MemberChange, Replica } from "../replica/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { quoted } from "../wire/shell.js";
 import { memberOf, movedMember } from "./member-request.js";
 
 /** The Raft group as this node sees it; only the leader knows each member's progress. */
@@ -56,7 +57,7 @@ export async function moveLeader(
   if (!votes()) await replica.readBarrier(began + timeoutMs);
   if (!votes()) {
     throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${nameOf(target)} is a learner and cannot lead`, {
-      next: `holdfast members promote ${nameOf(target)}`,
+      next: `holdfast members promote ${quoted(nameOf(target))}`,
     });
   }
   const rejected = await replica.transferLeadership(target);

@@ -1,5 +1,6 @@
 import type { AskedCluster } from "../admin/ask.js";
 import type { ClientTls } from "../client/index.js";
+import { printableJson, printableLines } from "../wire/format.js";
 import { readContextFile } from "./context-file.js";
 import { readTls, type TlsFlags } from "./tls.js";
 import { usageError } from "./usage-error.js";
@@ -19,7 +20,7 @@ export interface CliContext extends AskedCluster {
   readonly tls: ClientTls | undefined;
   /** Columns of the terminal, of which a table takes no more. */
   readonly width: number;
-  /** Data. */
+  /** Data. Neither this nor `say` lets control characters through, but for newlines and tabs: pass names through `printable`. */
   out(text: string): void;
   /** Talk. */
   say(text: string): void;
@@ -57,6 +58,7 @@ export function makeContext(
   );
   // Its certificates are for its own cluster alone.
   const savedTls = endpoints.some((each) => saved?.endpoints.includes(each)) ? saved?.tls : undefined;
+  const isDocument = output === "json" || output === "yaml";
   return {
     endpoints,
     output: output as OutputFormat,
@@ -65,10 +67,12 @@ export function makeContext(
     stale: options.stale ?? false,
     tls: readTls(options, env) ?? (savedTls && readTls(savedTls, {})),
     width: Math.max(40, process.stdout.columns ?? (Number(env["COLUMNS"]) || USUAL_WIDTH)),
-    out: (text) => void process.stdout.write(text.endsWith("\n") ? text : `${text}\n`),
-    say: (text) => void process.stderr.write(text.endsWith("\n") ? text : `${text}\n`),
+    out: (text) => void process.stdout.write(ended(isDocument ? printableJson(text) : printableLines(text))),
+    say: (text) => void process.stderr.write(ended(printableLines(text))),
   };
 }
+
+const ended = (text: string): string => (text.endsWith("\n") ? text : `${text}\n`);
 
 function parseEndpoints(text: string): string[] {
   const endpoints = text

@@ -3,6 +3,7 @@ import type { HandleRecord, NodeRecord, SessionRecord, StateView } from "../stat
 import { unknownName } from "../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import { quoted } from "../wire/shell.js";
 
 /** Moves of the past from which the freeze of the next one is expected. */
 const HISTORY_MAX = 100;
@@ -47,7 +48,7 @@ function notesAndWait(
 ): { notes: string[]; expectedWaitMs?: number } {
   const notes = isDrained(state, request)
     ? []
-    : [`${request.node} then gets no new sessions until holdfast uncordon ${request.node}`];
+    : [`${request.node} then gets no new sessions until holdfast uncordon ${quoted(request.node ?? "")}`];
   if (!request.force) return { notes };
   const wait = expectedWait(state, items, leaseLeftMs);
   return { ...wait, notes: [...notes, ...wait.notes] };

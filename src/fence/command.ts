@@ -26,7 +26,8 @@ export function fenceCommand({ command, timeoutMs, log, run = runProgram }: Fenc
     const output = said(outcome);
     if (outcome.failure === "") return `${program}: ${output || "exit code 0"}`;
     const why = output === "" ? outcome.failure : `${outcome.failure}: ${output}`;
-    log.error({ program, args, why }, "the fence command did not confirm that the node is fenced");
+    // Not the arguments: they may be passwords.
+    log.error({ program, why }, "the fence command did not confirm that the node is fenced");
     throw new HoldfastError(ErrorCode.UNSUCCESSFUL, `fence command ${program}: ${why}`, {
       next: "fix the command, or verify by hand that the node is down and remove it",
     });

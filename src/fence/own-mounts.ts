@@ -4,6 +4,7 @@ import type { Runtime } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
 import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
+import { quoted } from "../wire/shell.js";
 import { evictIfCrashed } from "./crashed-mount.js";
 import { labelOf, lastEviction } from "./evictions.js";
 import { type StorageFence, Unfenceable } from "./storage-fence.js";
@@ -167,8 +168,4 @@ export class OwnMounts {
     }
     this.troubles.set(about, line);
   }
-}
-
-function quoted(path: string): string {
-  return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }

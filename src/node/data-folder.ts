@@ -13,6 +13,7 @@ import { dirname, join } from "node:path";
 import { lockDirectory, rocksProblem, type StoreKind, storeOf } from "../storage/index.js";
 import { makeFolder } from "../storage/journal/files.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import { quoted } from "../wire/shell.js";
 import { storageExit } from "./storage-exits.js";
 
 /** Makes the folder of a node and checks that it can be written. */
@@ -72,7 +73,7 @@ export function writePidFile(folder: string): () => void {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,
       `${file} cannot be written: ${(error as Error).message}`,
-      `remove it, or make this user the directory's owner: chown -R USER ${folder}`,
+      `remove it, or make this user the directory's owner: chown -R USER ${quoted(folder)}`,
     );
   }
   return () => {

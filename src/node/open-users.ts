@@ -8,6 +8,7 @@ import { EventKind } from "../state/index.js";
 import { HoldfastError } from "../wire/errors.js";
 import { type NodeConfig, unguardedAddress } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import { quoted } from "../wire/shell.js";
 
 /** The users, with those of the file that the configuration names. Throws NodeExitError when that cannot be used. */
 export async function openUsers(config: NodeConfig, runtime: Runtime): Promise<Users> {
@@ -40,7 +41,7 @@ export function closeStoreToOthers({ data }: NodeConfig, log: Log): void {
     if ((mode & 0o007) !== 0) chmodSync(folder, mode & 0o7770);
   } catch (error) {
     log.warn(
-      { error: String(error), next: `chmod o-rwx ${folder}` },
+      { error: String(error), next: `chmod o-rwx ${quoted(folder)}` },
       "other users of this host may read the store",
     );
   }

@@ -12,6 +12,7 @@ import { Subscribers } from "../runtime/subscribers.js";
 import { every } from "../runtime/wait.js";
 import { EventKind } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
+import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
 import { aliasesOf } from "./shares/overlap.js";
@@ -213,7 +214,10 @@ export class Rights {
       fresh = loadConfig(this.sources, content);
     } catch (error) {
       this.trouble = `${(error as Error).message}; the previous permissions remain in effect`;
-      return this.log.warn({ next: `holdfast node --config ${this.sources.file} --check` }, this.trouble);
+      return this.log.warn(
+        { next: `holdfast node --config ${quoted(this.sources.file)} --check` },
+        this.trouble,
+      );
     }
     this.trouble = "";
     this.take(fresh);

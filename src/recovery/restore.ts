@@ -9,6 +9,7 @@ import { fromSnapshotMeta } from "../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeConfig } from "../node/config.js";
 import { prepareDataFolder } from "../node/data-folder.js";
+import { quoted } from "../wire/shell.js";
 import { loadDirectory, membersOf, openDirectory, renew, uidOf } from "./begin.js";
 import { ownedLike } from "./owner.js";
 import { recordsOf, type SnapshotFile } from "./snapshot-file.js";
@@ -28,7 +29,7 @@ export function mustBeFree(config: NodeConfig): void {
   const directory = join(config.data, "db");
   if (!existsSync(directory)) return;
   throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${config.name} already has data in ${directory}`, {
-    next: `stop the node, and move its data aside: mv ${directory} ${directory}.old`,
+    next: `stop the node, and move its data aside: mv ${quoted(directory)} ${quoted(`${directory}.old`)}`,
   });
 }
 

@@ -1,3 +1,5 @@
+import { printable } from "../wire/format.js";
+
 /**
  * How a node process ends, for supervisors: a code of its own wherever the right reaction differs. 2, 66 and 73 want a
  * person; 1, 70 and 74 may be started again.
@@ -35,6 +37,6 @@ export class NodeExitError extends Error {
 
   /** The one line for stderr. */
   get line(): string {
-    return `holdfast: ${this.message.replaceAll(/\s*\n\s*/g, " ")}. Next: ${this.next}`;
+    return printable(`holdfast: ${this.message.replaceAll(/\s*\n\s*/g, " ")}. Next: ${this.next}`);
   }
 }

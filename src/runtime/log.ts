@@ -1,4 +1,5 @@
 import { pino, type Logger } from "pino";
+import { printableJson } from "../wire/format.js";
 import type { Log } from "./api.js";
 import { LogSink, type LogTarget } from "./log-sink.js";
 
@@ -36,7 +37,8 @@ export function openLog(options: LogOptions): ProcessLog {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (label) => ({ level: label }) },
     },
-    sink,
+    // People read the log in terminals, and it has the names that clients chose.
+    { write: (line) => void sink.write(printableJson(line)) },
   );
   return Object.assign(new PinoLog(logger), {
     droppedLines: () => sink.droppedLines,

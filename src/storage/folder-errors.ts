@@ -1,5 +1,6 @@
 import { REBUILD_FROM_PEERS, StorageError, storageFailed, type StorageTrouble } from "./errors.js";
 import { errnoOf } from "../wire/errno.js";
+import { quoted } from "../wire/shell.js";
 
 interface Reason {
   /** The system's names for it, and its words, which are all that RocksDB passes on. */
@@ -17,14 +18,15 @@ const REASONS: readonly Reason[] = [
     words: /^(permission denied|operation not permitted)$/i,
     trouble: "unusable",
     message: (folder) => `data directory ${folder} may not be read or written by this user`,
-    next: (folder) => `check the owner of everything in it: ls -la ${folder}`,
+    next: (folder) => `check the owner of everything in it: ls -la ${quoted(folder)}`,
   },
   {
     codes: ["ENOSPC"],
     words: /^no space left on device$/i,
     trouble: "unusable",
     message: (folder) => `no space left on the disk of data directory ${folder}`,
-    next: (folder) => `free some space: df -h ${folder} shows the bytes, df -i ${folder} the inodes`,
+    next: (folder) =>
+      `free some space: df -h ${quoted(folder)} shows the bytes, df -i ${quoted(folder)} the inodes`,
   },
   {
     codes: ["EDQUOT"],

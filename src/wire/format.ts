@@ -46,9 +46,23 @@ export function num(value: number | bigint | null | undefined): number {
   return Number(value ?? 0);
 }
 
-/** File names and client names come from others: nothing in them that moves the cursor, or turns what stands around it. */
+/** What moves a terminal's cursor, or turns the text around it. */
+const UNPRINTABLE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+/** One line. File names and client names come from others, and may hold anything. */
 export function printable(text: string): string {
-  return text.replaceAll(/[\p{Cc}\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu, "?");
+  return text.replaceAll(UNPRINTABLE, "?");
+}
+
+/** The same for several lines, which may be indented with tabs. */
+export function printableLines(text: string): string {
+  return text.replaceAll(UNPRINTABLE, (found) => ("\n\t".includes(found) ? found : "?"));
+}
+
+/** The same for JSON, whose values stay what they are. `JSON.stringify` escapes only some of these characters. */
+export function printableJson(json: string): string {
+  const escaped = (found: string) => `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return json.replaceAll(UNPRINTABLE, (found) => ("\n\t".includes(found) ? found : escaped(found)));
 }
 
 /** "1 session", "1,204 open files". */

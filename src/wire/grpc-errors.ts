@@ -85,12 +85,19 @@ export function toServiceError(thrown: unknown): Partial<ServiceError> {
   const error = HoldfastError.from(thrown);
   const detail = error.toDetail();
   detail.message = sendable(error.message, MESSAGE_BYTES_MAX, utf8Bytes);
-  if (detail.next) detail.next = sendable(detail.next, NEXT_BYTES_MAX, utf8Bytes);
+  if (detail.next) detail.next = sendableNext(detail.next, utf8Bytes);
   const metadata = new Metadata();
   metadata.set(ERROR_DETAIL_TRAILER, Buffer.from(v1.ErrorDetail.encode(detail).finish()));
   const message = sendable(detail.message, MESSAGE_BYTES_MAX, encodedBytes);
-  const next = detail.next ? `. Next: ${sendable(detail.next, NEXT_BYTES_MAX, encodedBytes)}` : "";
+  const advice = sendableNext(detail.next ?? "", encodedBytes);
+  const next = advice === "" ? "" : `. Next: ${advice}`;
   return { code: grpcStatus(error.code), details: `${error.codeName}: ${message}${next}`, metadata };
+}
+
+/** Advice with quotes is sent whole or not at all: cut, a quoted name could become a command of its own. */
+function sendableNext(next: string, bytesOf: (character: string) => number): string {
+  const sent = sendable(next, NEXT_BYTES_MAX, bytesOf);
+  return sent === next || !next.includes("'") ? sent : "";
 }
 
 /** Half a surrogate pair is no text that could be encoded. */

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import {
   appendFileSync,
+  chmodSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -65,6 +66,20 @@ describe("holdfast init", () => {
   const read = (...names: string[]) => readFileSync(at("cluster", ...names), "utf8");
   const configOf = (name: string) =>
     loadConfig({ file: at("cluster", name, "node.yaml"), env: {}, settings: [] });
+
+  it("lets no other user read a fence command, also in a directory that is open to them", async () => {
+    mkdirSync(at("cluster"), { mode: 0o755 });
+    await run({ storage: "other", fenceCommand: "power-off --password secret {node}" });
+    const files = [at("cluster", "cluster.yaml"), at("cluster", "n1", "node.yaml")];
+    const modes = () => files.map((file) => statSync(file).mode & 0o777);
+    assert.deepEqual(modes(), [0o600, 0o600]);
+    // As an earlier release left them, and edited.
+    for (const file of files) chmodSync(file, 0o644);
+    appendFileSync(at("cluster", "n1", "node.yaml"), "# mine\n");
+    await refresh();
+    files.push(at("cluster", "n1", "node.yaml.old"));
+    assert.deepEqual(modes(), [0o600, 0o600, 0o600]);
+  });
 
   it("writes a bundle for each host, which has its own key and not the CA's", async () => {
     await run();

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { difference } from "../../src/cli/deploy/difference.js";
 import { firewallNote } from "../../src/cli/deploy/host-security.js";
-import { quoted } from "../../src/cli/deploy/mount-commands.js";
 import { shellWords } from "../../src/cli/deploy/shell-words.js";
 import { HoldfastError } from "../../src/wire/errors.js";
 
@@ -10,6 +9,8 @@ const SEEDED = { seed: 1, numRuns: 500 };
 
 describe("the words of a command", () => {
   const text = fc.string({ unit: fc.constantFrom(..."ab {}'\"\\\n\t$|&;>ü".split("")) });
+
+  const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
 
   it("come back as they were quoted", () => {
     fc.assert(

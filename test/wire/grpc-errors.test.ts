@@ -12,6 +12,15 @@ import { services } from "../../src/wire/services.js";
 const TRAILERS_BYTES_MAX = 8 * 1024;
 
 describe("an error as a unary call's client reads it", () => {
+  it("has advice with a quoted name whole or not at all", () => {
+    const nextOf = (name: string) => {
+      const next = `holdfast files rm '${name}'`;
+      return toServiceError(new HoldfastError(ErrorCode.CANNOT_DELETE, "read-only", { next })).details;
+    };
+    assert.equal(nextOf("a b"), "CANNOT_DELETE: read-only. Next: holdfast files rm 'a b'");
+    assert.equal(nextOf("a b".repeat(200)), "CANNOT_DELETE: read-only");
+  });
+
   it("is its code, a sentence, and the next step as a sentence of its own", () => {
     const next = "use one of: demo";
     const error = new HoldfastError(ErrorCode.UNKNOWN_SHARE, 'no share "nope" on n2', { next });

@@ -2,6 +2,7 @@ import { EventKind, type NodeRecord } from "../../state/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { count, num } from "../../wire/format.js";
+import { quoted } from "../../wire/shell.js";
 import { isOperationStep, operationStep, reply, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
@@ -93,19 +94,19 @@ function stateOf(world: ExplainWorld, node: NodeRecord): { text: string; next: s
       text: `up and draining${why}: it gets no new sessions and has ${own.length === 0 ? "none" : count(own.length, "session")} left to move away.`,
       next:
         own.length === 0
-          ? `it may be stopped; to use it again: holdfast uncordon ${name}`
-          : `holdfast ops list; to continue: holdfast drain ${name}`,
+          ? `it may be stopped; to use it again: holdfast uncordon ${quoted(name)}`
+          : `holdfast ops list; to continue: holdfast drain ${quoted(name)}`,
     };
   if (node.cordoned === true)
     return {
       text: `up and cordoned${why}: it keeps its ${has} and gets no new ones.`,
-      next: `holdfast uncordon ${name}, or holdfast drain ${name} --dry-run`,
+      next: `holdfast uncordon ${quoted(name)}, or holdfast drain ${quoted(name)} --dry-run`,
     };
   const busy = own.filter((session) => session.takenOver === true);
   if (busy.length > 0) {
     const effects = busy.reduce((sum, each) => sum + world.state.effectsOfSession(each.id).length, 0);
     return {
-      text: `up, with ${has}; ${count(busy.length, "inherited session")} not ready yet, ${count(effects, "effect")} to recover.`,
+      text: `up, with ${has}; ${count(busy.length, "inherited session")} not ready yet, ${count(effects, "file system operation")} to recover.`,
       next: `holdfast explain session ${num(busy[0]?.id)}`,
     };
   }

@@ -4,6 +4,7 @@ import { isOfSession, sessionChain } from "./chain.js";
 import { count, num } from "../../wire/format.js";
 import { effectStep, reply, span } from "./text.js";
 import type { SessionRecord } from "../../state/index.js";
+import { quoted } from "../../wire/shell.js";
 import type { ExplainWorld } from "./world.js";
 
 /** Explains a session's owner and state, or how it ended if its events are still kept. */
@@ -57,7 +58,7 @@ export function sessionState(
   if (session.frozenBy)
     return {
       state: `It is frozen by operation ${session.frozenBy}, which is moving it: calls wait.`,
-      next: `holdfast ops wait ${session.frozenBy}`,
+      next: `holdfast ops wait ${quoted(session.frozenBy)}`,
     };
   if (session.replacedBy === id)
     return { state: "It has ended; its handles close in batches.", next: `holdfast explain session ${id}` };
@@ -80,7 +81,7 @@ export function sessionState(
         : "fences the files it inherited";
     return {
       state: `${owner} first ${why}; until then calls that change something fail with NOT_READY.`,
-      next: `holdfast explain node ${owner}`,
+      next: `holdfast explain node ${quoted(owner)}`,
     };
   }
   if (session.connected !== true)

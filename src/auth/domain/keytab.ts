@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { OPEN_TO_OTHERS } from "../users/read-file.js";
+import { quoted } from "../../wire/shell.js";
 
 /** One key. */
 export interface KeytabEntry {
@@ -30,7 +31,9 @@ export async function readKeytab(file: string): Promise<KeytabEntry[]> {
   };
   const found = await stat(file).catch(unreadable);
   if ((found.mode & OPEN_TO_OTHERS) !== 0 && found.isFile())
-    throw new Error(`keytab ${file} is open to other users, who could log in as anybody: chmod 600 ${file}`);
+    throw new Error(
+      `keytab ${file} is open to other users, who could log in as anybody: chmod 600 ${quoted(file)}`,
+    );
   const fits = found.isFile() && found.size <= KEYTAB_BYTES_MAX;
   const entries = fits ? parseKeytab(await readFile(file).catch(unreadable)) : null;
   if (entries === null) throw new Error(`keytab ${file} is corrupt or not a keytab: export it again`);

@@ -5,6 +5,7 @@ import { open } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { utf8OrLatin1 } from "../../wire/legacy-text.js";
+import { quoted } from "../../wire/shell.js";
 import { parseUsers, type User } from "./users-file.js";
 
 /** A users file as it was read. */
@@ -60,7 +61,7 @@ function unreadable(file: string, thrown: unknown): never {
   return reject(
     `users file ${file} cannot be read: ${code === "ENOENT" ? "it is not there" : message}`,
     code === "ENOENT"
-      ? `make it with its first user: holdfast users passwd NAME --users ${file}`
+      ? `make it with its first user: holdfast users passwd NAME --users ${quoted(file)}`
       : "let the node's user own it",
   );
 }
@@ -74,7 +75,7 @@ function checkStat(file: string, stat: Stats): void {
   if ((stat.mode & OPEN_TO_OTHERS) !== 0)
     reject(
       `users file ${file} is open to others (mode ${(stat.mode & 0o777).toString(8)}): what is in it lets them in as anybody`,
-      `chmod 600 ${file}, and give everybody a new password if others may have read it`,
+      `chmod 600 ${quoted(file)}, and give everybody a new password if others may have read it`,
     );
   if (stat.size > limits.usersFileBytesMax)
     reject(`users file ${file} has more than ${limits.usersFileBytesMax} bytes`, "remove users from it");

@@ -1,5 +1,6 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { quoted } from "../../wire/shell.js";
 import { formatHash, parseHash } from "./passwords.js";
 import { type Membership, plainName, type User } from "./users-file.js";
 
@@ -47,7 +48,7 @@ export function stillInFile(name: string, node: string): HoldfastError {
     ErrorCode.PRECONDITION_FAILED,
     `${name} is in the users file of ${node}, and would stay`,
     {
-      next: `take the user out of each node's file first (--users FILE), or lock it out everywhere: holdfast users passwd ${name} --disable`,
+      next: `take the user out of each node's file first (--users FILE), or lock it out everywhere: holdfast users passwd ${quoted(name)} --disable`,
     },
   );
 }

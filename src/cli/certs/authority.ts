@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFile
 import { join } from "node:path";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 import { caCertificate, leafCertificate } from "./x509.js";
 
 /** A certificate of the folder. */
@@ -39,7 +40,7 @@ export class Authority {
   issue(name: string, hosts: readonly string[], days: number): Issued {
     if (!existsSync(this.file(CA, "key")))
       throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${this.folder} has no CA (ca.key)`, {
-        next: `holdfast certs authority --folder ${this.folder}`,
+        next: `holdfast certs authority --folder ${quoted(this.folder)}`,
       });
     if (name === CA) throw usageError("ca is the authority itself", "give another name");
     const renewed = existsSync(this.file(name, "key"));

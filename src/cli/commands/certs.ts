@@ -5,6 +5,7 @@ import { EXIT } from "../exit-codes.js";
 import { printable } from "../../wire/format.js";
 import { type Column, printAnswer, printListing } from "../output.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 
 /** Where the certificates lie, and how long a new one is good for. */
 export interface CertsOptions {
@@ -49,7 +50,7 @@ export async function certifyNode(
   if (hosts.length === 0 && !authority.list().some((each) => each.name === name))
     throw usageError(
       `${name} needs the host under which others reach it`,
-      `holdfast certs node ${name} HOST`,
+      `holdfast certs node ${quoted(name)} HOST`,
     );
   return issued(context, authority.issue(fit(name), hosts, options.days), [
     `copy ca.crt, ${name}.crt and ${name}.key to its host, and name them in its configuration: tls: { ca, cert, key }`,
@@ -64,7 +65,7 @@ export async function certifyClient(
   options: CertsOptions,
 ): Promise<number> {
   const certificate = new Authority(options.folder).issue(fit(name), [], options.days);
-  const at = (file: string) => resolve(options.folder, file);
+  const at = (file: string) => quoted(resolve(options.folder, file));
   return issued(context, certificate, [
     ...(operator ? [`add ${name} to tls.operators in the configuration of every node`] : []),
     `HOLDFAST_TLS_CA=${at("ca.crt")} HOLDFAST_TLS_CERT=${at(`${name}.crt`)} HOLDFAST_TLS_KEY=${at(`${name}.key`)} holdfast status`,

@@ -9,6 +9,7 @@ import { EXIT } from "../exit-codes.js";
 import { printAnswer } from "../output.js";
 import { reach, type Reached } from "../reached.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 
 /** Where a new member will be found. */
 export interface NewMember {
@@ -36,7 +37,7 @@ export async function addMember(context: CliContext, name: string, where: NewMem
   };
   const reached = await reach(context);
   await change(reached.context, "add-learner", member);
-  const next = `start it with cluster.join: true in its configuration, then: holdfast members promote ${name}`;
+  const next = `start it with cluster.join: true in its configuration, then: holdfast members promote ${quoted(name)}`;
   return said(reached, name, "added as a learner", next);
 }
 

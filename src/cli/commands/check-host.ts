@@ -4,6 +4,7 @@ import { EXIT } from "../exit-codes.js";
 import { nodeConfig } from "../node-config.js";
 import { type Column, printListing } from "../output.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 
 const COLUMNS: readonly Column<Finding>[] = [
   { title: "CHECK", show: ({ check }) => check },
@@ -20,7 +21,7 @@ export async function checkHost(context: CliContext, options: { readonly config:
   if (owner !== null)
     throw usageError(
       `${config.data} belongs to ${owner}, but this command runs as root`,
-      `sudo -u ${owner} holdfast check host --config ${options.config}`,
+      `sudo -u ${quoted(owner)} holdfast check host --config ${quoted(options.config)}`,
     );
   const rows = await host.checkHost(config);
   printListing(context, { kind: "HostCheck", columns: COLUMNS, rows });

@@ -2,7 +2,7 @@ import { HoldfastError } from "../../wire/errors.js";
 import { askInTurn } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { hex } from "../../wire/format.js";
+import { hex, printable } from "../../wire/format.js";
 import { fullHandle } from "../handle-id.js";
 import { printAnswer } from "../output.js";
 import { requestedBy } from "./schedule.js";
@@ -20,7 +20,7 @@ export async function closeHandle(context: CliContext, prefix: string, reason: s
   printAnswer(
     context,
     { kind: "HandleClose", handle, file },
-    file === "" ? `${handle} closed` : `${handle} closed, of ${file}`,
+    file === "" ? `${handle} closed` : `${handle} closed, of ${printable(file)}`,
   );
   return EXIT.ok;
 }

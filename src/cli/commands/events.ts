@@ -6,7 +6,7 @@ import { Follower } from "../events/follow.js";
 import { type EventRow, page, unreachable } from "../../admin/merge-events.js";
 import { eventsOfAll, type Told } from "../../admin/read-events.js";
 import { EXIT } from "../exit-codes.js";
-import { localTime, time } from "../../wire/format.js";
+import { localTime, printable, time } from "../../wire/format.js";
 import type { Since } from "../since.js";
 import { isForPrograms, printListing, SCHEMA_VERSION, type Column } from "../output.js";
 
@@ -118,6 +118,6 @@ function printOne(context: CliContext, row: EventRow): void {
     .filter((each) => each !== "")
     .join(" ");
   context.out(
-    `${row.revision ?? "-"}  ${localTime(Date.parse(row.time ?? ""))}  ${row.kind.padEnd(18)}  ${where}${where === "" ? "" : "  "}${row.text}`,
+    `${row.revision ?? "-"}  ${localTime(Date.parse(row.time ?? ""))}  ${row.kind.padEnd(18)}  ${where}${where === "" ? "" : "  "}${printable(row.text)}`,
   );
 }

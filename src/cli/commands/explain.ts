@@ -5,7 +5,7 @@ import { askAny, askEach, within } from "../../admin/ask.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { CODES } from "../explain/codes.js";
-import { duration, localTime, time } from "../../wire/format.js";
+import { duration, localTime, printable, time } from "../../wire/format.js";
 import { isForPrograms, printAnswer, printDocument, renderTable, type Column } from "../output.js";
 
 /** What the cluster explains; anything else is an error code. */
@@ -58,18 +58,15 @@ function print(context: CliContext, what: string, id: string, reply: Decoded<v1.
       text: step.text,
     }),
   );
-  const summary = clean(reply.summary);
-  const next = clean(reply.next);
+  const summary = reply.summary;
+  const next = reply.next;
   if (isForPrograms(context)) {
     printDocument(context, { kind: "Explanation", of: what, id, summary, next, items: steps });
     return;
   }
   if (steps.length > 0) context.out(`${renderTable(COLUMNS, steps, false, context.width)}\n`);
-  context.out(`${summary}\nNext: ${next}`);
+  context.out(`${printable(summary)}\nNext: ${printable(next)}`);
 }
-
-/** Names of files and clients come from others: no control character of theirs reaches the terminal. */
-const clean = (text: string): string => text.replaceAll(/\p{Cc}/gu, "?");
 
 async function leaderFirst(context: CliContext): Promise<readonly string[]> {
   const answers = await askEach(within(context, 2_000), "GetStatus");

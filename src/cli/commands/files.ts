@@ -4,6 +4,7 @@ import { EXIT } from "../exit-codes.js";
 import { COLUMNS, type FileRow, toRow } from "../files/rows.js";
 import { inFolder, READER_AWAY_MS, remote, withSession } from "../files/session.js";
 import { printListing } from "../output.js";
+import { quoted } from "../../wire/shell.js";
 
 /** `holdfast files cat share:/path`: bytes on stdout and nothing else. */
 export async function cat(context: CliContext, source: string): Promise<number> {
@@ -50,7 +51,7 @@ export async function remove(context: CliContext, file: string, directory: boole
       await session.remove(remote(file), { directory });
     } catch (error) {
       if (error instanceof HoldfastError && error.code === ErrorCode.FILE_IS_A_DIRECTORY) {
-        throw new HoldfastError(error.code, error.message, { next: `holdfast files rm -d ${file}` });
+        throw new HoldfastError(error.code, error.message, { next: `holdfast files rm -d ${quoted(file)}` });
       }
       throw error;
     }

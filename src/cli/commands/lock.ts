@@ -5,6 +5,7 @@ import { parseDuration, usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { GuardedCommand } from "../lock/guarded.js";
 import { watchTenure } from "../lock/tenure.js";
+import { quoted } from "../../wire/shell.js";
 
 /** Options of `holdfast lock`. */
 export interface LockCommandOptions {
@@ -32,7 +33,10 @@ export async function lockAndRun(
   options: LockCommandOptions,
 ): Promise<number> {
   if (command.length === 0)
-    throw usageError(`lock ${name}: there is no command to run`, `write holdfast lock ${name} -- COMMAND`);
+    throw usageError(
+      `lock ${name}: there is no command to run`,
+      `write holdfast lock ${quoted(name)} -- COMMAND`,
+    );
   const lifeMs = parseDuration(options.life, "--life");
   if (lifeMs < LIFE_MS_MIN || lifeMs > LIFE_MS_MAX)
     throw usageError(`--life ${options.life} is not between 5s and 5m`, "write --life 30s");

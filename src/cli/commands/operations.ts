@@ -8,6 +8,7 @@ import { EXIT } from "../exit-codes.js";
 import { duration, fineDuration } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { ambiguous } from "../../wire/ambiguous.js";
+import { quoted } from "../../wire/shell.js";
 
 /** How often a waiting command asks how far an operation is. */
 const POLL_MS = 50;
@@ -123,7 +124,7 @@ export function showOperation(context: CliContext, record: Decoded<v1.IOperation
   const { state, moved } = operation;
   if (state === "running") {
     context.say(
-      `operation ${record.id} is in progress, ${moved} of ${count} moved. Next: holdfast ops wait ${record.id}`,
+      `operation ${record.id} is in progress, ${moved} of ${count} moved. Next: holdfast ops wait ${quoted(record.id)}`,
     );
     return EXIT.ok;
   }
@@ -137,7 +138,7 @@ function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, count: n
   const from = [...new Set(record.items.map((item) => item.from))].join(", ");
   const next =
     record.kind === "drain"
-      ? `holdfast drain ${from} moves the rest, holdfast uncordon ${from} abandons the drain`
+      ? `holdfast drain ${quoted(from)} moves the rest, holdfast uncordon ${quoted(from)} abandons the drain`
       : "holdfast sessions shows where they are; repeat the transfer to move the rest";
   return `${left} of ${count} were not moved from ${from}. Next: ${next}`;
 }
@@ -147,7 +148,7 @@ export async function waitForOperation(context: CliContext, id: string): Promise
   const deadline = Date.now() + context.fileTimeoutMs;
   let endedAt: number | null = null;
   const interrupted = () => {
-    context.say(`operation ${id} continues. Next: holdfast ops wait ${id}`);
+    context.say(`operation ${id} continues. Next: holdfast ops wait ${quoted(id)}`);
     process.exit(130);
   };
   process.once("SIGINT", interrupted);
@@ -160,7 +161,7 @@ export async function waitForOperation(context: CliContext, id: string): Promise
         if (heard || Date.now() - endedAt >= MEASURED_WITHIN_MS) return showOperation(context, record);
       } else if (Date.now() >= deadline) {
         throw new HoldfastError(ErrorCode.DEADLINE_EXCEEDED, `operation ${id} is still in progress`, {
-          next: `holdfast ops wait ${id}, or holdfast ops cancel ${id}`,
+          next: `holdfast ops wait ${quoted(id)}, or holdfast ops cancel ${quoted(id)}`,
         });
       }
       await sleep(POLL_MS);

@@ -5,6 +5,7 @@ import { duration, fineDuration, localTime, size } from "../../wire/format.js";
 import { type Column, figure, printListing } from "../output.js";
 import { collectStatus, hasQuorum, type StatusRow } from "../../admin/status.js";
 import { virtualIpOf } from "../../admin/virtual-ip.js";
+import { quoted } from "../../wire/shell.js";
 
 const COLUMNS: readonly Column<StatusRow>[] = [
   { title: "NODE", show: (row) => row.node },
@@ -58,8 +59,10 @@ export async function watchStatus(context: CliContext, everyMs: number): Promise
     const keep = (text: string) => void lines.push(text);
     code = await status({ ...context, out: keep, say: keep });
     // Written at once, or the terminal would flicker.
-    const clear = process.stdout.isTTY === true ? "\u001b[H\u001b[2J" : "";
-    context.out(`${clear}${localTime(Date.now())}\n${lines.join("\n")}\n`);
+    process.stdout.cork();
+    if (process.stdout.isTTY) process.stdout.write("\u001b[H\u001b[2J");
+    context.out(`${localTime(Date.now())}\n${lines.join("\n")}\n`);
+    process.stdout.uncork();
     await sleep(everyMs, undefined, { signal: stop.signal }).catch(() => undefined);
   }
   return code;
@@ -121,7 +124,7 @@ export function degraded(rows: readonly Pick<StatusRow, "node" | "address" | "he
   if (unhealthy.length === 0) return null;
   const states = unhealthy.map(({ node, address, health }) => `${node || address} is ${health}`);
   const named = unhealthy.find(({ node }) => node !== "");
-  const next = named === undefined ? "holdfast members" : `holdfast explain node ${named.node}`;
+  const next = named === undefined ? "holdfast members" : `holdfast explain node ${quoted(named.node)}`;
   return `degraded: the cluster works, but ${states.join(", ")}. Next: ${next}`;
 }
 

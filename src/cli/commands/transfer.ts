@@ -5,9 +5,10 @@ import { askAny, askInTurn, REPEAT_AFTER_MS } from "../../admin/ask.js";
 import { usageError, type CliContext } from "../context.js";
 import { fullHandle } from "../handle-id.js";
 import { EXIT } from "../exit-codes.js";
-import { duration } from "../../wire/format.js";
+import { duration, printable } from "../../wire/format.js";
 import { isForPrograms, printAnswer, printDocument, renderTable } from "../output.js";
 import { sessionId } from "../session-id.js";
+import { quoted } from "../../wire/shell.js";
 import { findOperation, ITEM_COLUMNS, itemRow, waitForOperation } from "./operations.js";
 import { requestedBy } from "./schedule.js";
 
@@ -59,7 +60,7 @@ export async function transfer(
   const operation = begun.id;
   if (options.async === true) {
     printAnswer(context, { kind: "Operation", operation, state: begun.state }, operation);
-    context.say(`Next: holdfast ops wait ${operation}`);
+    context.say(`Next: holdfast ops wait ${quoted(operation)}`);
     return EXIT.ok;
   }
   return waitForOperation(context, operation);
@@ -107,8 +108,8 @@ async function showPlan(context: CliContext, request: v1.ITransferRequest): Prom
         false,
       ),
     );
-    for (const blocker of blockers) context.out(`blocker: ${blocker}`);
-    for (const note of plan.notes) context.out(`note: ${note}`);
+    for (const blocker of blockers) context.out(`blocker: ${printable(blocker)}`);
+    for (const note of plan.notes) context.out(`note: ${printable(note)}`);
     const freeze = plan.expectedFreezeMs
       ? duration(plan.expectedFreezeMs)
       : "unknown, no transfer has been measured yet";

@@ -11,6 +11,7 @@ import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../
 import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
 import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { quoted } from "../../wire/shell.js";
 import { status } from "./status.js";
 
 const NODES = 3;
@@ -134,7 +135,7 @@ function demoTour(first: LocalNode): string[] {
   return [
     "  npx holdfast files put README.md demo:/README.md",
     "  npx holdfast status -o wide",
-    `  kill -9 $(cat ${shown(first.data)}/pid); npx holdfast files cat demo:/README.md`,
+    `  kill -9 $(cat ${quoted(`${shown(first.data)}/pid`)}); npx holdfast files cat demo:/README.md`,
     smbLine(first),
     `  curl -u ${DEMO_USER} http://${first.dav}/demo/README.md`,
   ];
@@ -190,7 +191,7 @@ function watch(
       if (stopping()) return;
       context.say(`${each.node.name} ended by ${signal ?? `itself with exit code ${code}`}`);
       if (!options.restart) {
-        context.say(`start it again: npx holdfast node --config ${shown(each.node.config)}`);
+        context.say(`start it again: npx holdfast node --config ${quoted(shown(each.node.config))}`);
         return;
       }
       setTimeout(() => {

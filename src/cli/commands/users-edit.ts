@@ -18,6 +18,7 @@ import { OPEN_TO_OTHERS, usersText } from "../../auth/users/read-file.js";
 import { parseUsers } from "../../auth/users/users-file.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 
 /**
  * Gives a users file the text that `edit` makes of its present one, whole or not at all. The new one lies beside it meanwhile,
@@ -30,7 +31,10 @@ export function editUsersFile(
 ): void {
   const there = existsSync(file);
   if (!there && !mayMake)
-    throw usageError(`users file ${file} does not exist`, `holdfast users passwd NAME --users ${file}`);
+    throw usageError(
+      `users file ${file} does not exist`,
+      `holdfast users passwd NAME --users ${quoted(file)}`,
+    );
   // What a link leads to is changed, not the link.
   const target = there ? realpathSync(file) : file;
   const fresh = `${target}.new`;

@@ -20,6 +20,7 @@ import {
 } from "../../auth/users/users-file.js";
 import type { v1 } from "../../wire/index.js";
 import { type CliContext, usageError } from "../context.js";
+import { quoted } from "../../wire/shell.js";
 import { requestedBy } from "./schedule.js";
 import { editUsersFile } from "./users-edit.js";
 
@@ -99,7 +100,7 @@ function isMember({ groups = [] }: User, group: string): boolean {
 }
 
 function inFile(file: string): UserStore {
-  const list = `holdfast users list --users ${file}`;
+  const list = `holdfast users list --users ${quoted(file)}`;
   const edit = async (name: string, change: (text: string, user: User) => string): Promise<void> =>
     editUsersFile(file, (text) => {
       const user = parseUsers(text).get(plainName(name));

@@ -1,7 +1,6 @@
 import {
   chmodSync,
   chownSync,
-  copyFileSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -92,10 +91,15 @@ export function file(wanted: WantedFile): FileChange[] {
   const stats = statSync(path, { throwIfNoEntry: false });
   const present = stats && readFileSync(path);
   const replaces = present?.equals(Buffer.from(content)) ? undefined : present;
-  if (stats?.uid === owner.uid && (stats.mode & 0o777) === mode && !replaces) return [];
+  const groupReads = (mode & 0o044) === 0o040;
+  const isOwned = stats?.uid === owner.uid && (!groupReads || stats.gid === owner.gid);
+  if (isOwned && (stats.mode & 0o777) === mode && !replaces) return [];
   const text = replaces ? `overwrite ${path}, keeping ${path}.old` : `write ${path}`;
   const apply = () => {
-    if (replaces) copyFileSync(path, `${path}.old`);
+    // A copy is open to no more users than the file was, or than it will be.
+    const old = `${path}.old`;
+    if (replaces) put(old, replaces, (stats?.mode ?? 0) & mode, owner);
+    else if (existsSync(old)) chmodSync(old, statSync(old).mode & mode);
     put(path, content, mode, owner);
   };
   return [{ text, replaces, apply }];

@@ -1,4 +1,5 @@
 import {
+  chmodSync,
   copyFileSync,
   existsSync,
   mkdirSync,
@@ -26,6 +27,7 @@ import { updateDocument } from "./plan-text.js";
 
 const CA_DAYS = 3_650;
 const DAYS = 397;
+const PRIVATE = 0o600;
 const NAME_IT = "name the directory that holdfast init or serve wrote, with --dir";
 
 /** The operator's directory for one cluster: its plan, its CA, a context file, and a bundle for each host. */
@@ -81,12 +83,12 @@ export class ClusterDirectory {
     const tls = { ca: "certs/ca.crt", cert: `certs/${ADMIN}.crt`, key: `certs/${ADMIN}.key` };
     writeFileSync(this.contextFile, stringify({ endpoints: endpointsOf(plan), tls }));
     if (!this.exists)
-      return writeFileSync(this.planFile, `# After a change: holdfast init --refresh\n${stringify(plan)}`);
+      return writePrivately(this.planFile, `# After a change: holdfast init --refresh\n${stringify(plan)}`);
     const before = this.read();
-    if (isDeepStrictEqual(before, plan)) return;
+    if (isDeepStrictEqual(before, plan)) return chmodSync(this.planFile, PRIVATE);
     const document = readYamlDocument(this.planFile, NAME_IT);
     updateDocument(document, before, plan);
-    writeFileSync(this.planFile, String(document));
+    writePrivately(this.planFile, String(document));
   }
 
   /** The files that `settings` names relative to cluster.yaml, by name; undefined for one that is not there. */
@@ -131,11 +133,11 @@ export class ClusterDirectory {
       const file = join(bundle, name);
       const present = existsSync(file) ? readFileSync(file, "utf8") : text;
       if (present !== text && checksums.originOf(name, present) === "edited") {
-        copyFileSync(file, `${file}.old`);
+        writePrivately(`${file}.old`, present);
         const warning = `warning: ${file} was edited by hand, and is kept as ${name}.old. Next: put what must stay into cluster.yaml, and refresh`;
         warnings.push([warning, ...difference(present, text)].join("\n"));
       }
-      writeFileSync(file, text);
+      writePrivately(file, text);
     }
     checksums.save(files);
     return warnings;
@@ -172,6 +174,12 @@ export class ClusterDirectory {
   connect(context: CliContext): CliContext {
     return connectWith(context, this.contextFile);
   }
+}
+
+/** Plans and bundles may hold the password of a fence command, and their directory may be open to others. */
+function writePrivately(file: string, text: string): void {
+  if (existsSync(file)) chmodSync(file, PRIVATE);
+  writeFileSync(file, text, { mode: PRIVATE });
 }
 
 /** From here on, this process talks to the cluster of a context file, whatever flags and variables say. */

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import type { NodeConfig } from "../../node/config.js";
 import { isLoopback, parseAddress } from "../../wire/address.js";
-import { quoted } from "./mount-commands.js";
+import { quoted } from "../../wire/shell.js";
 import { attempt, listenersOf } from "./this-host.js";
 
 /** What must pass. */

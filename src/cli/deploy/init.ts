@@ -9,11 +9,12 @@ import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import type { LocalShare } from "../local-cluster.js";
 import { shown } from "../local-folder.js";
+import { quoted } from "../../wire/shell.js";
 import { ETC, FENCE_KEYRING } from "./bundle.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { addressOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
 import { defaultVrrpId } from "./keepalived.js";
-import { mountCommands, quoted } from "./mount-commands.js";
+import { mountCommands } from "./mount-commands.js";
 import { checkShares } from "./own-shares.js";
 import {
   ADMIN,

@@ -31,7 +31,7 @@ import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
 import { fileChanges, type InstalledFile } from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js";
 import { checked, type Site, siteSchema } from "./plan.js";
-import { shareDirectories } from "./share-directories.js";
+import { openShares, shareDirectories } from "./share-directories.js";
 import { unitWord, withLine } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
 
@@ -94,7 +94,7 @@ export async function install(context: CliContext, path: string, options: Instal
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);
-  for (const note of securityNotes(config, peers)) context.say(note);
+  for (const note of [...securityNotes(config, peers), ...openShares(config, account)]) context.say(note);
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
   for (const change of changes) {
@@ -146,7 +146,8 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
     copy(TLS.cert),
     // Before the configuration that names them.
     ...[FENCE_KEYRING, ...carried].filter(has).map(secret),
-    text(CONFIG, textOf("node.yaml")),
+    // A fence command may have a password. The node reads this file through its group, and cannot change it.
+    { ...text(CONFIG, textOf("node.yaml")), mode: 0o640, owner: { name: "root", uid: 0, gid: account.gid } },
     { ...text(HOST_CONTEXT, stringify({ endpoints, tls: TLS })), mode: 0o600 },
     ...UNITS.map((unit) => text(unitFile(unit), unitFor(textOf(unit), account))),
     ...(site.virtualIp === undefined

@@ -1,4 +1,5 @@
 import { parseAddress } from "../../wire/address.js";
+import { quoted } from "../../wire/shell.js";
 
 /** How clients reach a cluster. */
 export interface Reach {
@@ -14,11 +15,6 @@ export interface Reach {
 /** As in docs/smb.md. */
 const CIFS_OPTIONS = "vers=3.1.1,persistenthandles,hard,echo_interval=5";
 
-/** A word for a POSIX shell. */
-export function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
 /** Indented lines with the commands that mount or list each share. */
 export function mountCommands(reach: Reach, shares: readonly { readonly name: string }[]): string[] {
   const { host, port } = parseAddress(reach.smb) ?? { host: "", port: 0 };
@@ -28,9 +24,9 @@ export function mountCommands(reach: Reach, shares: readonly { readonly name: st
     const unc = quoted(`//${host}/${name}`);
     const url = quoted(`${dav}/${encodeURIComponent(name)}/`);
     return [
-      `  sudo mount -t cifs ${unc} /mnt -o ${options}`,
-      `  smbclient ${port === 445 ? "" : `-p ${port} `}-U ${user} ${unc}`,
-      `  curl ${ca === undefined ? "" : `--cacert ${quoted(ca)} `}-u ${user} -X PROPFIND -H 'Depth: 1' ${url}`,
+      `  sudo mount -t cifs ${unc} /mnt -o ${quoted(options)}`,
+      `  smbclient ${port === 445 ? "" : `-p ${port} `}-U ${quoted(user)} ${unc}`,
+      `  curl ${ca === undefined ? "" : `--cacert ${quoted(ca)} `}-u ${quoted(user)} -X PROPFIND -H 'Depth: 1' ${url}`,
     ];
   });
 }

@@ -3,8 +3,8 @@ import { chownSync, chmodSync, mkdirSync, rmdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
 import { LOCAL_TYPES } from "../../vfs/local-storage.js";
+import { quoted } from "../../wire/shell.js";
 import { type Account, asUser, type Change } from "./changes.js";
-import { quoted } from "./mount-commands.js";
 import type { Site } from "./plan.js";
 import { attempt, STORAGE_LIMIT, unfit } from "./this-host.js";
 
@@ -13,14 +13,25 @@ const MOUNT_TYPES: Partial<Record<Site["storage"], RegExp>> = {
   gluster: /glusterfs/,
   nfs: /^nfs/,
 };
+/** Local users pass no ACL, so none but the node's may enter a share that has them. */
+const ACL_MODE = 0o700;
 const MOUNT_IT = "mount the shared storage there, as in docs/storage.md";
 
 /** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
 export function shareDirectories({ shares }: NodeConfig, site: Site, account: Account): Change[] {
   nearestDirectory(site.mount, site, account);
-  return shares.flatMap(({ path }) => {
+  return shares.flatMap(({ path, acls }) => {
     const nearest = nearestDirectory(path, site, account);
-    return nearest === path ? [] : [creation(path, nearest, account)];
+    return nearest === path ? [] : [creation(path, nearest, acls ? ACL_MODE : 0o755, account)];
+  });
+}
+
+/** Warnings about shares with ACLs whose directories exist and let others in. `install` does not change the operator's modes. */
+export function openShares({ shares }: NodeConfig, account: Account): string[] {
+  return shares.flatMap(({ name, path, acls }) => {
+    const mode = acls ? tryAs(account, "stat", "--format=%a", `${path}/.`).stdout.trim() : "";
+    if (mode === "" || (Number.parseInt(mode, 8) & 0o011) === 0) return [];
+    return `warning: share ${name} has ACLs, but its directory has mode ${mode}: local users reach its files past them. Next: chmod 700 ${quoted(path)}`;
   });
 }
 
@@ -53,19 +64,20 @@ function nearestDirectory(path: string, site: Site, account: Account): string {
 }
 
 /** As the account if it may write to `parent`, or else as root. */
-function creation(path: string, parent: string, account: Account): Change {
+function creation(path: string, parent: string, mode: number, account: Account): Change {
   const { name, uid, gid } = account;
+  const octal = mode.toString(8);
   const text = `create directory ${path} for ${name}`;
   const failure = (why: string) =>
     unfit(
       `${path} cannot be created for ${name}: ${why}`,
-      `if the export has root_squash, create it on the server: install -d -o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is the server's path of ${parent}`,
+      `if the export has root_squash, create it on the server: install -d ${mode === ACL_MODE ? `-m ${octal} ` : ""}-o ${uid} -g ${gid} EXPORTED/${quoted(path.slice(parent.length + 1))}, where EXPORTED is the server's path of ${parent}`,
     );
   if (tryAs(account, "test", "-w", parent).ok)
     return {
       text,
       apply() {
-        const { ok, why } = tryAs(account, "mkdir", "-p", path);
+        const { ok, why } = tryAs(account, "mkdir", "-p", "-m", octal, path);
         if (!ok) throw failure(why);
       },
     };
@@ -74,7 +86,7 @@ function creation(path: string, parent: string, account: Account): Change {
   const apply = () => {
     mkdirSync(path, { recursive: true });
     try {
-      chmodSync(path, 0o755);
+      chmodSync(path, mode);
       chownSync(path, uid, gid);
     } catch (error) {
       // The next run would take it for the share.

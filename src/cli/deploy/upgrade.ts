@@ -7,7 +7,7 @@ import { parseAddress } from "../../wire/address.js";
 import { consent } from "../ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { quoted } from "./mount-commands.js";
+import { quoted } from "../../wire/shell.js";
 import { unfit } from "./this-host.js";
 
 /** Options of `holdfast upgrade`. */

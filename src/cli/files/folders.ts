@@ -2,6 +2,7 @@ import { chmodSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { ErrorCode, HoldfastError, type Session } from "../../client/index.js";
 import type { CliContext } from "../context.js";
+import { printable } from "../../wire/format.js";
 import { type Entry, folderOf, localEntry, remoteEntry } from "./entries.js";
 import { sideBySide } from "./side-by-side.js";
 
@@ -104,7 +105,7 @@ export class FolderFinish {
           ? error.code === ErrorCode.ACCESS_DENIED || error.code === ErrorCode.NOT_SUPPORTED
           : ["EPERM", "EACCES", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "");
       if (!refused) throw error;
-      this.context.say(`${this.target.name(path)} keeps its ${what}: ${(error as Error).message}`);
+      this.context.say(printable(`${this.target.name(path)} keeps its ${what}: ${(error as Error).message}`));
     }
   }
 }

@@ -4,6 +4,7 @@ import { basename } from "node:path";
 import { type Content, HoldfastError } from "../../client/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
+import { printable } from "../../wire/format.js";
 import { inFolder, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
 
@@ -17,10 +18,11 @@ export async function put(context: CliContext, local: string, target: string): P
       const meter = new Meter(context, session);
       const progress = progressOf(context, basename(to), stats?.size ?? null);
       let told = session.putsWhole;
-      if (!told) context.say(`not all nodes are upgraded: ${to} is overwritten in place, not atomically`);
+      if (!told)
+        context.say(`not all nodes are upgraded: ${printable(to)} is overwritten in place, not atomically`);
       const brokenOff = () => {
         progress.end();
-        if (meter.bytes > 0 && !told) context.say(`${to} contains only part of ${local}`);
+        if (meter.bytes > 0 && !told) context.say(printable(`${to} contains only part of ${local}`));
         told = true;
       };
       onInterrupt(brokenOff);

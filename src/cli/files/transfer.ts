@@ -1,7 +1,7 @@
 import { createHash, type Hash } from "node:crypto";
 import type { Session } from "../../client/index.js";
 import type { CliContext } from "../context.js";
-import { count, duration, size } from "../../wire/format.js";
+import { count, duration, printable, size } from "../../wire/format.js";
 import { isForPrograms, printAnswer } from "../document.js";
 import { Progress } from "../progress.js";
 
@@ -22,7 +22,7 @@ export function report(context: CliContext, verb: string, from: string, to: stri
   printAnswer(
     context,
     { kind: "Transfer", verb, from, to, bytes, sha256, tookMs, pausesMs: pauses },
-    `${from} -> ${to}  ${size(bytes)} in ${duration(tookMs)}${paused}`,
+    `${printable(from)} -> ${printable(to)}  ${size(bytes)} in ${duration(tookMs)}${paused}`,
   );
 }
 

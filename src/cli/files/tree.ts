@@ -232,7 +232,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   printAnswer(
     context,
     { kind: "TreeTransfer", verb, from, to, ...done, tookMs },
-    `${from} -> ${to}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} already existed`,
+    `${printable(from)} -> ${printable(to)}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} already existed`,
   );
   return links.length === 0 ? EXIT.ok : EXIT.degraded;
 }

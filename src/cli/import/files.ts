@@ -24,6 +24,7 @@ import { printable } from "../../wire/format.js";
 import { type CliContext, usageError } from "../context.js";
 import { printAnswer } from "../document.js";
 import { EXIT } from "../exit-codes.js";
+import { quoted } from "../../wire/shell.js";
 import { readAccounts } from "./accounts.js";
 import { Converter, type Place } from "./descriptors.js";
 import { ACCESS_ACL, aclOfMode, DEFAULT_ACL, decodeAcl, type Ownership, restoreRecord } from "./posix-acl.js";
@@ -86,7 +87,7 @@ export async function importFiles(
     context.say(`${problems.length - PROBLEMS_SHOWN} more; -o json lists all`);
   context.say(
     apply
-      ? `Done. To get the old owners and modes back: setfacl --restore=${undo}`
+      ? `Done. To get the old owners and modes back: setfacl --restore=${quoted(undo ?? "")}`
       : "Dry run. To change the files, stop Samba and add --undo FILE --apply.",
   );
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;

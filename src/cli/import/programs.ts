@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { quoted } from "../../wire/shell.js";
 
 const TIMEOUT_MS = 120_000;
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
@@ -29,7 +30,7 @@ export function run(program: string, ...args: string[]): { output: string; warni
   throw new HoldfastError(
     ErrorCode.PRECONDITION_FAILED,
     `${program} failed: ${warnings.slice(0, 3).join("; ") || `exit code ${status}`}`,
-    { next: `as root: ${program} ${args.join(" ")}` },
+    { next: `as root: ${[program, ...args].map(quoted).join(" ")}` },
   );
 }
 

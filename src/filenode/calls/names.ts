@@ -14,6 +14,7 @@ import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
+import { quoted } from "../../wire/shell.js";
 
 export const DELETES: Wanted = { use: "write", access: access.delete, allowsStream: true };
 
@@ -214,7 +215,7 @@ export async function checkRemovable(
     );
   if (stat.readOnly)
     throw new HoldfastError(ErrorCode.CANNOT_DELETE, `${path}: it is read-only`, {
-      next: `holdfast files attrib --writable ${share}:/${path}`,
+      next: `holdfast files attrib --writable ${quoted(`${share}:/${path}`)}`,
     });
   if (!stat.directory || withContent) return;
   const held = await vfs.list(path, "", HELD_SHOWN);

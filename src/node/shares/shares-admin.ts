@@ -17,6 +17,7 @@ import type { NodeConfig } from "../config.js";
 import { ownersOf } from "../preflight/directory.js";
 import type { Rights } from "../rights.js";
 import { aliasesOf, overlapOf } from "./overlap.js";
+import { quoted } from "../../wire/shell.js";
 import { isInUse } from "./served-shares.js";
 import { definedShare, REMOVED, type Share, snapshotsRejection } from "./share-catalog.js";
 import { settingsOf } from "./share-settings.js";
@@ -104,7 +105,7 @@ class SharesAdmin {
     if (action === "add") {
       const twin =
         shares.find((share) => shareKey(share.name) === shareKey(name))?.name ?? (isDefined && name);
-      if (twin) throw notNow(`share ${twin} exists already`, `holdfast shares set ${twin}`);
+      if (twin) throw notNow(`share ${twin} exists already`, `holdfast shares set ${quoted(twin)}`);
       const path = typeof given["path"] === "string" ? given["path"] : name;
       return textOf({ ...given, path: resolve(config.shareRoots[0] ?? "/", path) });
     }
@@ -115,7 +116,7 @@ class SharesAdmin {
       if (!isInUse(replica.state, name)) return REMOVED;
       throw notNow(
         `share ${name} has open files`,
-        `holdfast shares set ${name} --users '' closes them and locks clients out`,
+        `holdfast shares set ${quoted(name)} --users '' closes them and locks clients out`,
       );
     }
     if (action !== "set")
@@ -182,7 +183,7 @@ class SharesAdmin {
     } catch (error) {
       throw notNow(
         `${where}: ${(error as Error).message}`,
-        `on a host: install -d -o ${process.getuid?.()} ${path}`,
+        `on a host: install -d -o ${process.getuid?.()} ${quoted(path)}`,
       );
     }
     const own = await realPathOf(path);

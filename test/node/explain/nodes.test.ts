@@ -117,7 +117,7 @@ Next: it may be stopped; to use it again: holdfast uncordon n1
       "n2",
       `
 3  node n2 is up, incarnation 1
-Node n2, incarnation 1: up, with 1 session; 1 inherited session not ready yet, 1 effect to recover.
+Node n2, incarnation 1: up, with 1 session; 1 inherited session not ready yet, 1 file system operation to recover.
 Next: holdfast explain session 1
 `,
     );
