@@ -6,8 +6,7 @@ import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import type { EventRing } from "./event-ring.js";
 import { pastFailovers } from "./past-events.js";
-import { reword } from "../wire/reword.js";
-import { typedPaths } from "../wire/typed-paths.js";
+import { rewordEvent } from "../wire/reword.js";
 
 /** The sources of events. */
 export interface EventParts {
@@ -106,7 +105,7 @@ function trimmed(event: v1.IEvent, shares: readonly string[]): v1.IEvent {
     // An event about a node has the name in its record.
     node: node || (event.nodeRecord?.name ?? ""),
     kind: kind ?? "",
-    text: typedPaths(reword(text ?? ""), shares),
+    text: rewordEvent(text ?? "", shares),
     sessionId: sessionId ?? 0,
     handleId: handleId ?? new Uint8Array(0),
     clientGuid: clientGuid ?? new Uint8Array(0),

@@ -13,6 +13,7 @@ import { supports } from "../state/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
+import { rewordEvent } from "../wire/reword.js";
 import { closeHandle } from "./close-handle.js";
 import { listFailovers, listHandles, listLocks, listNodes, listOperations, listSessions } from "./lists.js";
 import { explain } from "./explain/index.js";
@@ -21,8 +22,6 @@ import { changeMembersWithRetries, listMembers, moveLeader } from "./members.js"
 import { saveSnapshot, type SnapshotParts } from "./snapshot.js";
 import { type EventParts, streamEvents } from "./events.js";
 import { listWaits } from "./waits.js";
-import { reword } from "../wire/reword.js";
-import { typedPaths } from "../wire/typed-paths.js";
 
 /** The dependencies of the Admin service. */
 export interface AdminParts extends SnapshotParts, EventParts {
@@ -159,9 +158,11 @@ async function explained(
       alone = true;
     }
   }
+  const shares = replica.state.cluster().shares.map(({ name }) => name ?? "");
+  const events = parts.events.from(0).events.filter(view.hasEvent);
   const world = {
     state: replica.state,
-    events: parts.events.from(0).events.filter(view.hasEvent),
+    events: events.map((event) => ({ ...event, text: rewordEvent(event.text ?? "", shares) })),
     shows: view.has,
     nowMs: replica.clusterTimeMs(),
     leadership: leaders.view(),
@@ -169,15 +170,13 @@ async function explained(
   const reply = await explain(world, request, othersFirst);
   const zeroWallMs = replica.state.cluster().zeroWallMs;
   // Records have only cluster time, which omits the periods without a leader.
-  const shares = replica.state.cluster().shares.map(({ name }) => name ?? "");
   const dated = reply.steps
     ?.filter(({ text }) => view.mayRead(text))
     .map((step) => ({
       ...step,
-      text: typedPaths(reword(step.text ?? ""), shares),
       wallMs: step.wallMs || (zeroWallMs && step.clusterTimeMs ? zeroWallMs + Number(step.clusterTimeMs) : 0),
     }));
-  const summary = reword(view.text(reply.summary));
+  const summary = view.text(reply.summary);
   const labelled = alone ? `${summary} (From this node's local state, without a quorum.)` : summary;
   return { ...reply, steps: dated ?? [], summary: labelled, clusterTimeMs: Math.round(world.nowMs) };
 }

@@ -1,7 +1,7 @@
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import type { SessionRecord, StateView } from "../state/index.js";
 import { v1 } from "../wire/index.js";
-import { reword } from "../wire/reword.js";
+import { rewordEvent } from "../wire/reword.js";
 
 const HOLDERS_SHOWN = 8;
 
@@ -14,13 +14,14 @@ export function listWaits(
   rejected: readonly RejectedOpen[],
   nowMs: number,
 ): v1.IListWaitsReply {
+  const shares = state.cluster().shares.map(({ name }) => name ?? "");
   const parked = [...state.pending()].map((pending) => {
     const { sessionId, share, path, fileId, waitsFor } = pending;
     return {
       ...waiter(state, sessionId),
       share,
       path,
-      why: reword(waitsFor),
+      why: rewordEvent(waitsFor, shares),
       holders: holders(state, share, fileId || path || "", sessionId),
     };
   });

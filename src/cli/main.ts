@@ -3,8 +3,7 @@ import type { Socket } from "node:net";
 import { logVerbosity, setLogVerbosity } from "@grpc/grpc-js";
 import { CommanderError } from "commander";
 import { HoldfastError } from "../wire/errors.js";
-import { reword } from "../wire/reword.js";
-import { typedPaths } from "../wire/typed-paths.js";
+import { rewordError } from "../wire/reword.js";
 import { EXIT, exitCodeOf } from "./exit-codes.js";
 import { printable } from "../wire/format.js";
 import { buildProgram } from "./program.js";
@@ -14,9 +13,9 @@ function failed(thrown: unknown, words: readonly string[]): number {
   if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;
   const error = HoldfastError.from(thrown);
   const next = error.extras.next;
-  const line = `${error.codeName}: ${error.message}${next === undefined ? "" : `. Next: ${next}`}`;
   const shares = words.flatMap((word) => /^([^:/]+):\//.exec(word)?.[1] ?? []);
-  process.stderr.write(`holdfast: ${printable(typedPaths(reword(line), new Set(shares)))}\n`);
+  const line = `${error.codeName}: ${rewordError(error.message, shares)}${next === undefined ? "" : `. Next: ${rewordError(next)}`}`;
+  process.stderr.write(`holdfast: ${printable(line)}\n`);
   if (process.env["HOLDFAST_DEBUG"] !== undefined) process.stderr.write(`${error.stack ?? ""}\n`);
   return exitCodeOf(error);
 }

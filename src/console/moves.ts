@@ -1,7 +1,6 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { count } from "../wire/format.js";
-import { reword } from "../wire/reword.js";
 import { list } from "./headline.js";
 import type { MoveView, Phase } from "./picture.js";
 
@@ -29,7 +28,7 @@ export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
       sessions === 0
         ? "It had no sessions."
         : `Its ${count(sessions, "session")} moved to ${list(record.to)}.`,
-    cause: [reword(record.cause), record.reason].filter(Boolean).join(": "),
+    cause: [record.cause, record.reason].filter(Boolean).join(": "),
     pauseMs: phases.reduce((all, { ms }) => all + ms, 0),
     phases,
   };

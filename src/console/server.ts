@@ -6,7 +6,7 @@ import { packagePath } from "../runtime/package-path.js";
 import { CONSOLE_ROUTES, type Credential } from "../access/table.js";
 import type { Audit } from "../runtime/audit.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { reword } from "../wire/reword.js";
+import { rewordError } from "../wire/reword.js";
 import type { AskedCluster } from "../admin/ask.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
@@ -302,7 +302,7 @@ const STATUS = new Map<ErrorCode, number>([
 function failed(response: ServerResponse, thrown: unknown): void {
   const error = HoldfastError.from(thrown);
   if (response.headersSent) return void response.destroy();
-  const message = error.extras.next ? `${error.message}. Next: ${error.extras.next}` : error.message;
+  const message = `${rewordError(error.message)}${error.extras.next ? `. Next: ${rewordError(error.extras.next)}` : ""}`;
   response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
-  response.end(JSON.stringify({ error: reword(message) }));
+  response.end(JSON.stringify({ error: message }));
 }

@@ -4,6 +4,8 @@ import { v1 } from "../../wire/index.js";
 import { isOfSession, sessionChain } from "./chain.js";
 import { sessionState } from "./session.js";
 import { count, hex, num } from "../../wire/format.js";
+import { rewordError, rewordEvent } from "../../wire/reword.js";
+import { quoted } from "../../wire/shell.js";
 import { effectStep, fileName, reply, shortId, span, step, stepOf } from "./text.js";
 import type { ExplainWorld, Step } from "./world.js";
 
@@ -87,7 +89,7 @@ interface HandleText {
 }
 
 function stateOf(world: ExplainWorld, handle: HandleRecord, session: SessionRecord | undefined): HandleText {
-  const list = `holdfast handles --share ${handle.share} --path ${handle.path}`;
+  const list = `holdfast handles --share ${quoted(handle.share)} --path ${quoted(handle.path)}`;
   switch (handle.state) {
     case v1.HandleState.HANDLE_PENDING:
       return pending(world, handle, list);
@@ -99,7 +101,7 @@ function stateOf(world: ExplainWorld, handle: HandleRecord, session: SessionReco
       };
     case v1.HandleState.HANDLE_CLOSED:
       return {
-        text: `it is closed (${handle.closeReason || "its client closed it"}); only a tombstone remains, for a retried close or create. It holds no lock, lease or share mode.`,
+        text: `it is closed (${rewordError(handle.closeReason ?? "") || "its client closed it"}); only a tombstone remains, for a retried close or create. It holds no lock, lease or share mode.`,
         next: `no action needed; to see who has the file open: ${list}`,
         steps: [],
       };
@@ -117,9 +119,10 @@ function pending(world: ExplainWorld, handle: HandleRecord, list: string): Handl
       steps: effectSteps(world, handle),
     };
   const since = call.sinceRevision;
-  const steps = [step(since, 0, `call ${call.id} is blocked: it waits for ${call.waitsFor}`)];
+  const waitsFor = rewordEvent(call.waitsFor, [handle.share]);
+  const steps = [step(since, 0, `call ${call.id} is blocked: it waits for ${waitsFor}`)];
   const lease = breakingLease(world, handle);
-  if (lease === undefined) return { text: `its open waits for ${call.waitsFor}.`, next: list, steps };
+  if (lease === undefined) return { text: `its open waits for ${waitsFor}.`, next: list, steps };
   for (const event of world.events)
     if (event.kind === EventKind.leaseBreak && hex(event.leaseBreak?.key) === hex(lease.key))
       if (num(event.revision) >= since)
@@ -133,7 +136,7 @@ function pending(world: ExplainWorld, handle: HandleRecord, list: string): Handl
       ? "as soon as it reconnects"
       : `within ${span(left)}, or the lease is revoked`;
   return {
-    text: `its open waits for ${call.waitsFor}. Its holder, client ${client}, must acknowledge ${within}; then the open continues.`,
+    text: `its open waits for ${waitsFor}. Its holder, client ${client}, must acknowledge ${within}; then the open continues.`,
     next: holder === undefined ? list : `holdfast explain handle ${shortId(holder)}`,
     steps,
   };

@@ -1,6 +1,5 @@
 import type { Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
-import { reword } from "../../wire/reword.js";
 import { askAny } from "../../admin/ask.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
@@ -53,7 +52,7 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "MOVED AGAIN", right: true, wide: true, show: (row) => row.movedOn },
   { title: "IDLE", right: true, wide: true, show: (row) => row.idle },
   { title: "LOST", right: true, show: (row) => row.lost },
-  { title: "CAUSE", text: true, show: (row) => reword(row.cause) },
+  { title: "CAUSE", text: true, show: (row) => row.cause },
   { title: "OPERATION", wide: true, show: (row) => row.operation },
   { title: "REASON", wide: true, show: (row) => row.reason },
   { title: "REV", right: true, wide: true, show: (row) => row.revision },
@@ -131,7 +130,7 @@ function story(row: FailoverRow): string {
   const counts = `${row.back} reconnected, ${row.movedOn} moved again, ${idle}${row.lost} did not reconnect, ${row.awaited} are awaited`;
   const operation = row.operation === "" ? "" : `, operation ${row.operation}`;
   return [
-    `${row.kind} ${row.id} (${reword(row.cause)}${operation})${row.when === "" ? "" : `, ${row.when}`}`,
+    `${row.kind} ${row.id} (${row.cause}${operation})${row.when === "" ? "" : `, ${row.when}`}`,
     `${row.sessions} sessions with ${row.handles} handles, from ${row.from || "no node"} to ${row.to.join(", ") || "no node"}; ${counts}`,
     ...(row.reason === "" ? [] : [`Reason: ${row.reason}`]),
     "",
