@@ -38,7 +38,7 @@ export function openLog(options: LogOptions): ProcessLog {
       formatters: { level: (label) => ({ level: label }) },
     },
     // People read the log in terminals, and it has the names that clients chose.
-    { write: (line) => void sink.write(printableJson(line)) },
+    { write: (line) => sink.write(printableJson(line)) },
   );
   return Object.assign(new PinoLog(logger), {
     droppedLines: () => sink.droppedLines,

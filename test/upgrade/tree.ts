@@ -29,14 +29,14 @@ const system = async () => (await extendedAttributes()) ?? assert.fail("koffi is
 
 /** `paths` below `root`, with all that is below them. */
 export async function readTree(root: string, paths: readonly string[]): Promise<Tree> {
-  const { list, get } = await system();
+  const calls = await system();
   const tree: TreeEntry[] = [];
   for (const path of paths) {
     const at = join(root, path);
     const stat = statSync(at);
     const attributes: Record<string, string> = {};
-    for (const name of await list(at))
-      if (name.startsWith("user.")) attributes[name] = (await get(at, name))?.toString("base64") ?? "";
+    for (const name of await calls.list(at))
+      if (name.startsWith("user.")) attributes[name] = (await calls.get(at, name))?.toString("base64") ?? "";
     const bytes = stat.isDirectory() ? null : readFileSync(at);
     const content = bytes?.toString("base64", 0, bytes.findLastIndex((byte) => byte !== 0) + 1);
     const file = content === undefined ? null : { size: stat.size, content };

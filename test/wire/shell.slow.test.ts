@@ -5,7 +5,7 @@ import { printable } from "../../src/wire/format.js";
 import { quoted } from "../../src/wire/shell.js";
 
 const PARTS = [
-  ..."a7 '\"\\$`!*?[]{}~#=&;|<>()-ü😀\n\t\r\x1b\x7f\x9b\u202e\u2066\u061c",
+  ...Array.from("a7 '\"\\$`!*?[]{}~#=&;|<>()-ü😀\n\t\r\x1b\x7f\x9b\u202e\u2066\u061c"),
   "$(echo ran)",
   "; echo ran",
 ];
