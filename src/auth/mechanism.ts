@@ -61,7 +61,7 @@ export interface Mic {
   verify(data: Buffer, code: Buffer): Promise<boolean>;
 }
 
-/** Why a client was not authenticated. The message is for the log: the client learns only the kind and the token. */
+/** Why a client was not authenticated. The message is for the log: the client learns only the kind, the token and `ntStatus`. */
 export class AuthenticationError extends Error {
   constructor(
     /** `unavailable`: the domain could not be asked. */
@@ -71,6 +71,8 @@ export class AuthenticationError extends Error {
     readonly user = "",
     /** Tells the client why; may be empty. With it the client can correct its ticket, and send the next token of the exchange. */
     readonly token: Buffer = NO_BYTES,
+    /** What the domain has against the account, such as STATUS_PASSWORD_MUST_CHANGE; zero: nothing that the client may know. */
+    readonly ntStatus = 0,
   ) {
     super(message);
   }

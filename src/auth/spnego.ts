@@ -166,7 +166,7 @@ class Negotiation implements SecurityContext {
 /** Without SPNEGO a client cannot try again. */
 function withoutToken(error: unknown): never {
   throw error instanceof AuthenticationError
-    ? new AuthenticationError(error.kind, error.message, error.user)
+    ? new AuthenticationError(error.kind, error.message, error.user, NO_BYTES, error.ntStatus)
     : error;
 }
 

@@ -281,7 +281,8 @@ describe("a keytab", () => {
     const shared = usable(keytab(["cifs/f", "a"], ["HTTP/f", "a"]));
     assert.deepEqual(shared.services, ["cifs"]);
     assert.match(shared.problem, /give HTTP\/ an account of its own/);
-    assert.match(usable(keytab(["host/f", "a"])).problem, /has no key for cifs\/NAME/);
+    assert.deepEqual(usable(keytab(["host/f", "a"], ["HTTP/f", "a"])).services, ["cifs"]);
+    assert.match(usable(keytab(["ldap/f", "a"])).problem, /has no key for cifs\/NAME/);
   });
 
   it("survives fuzzing", () =>

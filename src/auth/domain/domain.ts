@@ -48,6 +48,7 @@ export class Domain implements Accounts {
   private winbind: Winbind | null = null;
   /** Those for which the keytab has usable keys. */
   private services: readonly Service[] = [];
+  private keys: readonly KeytabEntry[] = [];
   private targetNames: TargetNames | null = null;
 
   private constructor(
@@ -115,7 +116,8 @@ export class Domain implements Accounts {
 
   private async accept(thread: KerberosThread, service: Service, token: Buffer): Promise<Established> {
     const { clock } = this.runtime;
-    const ticket = await thread.call("accept", this.settings.keytab ?? "", service, token).catch(failLogin);
+    const keys = keyNameFor(service, this.keys);
+    const ticket = await thread.call("accept", this.settings.keytab ?? "", keys, token).catch(failLogin);
     if (ticket.logonInfo === null)
       throw new AuthenticationError(
         "rejected",
@@ -146,6 +148,12 @@ export class Domain implements Accounts {
         throw new AuthenticationError("rejected", "unknown user", response.user);
       return { login: this.loginOf(user, Number.POSITIVE_INFINITY), sessionBaseKey: user.sessionBaseKey };
     } catch (error) {
+      // The response covers the domain's name, so asking again with the right one would count as a wrong password.
+      const isUnknown = error instanceof AuthenticationError && error.message.endsWith("NO_SUCH_USER");
+      if (isUnknown && response.domain !== "" && !this.isNamedBy(response)) {
+        const advice = `the client has named the domain ${response.domain}; log in as ${this.settings.name}\\${response.user}`;
+        throw new AuthenticationError("rejected", `${error.message}: ${advice}`, response.user);
+      }
       throw error instanceof HoldfastError
         ? new AuthenticationError("unavailable", error.message, response.user)
         : error;
@@ -175,10 +183,11 @@ export class Domain implements Accounts {
       return note(`${(error as Error).message}, then restart the node`);
     }
     const check = async () => {
-      const { services, problem } = await readKeytab(file).then(
-        (entries) => usableServices(file, entries, this.settings.services),
-        (error: Error) => ({ services: [], problem: error.message }),
+      const { services, problem, entries } = await readKeytab(file).then(
+        (found) => ({ ...usableServices(file, found, this.settings.services), entries: found }),
+        (error: Error) => ({ services: [], problem: error.message, entries: [] }),
       );
+      this.keys = entries;
       this.services = services;
       note(problem);
     };
@@ -214,6 +223,12 @@ export class Domain implements Accounts {
   }
 }
 
+/** Under which service's name a keytab has the keys for `service`. Active Directory takes `cifs/` for an alias of `host/`. */
+export function keyNameFor(service: Service, entries: readonly KeytabEntry[]): string {
+  const has = (name: string) => entries.some((entry) => entry.service === name);
+  return service === "cifs" && !has("cifs") ? (["host", "HOST"].find(has) ?? service) : service;
+}
+
 /**
  * Which of the wanted services a keytab can serve. HTTP needs keys of its own. An SMB client sends its ticket in the clear, the
  * service name in a ticket is not protected, and HTTP asks for no proof of the session key: with a shared key, an eavesdropper
@@ -224,7 +239,9 @@ export function usableServices(
   entries: readonly KeytabEntry[],
   wanted: readonly Service[],
 ): { readonly services: Service[]; readonly problem: string } {
-  const present = wanted.filter((service) => entries.some((entry) => entry.service === service));
+  const present = wanted.filter((service) =>
+    entries.some((entry) => entry.service === keyNameFor(service, entries)),
+  );
   const otherKeys = new Set(
     entries.filter(({ service }) => service !== "" && service !== "HTTP").map(({ keyDigest }) => keyDigest),
   );

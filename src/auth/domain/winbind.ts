@@ -4,7 +4,7 @@ import type { Scheduler } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { decodeSid, encodeSid } from "../../wire/sid.js";
 import type { Account } from "../accounts.js";
-import { AuthenticationError } from "../mechanism.js";
+import { AuthenticationError, NO_BYTES } from "../mechanism.js";
 import type { NtlmResponse, TargetNames } from "../ntlm.js";
 import { loadKoffi } from "./gssapi.js";
 import type { DomainUser } from "./pac.js";
@@ -32,6 +32,17 @@ const KINDS: Readonly<Record<number, Account["kind"]>> = {
 
 const NO_CONTROLLER =
   /NO_LOGON_SERVERS|CONTROLLER_NOT_FOUND|TIMEOUT|UNREACHABLE|CONNECTION_|NETLOGON_NOT_STARTED/;
+/** What a user has to know to get in again. An unknown name and a wrong password must stay alike. */
+const ACCOUNT_STATUSES: ReadonlyMap<string, number> = new Map([
+  ["NT_STATUS_ACCOUNT_RESTRICTION", 0xc000006e],
+  ["NT_STATUS_INVALID_LOGON_HOURS", 0xc000006f],
+  ["NT_STATUS_INVALID_WORKSTATION", 0xc0000070],
+  ["NT_STATUS_PASSWORD_EXPIRED", 0xc0000071],
+  ["NT_STATUS_ACCOUNT_DISABLED", 0xc0000072],
+  ["NT_STATUS_ACCOUNT_EXPIRED", 0xc0000193],
+  ["NT_STATUS_PASSWORD_MUST_CHANGE", 0xc0000224],
+  ["NT_STATUS_ACCOUNT_LOCKED_OUT", 0xc0000234],
+]);
 const NOT_RUNNING = "winbind is not running on this host: start it";
 const NOT_PRIVILEGED =
   "winbind denies the node's user its privileged socket: add that user to the group winbindd_priv (on RHEL and Fedora: wbpriv)";
@@ -133,7 +144,7 @@ export class Winbind {
         const status = this.statusOf(result, error);
         if (NO_CONTROLLER.test(status)) throw noController(status);
         if (status === "NT_STATUS_ACCESS_DENIED") throw unavailable(NOT_PRIVILEGED);
-        throw rejected(`the domain rejects the login: ${status}`);
+        throw domainRejection(status, user);
       }
       const found = this.koffi.decode(info[0], this.wbc.userInfo) as UserInfo;
       const bytes = this.koffi.decode(
@@ -199,6 +210,12 @@ export class Winbind {
     this.wbc.free(pointer);
     return text;
   }
+}
+
+/** `status`: as winbind names it. */
+export function domainRejection(status: string, user: string): AuthenticationError {
+  const why = `the domain rejects the login: ${status}`;
+  return new AuthenticationError("rejected", why, user, NO_BYTES, ACCOUNT_STATUSES.get(status));
 }
 
 interface UserInfo {

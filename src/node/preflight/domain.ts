@@ -1,4 +1,4 @@
-import { checkJoined, type DomainSettings, usableServices } from "../../auth/domain/domain.js";
+import { checkJoined, type DomainSettings, keyNameFor, usableServices } from "../../auth/domain/domain.js";
 import { type Gssapi, KerberosCode, KerberosError, loadGssapi } from "../../auth/domain/gssapi.js";
 import { type KeytabEntry, readKeytab } from "../../auth/domain/keytab.js";
 import { Winbind } from "../../auth/domain/winbind.js";
@@ -30,7 +30,9 @@ async function checkKerberos(file: string, { services: wanted }: DomainSettings)
   }
   const { services, problem } = usableServices(file, entries, wanted);
   if (problem !== "") return [{ check, result: "fail", text: problem }];
-  const used = entries.filter(({ service }) => (services as string[]).includes(service));
+  const used = entries.filter(({ service }) =>
+    services.some((each) => keyNameFor(each, entries) === service),
+  );
   const text = `keytab ${file} has keys for ${[...new Set(used.map(({ principal }) => principal))].join(", ")}`;
   const keys: Finding = used.some(({ isAes }) => isAes)
     ? { check, result: "ok", text }

@@ -13,7 +13,7 @@ export const domainSchema = z
       .min(1)
       .optional()
       .describe(
-        "Enables Kerberos: a file with the keys of `cifs/NAME` and, for WebDAV, `HTTP/NAME`. Changes apply without a restart.",
+        "Enables Kerberos: a file with the keys of `cifs/NAME` (or else `host/NAME`) and, for WebDAV, `HTTP/NAME`. Changes apply without a restart.",
       ),
     winbind: z
       .boolean()

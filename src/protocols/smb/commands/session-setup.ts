@@ -139,7 +139,8 @@ async function authenticate(
     return await context.step(token);
   } catch (error) {
     if (!(error instanceof AuthenticationError)) throw error;
-    if (error.token.length === 0) reject(request, STATUS_OF_FAILURE[error.kind], error.message, error.user);
+    if (error.token.length === 0)
+      reject(request, error.ntStatus || STATUS_OF_FAILURE[error.kind], error.message, error.user);
     // An error response has no room for a token.
     request.connection.logRefusal(error.message, { user: error.user });
     return { login: null, token: error.token };
