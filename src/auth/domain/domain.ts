@@ -15,9 +15,10 @@ import {
 } from "../mechanism.js";
 import type { NtlmResponse, PassThrough, TargetNames } from "../ntlm.js";
 import { POLL_INTERVAL_MS } from "../users/settled.js";
-import { KerberosCode, KerberosError, KRB5_OID } from "./gssapi.js";
+import { KRB5_OID } from "./gssapi.js";
 import { KerberosThread } from "./kerberos-thread.js";
 import { type KeytabEntry, readKeytab } from "./keytab.js";
+import { KerberosCode, KerberosError } from "./krb5.js";
 import { type DomainUser, readLogonInfo } from "./pac.js";
 import { Winbind } from "./winbind.js";
 

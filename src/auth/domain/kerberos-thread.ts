@@ -5,7 +5,8 @@
 import { Worker } from "node:worker_threads";
 import type { Scheduler } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { type Acceptor, KerberosError } from "./gssapi.js";
+import type { Acceptor } from "./gssapi.js";
+import { KerberosError } from "./krb5.js";
 import type { Call, Outcome } from "./kerberos-worker.js";
 import { Turns } from "./turns.js";
 

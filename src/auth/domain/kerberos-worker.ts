@@ -1,6 +1,7 @@
 /** The thread of kerberos-thread.ts. Its first response says whether the library could be loaded. */
 import { parentPort } from "node:worker_threads";
-import { type Acceptor, KerberosError, loadGssapi } from "./gssapi.js";
+import { type Acceptor, loadGssapi } from "./gssapi.js";
+import { KerberosError } from "./krb5.js";
 
 export interface Call {
   readonly method: keyof Acceptor;

@@ -6,7 +6,7 @@ import { decodeSid, encodeSid } from "../../wire/sid.js";
 import type { Account } from "../accounts.js";
 import { AuthenticationError, NO_BYTES } from "../mechanism.js";
 import type { NtlmResponse, TargetNames } from "../ntlm.js";
-import { loadKoffi } from "./gssapi.js";
+import { loadKoffi, type Out } from "./koffi.js";
 import type { DomainUser } from "./pac.js";
 import { Turns } from "./turns.js";
 
@@ -47,7 +47,6 @@ const NOT_RUNNING = "winbind is not running on this host: start it";
 const NOT_PRIVILEGED =
   "winbind denies the node's user its privileged socket: add that user to the group winbindd_priv (on RHEL and Fedora: wbpriv)";
 
-type Out = [unknown];
 type Bindings = ReturnType<typeof bind>;
 
 /** Every method rejects with NOT_READY, in words for an operator, if winbind or the controller is not available. */

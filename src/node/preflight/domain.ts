@@ -1,6 +1,7 @@
 import { checkJoined, type DomainSettings, keyNameFor, usableServices } from "../../auth/domain/domain.js";
-import { type Gssapi, KerberosCode, KerberosError, loadGssapi } from "../../auth/domain/gssapi.js";
+import { type Gssapi, loadGssapi } from "../../auth/domain/gssapi.js";
 import { type KeytabEntry, readKeytab } from "../../auth/domain/keytab.js";
+import { KerberosCode, KerberosError } from "../../auth/domain/krb5.js";
 import { Winbind } from "../../auth/domain/winbind.js";
 import { realScheduler } from "../../runtime/index.js";
 import type { Finding } from "./share.js";
