@@ -45,7 +45,7 @@ export function davLabels({ dav, advertise }: NodeConfig): Readonly<Record<strin
   return { [LABEL]: advertise.grpc.replace(/\d+$/, String(port)), [PROOF_LABEL]: digestOf(SECRET) };
 }
 
-function forwarding({ state }: Pick<Replica, "state">): Forwarding {
+export function forwarding({ state }: Pick<Replica, "state">): Forwarding {
   return {
     secret: SECRET,
     isSecretOf(name, secret) {

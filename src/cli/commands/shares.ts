@@ -71,8 +71,8 @@ export async function listShares(context: CliContext): Promise<number> {
     settings: JSON.parse(settings) as Row["settings"],
     ...(withheld === "" ? {} : { withheld }),
   }));
-  const rare = RARE_COLUMNS.filter(({ show }) =>
-    rows.some((row) => show(row) !== "all" && show(row) !== "-"),
+  const rare = RARE_COLUMNS.filter((column) =>
+    rows.some((row) => column.show(row) !== "all" && column.show(row) !== "-"),
   );
   printListing(context, {
     kind: "ShareList",

@@ -10,12 +10,17 @@ import {
   TreeConnectResponse,
 } from "../../../src/protocols/smb/wire/messages.js";
 import { STATUS_ACCESS_DENIED, STATUS_REQUEST_NOT_ACCEPTED } from "../../../src/protocols/smb/wire/status.js";
+import {
+  FSCTL_SRV_COPYCHUNK,
+  SRV_COPYCHUNK,
+  SRV_COPYCHUNK_COPY,
+} from "../../../src/protocols/smb/wire/fsctl.js";
 import { PASSED_ON } from "../../../src/protocols/webdav/pass-on.js";
 import { PASSWORD } from "../../../src/testing/smb/talker.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { type FileSession, READING, WITHIN_MS } from "../../access/guarded-node.js";
-import { closeRequest, send, writeRequest } from "../../protocols/smb/requests.js";
+import { closeRequest, ioctlRequest, send, writeRequest } from "../../protocols/smb/requests.js";
 import { sambaConfig } from "../../protocols/smb/samba.js";
 import { until } from "../../until.js";
 import { OneNode } from "./one-node.js";
@@ -131,6 +136,23 @@ describe("networks, encrypt and hidden, without TLS", () => {
     assert.equal((await early.create("f")).status, STATUS_ACCESS_DENIED);
     const late = await node.smb({ from: OUTSIDE, guid: first.guid });
     assert.equal(await late.logon("anna", PASSWORD, 0n, first), STATUS_REQUEST_NOT_ACCEPTED);
+  });
+
+  it("hold for the source of a server-side copy to another share", async () => {
+    const inside = await logon();
+    const outside = await node.smb({ from: OUTSIDE, guid: inside.guid });
+    assert.equal(await outside.logon("anna", PASSWORD, 0n, inside), 0);
+    await inside.connectTree("near");
+    const source = await inside.create("f");
+    await inside.connectTree("open");
+    outside.treeId = inside.treeId;
+    const chunks = [
+      SRV_COPYCHUNK_COPY.write({ SourceKey: source.file, ChunkCount: 1 }),
+      SRV_COPYCHUNK.write({ Length: 7 }),
+    ];
+    const copy = ioctlRequest(FSCTL_SRV_COPYCHUNK, (await inside.create("copy")).file, Buffer.concat(chunks));
+    assert.equal((await send(outside, copy)).status, STATUS_ACCESS_DENIED);
+    assert.equal((await send(inside, copy)).status, 0);
   });
 
   it("decide WebDAV requests, for every share that one names", async () => {

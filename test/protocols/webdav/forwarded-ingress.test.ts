@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { Exposure } from "../../../src/access/exposure.js";
+import type { NodeConfig } from "../../../src/node/config.js";
+import { davLabels, forwarding as forwardingOf } from "../../../src/node/dav.js";
 import { ask, lock } from "./ask.js";
 import { DavWorld } from "./dav-world.js";
 
@@ -25,5 +27,13 @@ describe("a WebDAV request that a node forwards", () => {
     } finally {
       await world.destroy();
     }
+  });
+
+  it("is believed only with the secret of a node, whose labels do not give it away", () => {
+    const labels = davLabels({ dav: { listen: "127.0.0.1:1" }, advertise: { grpc: "n2:2" } } as NodeConfig);
+    const node = (name: string) => ({ labels, foreign: name !== "n2" });
+    const own = forwardingOf({ state: { node } } as never);
+    assert.ok(own.isSecretOf("n2", own.secret) && !own.isSecretOf("foreign", own.secret));
+    for (const guess of ["", ...Object.values(labels)]) assert.ok(!own.isSecretOf("n2", guess));
   });
 });

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import type { handleUnaryCall } from "@grpc/grpc-js";
+import { checkConfig } from "../../../src/node/config.js";
+import { Rights } from "../../../src/node/rights.js";
+import { shareHandlers, type SharesAdminParts } from "../../../src/node/shares/shares-admin.js";
+import { realClock } from "../../../src/runtime/index.js";
+import { nullLog } from "../../../src/runtime/null.js";
+
+describe("a change of a share while members of an older release run", () => {
+  const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
+
+  /** The error of `shares set`; empty if the change was proposed. */
+  function set(level: number, inFile: object, settings: object): Promise<string> {
+    const shares = [{ name: "plans", path: ".", ...inFile }];
+    const config = checkConfig(
+      { name: "n1", data: "data", cluster: { id: "c", members: [member] }, shares },
+      "/",
+    );
+    const replica = {
+      state: { cluster: () => ({ level, shares: [] }) },
+      readBarrier: async () => 0,
+      propose: async () => ({}),
+    } as unknown as SharesAdminParts["replica"];
+    const parts = {
+      config,
+      replica,
+      rights: new Rights(config, nullLog),
+      clock: realClock,
+      timeoutMs: 1_000,
+    };
+    const change = shareHandlers(parts)["ChangeShare"] as handleUnaryCall<object, object>;
+    const request = { action: "set", name: "plans", settings: JSON.stringify(settings) };
+    return new Promise((resolve) => change({ request } as never, (error) => resolve(error?.details ?? "")));
+  }
+
+  it("stores no setting that they do not know", async () => {
+    for (const settings of [
+      { networks: [] },
+      { encrypt: true },
+      { hidden: false },
+      { acceptOverlap: true },
+    ]) {
+      assert.match(await set(9, {}, settings), /too old for the setting/);
+      // The definition would take it over from the file.
+      assert.match(await set(9, settings, { leases: "read" }), /too old for the setting/);
+      assert.equal(await set(10, {}, settings), "");
+    }
+    assert.equal(await set(9, {}, { leases: "read" }), "");
+  });
+});
