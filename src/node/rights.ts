@@ -15,8 +15,8 @@ import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
-import { aliasesOf } from "./shares/overlap.js";
-import { type Catalog, catalogOf, type Host, type Share } from "./shares/share-catalog.js";
+import { type Aliases, aliasesOf } from "./shares/overlap.js";
+import { type Catalog, catalogOf, type Host, REMOVED, type Share } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
 
 /** The part of a configuration that says who may do what. */
@@ -37,7 +37,8 @@ export class Rights {
   private readonly host: Host;
   /** Null: something has changed since they were asked for. */
   private doubts: readonly string[] | null = null;
-  private readonly aliases = new Map<string, readonly string[]>();
+  /** By share. */
+  private readonly aliases = new Map<string, Aliases>();
   private judge: ReturnType<typeof rightsOf>;
   /** `networks`, `encrypt` and `hidden`, by share; undefined while none has any. */
   exposures: ReturnType<typeof exposuresOf>;
@@ -116,9 +117,10 @@ export class Rights {
 
   /** Looks where the directories of a share lead, once its storage is there. Resolves with why it is withheld; empty if it is not. */
   async locate(share: Share): Promise<string> {
-    const known = JSON.stringify([...this.aliases]);
-    for (const [path, aliases] of await aliasesOf([share])) this.aliases.set(path, aliases);
-    if (JSON.stringify([...this.aliases]) !== known) this.apply();
+    const aliases = await aliasesOf([share]);
+    const known = this.aliases.get(share.name) ?? [];
+    this.aliases.set(share.name, aliases);
+    if (JSON.stringify([...aliases]) !== JSON.stringify([...known])) this.apply();
     return this.inForce.withheld.find((each) => each.share.name === share.name)?.why ?? "";
   }
 
@@ -242,7 +244,11 @@ export class Rights {
   }
 
   private apply(): void {
-    this.inForce = catalogOf(this.rules.shares, this.records, this.host, this.aliases);
+    // The path of a share that is added again may lead elsewhere by then.
+    for (const { name, definition } of this.records)
+      if (definition === REMOVED) this.aliases.delete(name ?? "");
+    const aliases = new Map([...this.aliases.values()].flatMap((each) => [...each]));
+    this.inForce = catalogOf(this.rules.shares, this.records, this.host, aliases);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
     this.exposures = exposuresOf(shares);

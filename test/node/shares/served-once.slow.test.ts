@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { symlinkSync, writeFileSync } from "node:fs";
+import { rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkedConfig } from "../../../src/node/check-config.js";
 import { STATUS_BAD_NETWORK_NAME } from "../../../src/protocols/smb/wire/status.js";
@@ -102,5 +102,14 @@ describe("a node whose configuration has shares that overlap, or are named alike
     await node.change("set", "inner", { acceptOverlap: true });
     await until("it is served", WITHIN_MS, async () => (await status("/inner/")) === 207);
     assert.doesNotMatch((await warnings()).join(), /share inner/);
+  });
+
+  it("serves a withheld share that is added again after its link was corrected", async () => {
+    await node.change("remove", "linked");
+    const link = join(node.mkdir(""), "link");
+    rmSync(link);
+    symlinkSync(node.mkdir("apart"), link);
+    await node.change("add", "again", { path: "link" });
+    await until("it is served", WITHIN_MS, async () => (await status("/again/")) === 207);
   });
 });
