@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Lab } from "../lab/lab.js";
 
-/** Holds up every commit for longer than a request may take without an interim response, and for less than an election. */
+/** Holds up every commit for longer than a CREATE may take without an interim response, and for less than an election. */
 export async function withSlowCommits(lab: Lab, work: () => Promise<unknown>): Promise<void> {
   const served = await lab.virtualIpOwner();
   const others = lab.nodes.filter((node) => node !== served);

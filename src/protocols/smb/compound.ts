@@ -49,13 +49,12 @@ import {
   STATUS_USER_SESSION_DELETED,
 } from "./wire/status.js";
 
-/** A request that takes longer gets an interim response. */
+/** A request that may wait for another client gets an interim response after this time. */
 const INTERIM_AFTER_MS = 20;
-/**
- * Inside a compound, Windows and Samba let only a CREATE go asynchronous (MS-SMB2 3.3.5.2.7). Other requests do so here only to keep
- * the client's request timer from expiring.
- */
-export const INTERIM_IN_COMPOUND_AFTER_MS = 5_000;
+/** Windows sends none for other requests (MS-SMB2 3.3.4.2). Here they get one late, to keep the client's request timer from expiring. */
+export const LATE_INTERIM_AFTER_MS = 5_000;
+/** Responses beyond this are not held back for the rest of their compound. One read of the largest size stays below it. */
+const HELD_BYTES_MAX = 2 * limits.pieceBytesMax;
 
 const NEVER_ASYNC: ReadonlySet<number> = new Set([SMB2_NEGOTIATE, SMB2_SESSION_SETUP]);
 
@@ -127,7 +126,7 @@ export class CompoundProcessor {
       }
       compound = request.compound;
     }
-    response.flush();
+    response.finish();
     this.onSent();
   }
 
@@ -198,7 +197,9 @@ export class CompoundProcessor {
       this.onSent();
     };
     if (isLast) request.goAsync = sendInterim;
-    const afterMs = isLast || command === SMB2_CREATE ? INTERIM_AFTER_MS : INTERIM_IN_COMPOUND_AFTER_MS;
+    // Inside a compound only a CREATE goes asynchronous (MS-SMB2 3.3.5.2.7).
+    const isEarly = command === SMB2_CREATE || (command === SMB2_LOCK && isLast);
+    const afterMs = isEarly ? INTERIM_AFTER_MS : LATE_INTERIM_AFTER_MS;
     return this.connection.server.runtime.scheduler.after(afterMs, sendInterim);
   }
 
@@ -230,10 +231,14 @@ interface Response {
   readonly body: readonly Uint8Array[];
 }
 
-/** Collects the responses to one message, and sends them as a compound (MS-SMB2 3.3.4.1.3). */
+/**
+ * Collects the responses to one message, and sends them as a compound (MS-SMB2 3.3.4.1.3). If some have to leave early, each goes
+ * in a message of its own: macOS takes a message with several responses for the whole compound, and fails the call.
+ */
 class CompoundResponse {
   private readonly ready: Response[] = [];
   private readyBytes = 0;
+  private isSplit = false;
 
   constructor(
     private readonly connection: Connection,
@@ -243,16 +248,25 @@ class CompoundResponse {
 
   add(request: Request, body: readonly Uint8Array[]): void {
     // A frame holds 16 MiB, and what is unsent here does not count for backpressure.
-    if (this.readyBytes > limits.pieceBytesMax) this.flush();
-    this.ready.push({ request, status: request.status, body });
+    if (this.readyBytes > HELD_BYTES_MAX) this.split();
+    const response = { request, status: request.status, body };
+    if (this.isSplit) return this.sendFinal([response]);
+    this.ready.push(response);
     for (const piece of body) this.readyBytes += piece.length;
   }
 
-  /** Sends the responses collected so far. */
-  flush(): void {
-    const responses = this.ready.splice(0);
-    this.readyBytes = 0;
-    if (responses.length === 0) return;
+  /** Called when every request has its response. */
+  finish(): void {
+    if (this.ready.length > 0) this.sendFinal(this.ready);
+  }
+
+  /** Sends the responses collected so far, before the compound has ended. */
+  private split(): void {
+    this.isSplit ||= this.ready.length > 0;
+    for (const response of this.ready.splice(0)) this.sendFinal([response]);
+  }
+
+  private sendFinal(responses: readonly Response[]): void {
     const message = this.send(responses);
     for (const { request, status } of responses) {
       request.onResponse?.(message);
@@ -276,7 +290,7 @@ class CompoundResponse {
   sendInterim(request: Request): void {
     if (request.isAsync) return;
     request.isAsync = true;
-    this.flush();
+    this.split();
     this.send([{ request, status: STATUS_PENDING, body: [errorResponse(this.connection)] }]);
   }
 

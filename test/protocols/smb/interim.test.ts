@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
-import { INTERIM_IN_COMPOUND_AFTER_MS } from "../../../src/protocols/smb/compound.js";
+import { LATE_INTERIM_AFTER_MS } from "../../../src/protocols/smb/compound.js";
 import {
+  SMB2_CHANGE_NOTIFY,
   SMB2_CLOSE,
   SMB2_CREATE,
+  SMB2_ECHO,
   SMB2_FLAGS_ASYNC_COMMAND,
+  SMB2_LOCK,
   SMB2_OPLOCK_BREAK,
   SMB2_QUERY_INFO,
   SMB2_SET_INFO,
@@ -11,12 +14,15 @@ import {
 } from "../../../src/protocols/smb/wire/header.js";
 import { STATUS_PENDING } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
-import { context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
-import { closeRequest, MAY_DELETE, NO_FILE, related, renameRequest } from "./requests.js";
+import { type Asked, context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
+import { requests } from "./linux-client.js";
+import { closeRequest, MAY_DELETE, must, NO_FILE, notifyRequest, OPEN_DIRECTORY, related, renameRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const KEY = Buffer.alloc(16, 0x1e);
 const leased = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(KEY, 7)]) };
+const ECHO: Asked = { command: SMB2_ECHO, body: fixed(4) };
+const EXCLUSIVE = 2;
 /** So that the close waits for a commit. */
 const DELETE_ON_CLOSE = { access: MAY_DELETE, options: 0x1000 };
 
@@ -30,7 +36,7 @@ function messagesTo(smb: SmbClient): string[] {
 }
 
 describe("SMB: interim responses", () => {
-  it("never share a message with another response, however slow the commits are", async () => {
+  it("leave a compound whole when its commits are slow", async () => {
     const world = new SmbWorld();
     const anna = await client(await world.server());
     messagesTo(anna);
@@ -50,15 +56,52 @@ describe("SMB: interim responses", () => {
       [
         [0, SMB2_FLAGS_ASYNC_COMMAND],
         [0, 0],
-        [0, SMB2_FLAGS_ASYNC_COMMAND],
+        [0, 0],
       ],
     );
     assert.deepEqual(messagesTo(anna), [
       `${SMB2_CREATE}?`,
-      `${SMB2_CREATE} ${SMB2_QUERY_INFO}`,
-      `${SMB2_CLOSE}?`,
-      `${SMB2_CLOSE}`,
+      `${SMB2_CREATE} ${SMB2_QUERY_INFO} ${SMB2_CLOSE}`,
     ]);
+  });
+
+  it("are not sent early for a rename or a close, but for a lock that waits", async () => {
+    const world = new SmbWorld();
+    const server = await world.server();
+    const [anna, ben] = [await client(server), await client(server, "ben", 2)];
+    const { file } = await anna.create("old", DELETE_ON_CLOSE);
+    await must(ben, requests.lock((await ben.create("locked")).file));
+    const locked = await anna.create("locked");
+    messagesTo(anna);
+    world.commitMs = 50;
+    await world.until(must(anna, renameRequest(file, "new")));
+    await world.until(must(anna, closeRequest(file)));
+    void anna.ask(requests.lock(locked.file, EXCLUSIVE));
+    world.time.advance(20);
+    assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}`, `${SMB2_CLOSE}`, `${SMB2_LOCK}?`]);
+  });
+
+  it("split a compound into single responses, also those that follow", async () => {
+    const world = new SmbWorld();
+    const anna = await client(await world.server());
+    const { file } = await anna.create("old", { access: MAY_DELETE });
+    messagesTo(anna);
+    const delays = [2 * LATE_INTERIM_AFTER_MS];
+    world.commitMsOf = () => delays.pop() ?? 0;
+    await world.until(anna.ask(ECHO, ECHO, renameRequest(file, "new"), ECHO, ECHO), 500);
+    assert.deepEqual(
+      messagesTo(anna),
+      [SMB2_ECHO, SMB2_ECHO, `${SMB2_SET_INFO}?`, SMB2_SET_INFO, SMB2_ECHO, SMB2_ECHO].map(String),
+    );
+  });
+
+  it("follow the single responses of a compound that ends in CHANGE_NOTIFY", async () => {
+    const anna = await client(await new SmbWorld().server());
+    messagesTo(anna);
+    const open: Asked = { command: SMB2_CREATE, body: createBody("", OPEN_DIRECTORY) };
+    void anna.ask(ECHO, open, related(notifyRequest(NO_FILE)));
+    await quiet();
+    assert.deepEqual(messagesTo(anna), [`${SMB2_ECHO}`, `${SMB2_CREATE}`, `${SMB2_CHANGE_NOTIFY}?`]);
   });
 
   it("are sent for a CREATE that waits for a lease break at the head of a compound", async () => {
@@ -87,15 +130,15 @@ describe("SMB: interim responses", () => {
     const anna = await client(await world.server());
     const { file } = await anna.create("old", { access: MAY_DELETE, ...leased });
     messagesTo(anna);
-    world.commitMs = 2 * INTERIM_IN_COMPOUND_AFTER_MS;
+    world.commitMs = 2 * LATE_INTERIM_AFTER_MS;
     const compound = anna.ask(renameRequest(file, "new"), related(closeRequest(NO_FILE)));
     await quiet();
     world.commitMs = 0;
-    world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS - 1);
+    world.time.advance(LATE_INTERIM_AFTER_MS - 1);
     assert.deepEqual(messagesTo(anna), []);
     world.time.advance(1);
     assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}?`]);
-    world.time.advance(INTERIM_IN_COMPOUND_AFTER_MS);
+    world.time.advance(LATE_INTERIM_AFTER_MS);
     assert.deepEqual(
       (await compound).map(({ status }) => status),
       [0, 0],

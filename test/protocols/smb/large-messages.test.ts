@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { COMPOUND_MAX, SMB2_ECHO, SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
+import { COMPOUND_MAX, SMB2_ECHO, SMB2_READ, splitCompound } from "../../../src/protocols/smb/wire/header.js";
 import {
   STATUS_OBJECT_NAME_INVALID,
   STATUS_OBJECT_PATH_NOT_FOUND,
@@ -28,7 +28,7 @@ describe("SMB: large messages", () => {
     );
   });
 
-  it("the responses to a compound of large reads go out in several messages", async () => {
+  it("the responses to a compound of large reads go out one by one, and those around a single read together", async () => {
     const anna = await ready();
     const { file } = await anna.create("f");
     await must(anna, writeRequest(file, "x", limits.pieceBytesMax));
@@ -37,8 +37,13 @@ describe("SMB: large messages", () => {
       body: fixed(49, { u32_4: limits.pieceBytesMax, b_16: file }),
       charge: 16,
     };
-    for (const { status } of await anna.ask(read, read, read, read)) assert.equal(status, 0);
-    assert.ok(anna.messages.every(({ length }) => length < 3 * limits.pieceBytesMax));
+    const responsesPerMessage = async (...asked: Asked[]) => {
+      anna.messages.length = 0;
+      for (const { status } of await anna.ask(...asked)) assert.equal(status, 0);
+      return anna.messages.map((message) => splitCompound(message).length);
+    };
+    assert.deepEqual(await responsesPerMessage(ECHO, read, ECHO), [3]);
+    assert.deepEqual(await responsesPerMessage(ECHO, read, read, read, ECHO, ECHO), [1, 1, 1, 1, 1, 1]);
   });
 
   it("a path beyond the deepest is refused", async () => {
