@@ -27,6 +27,11 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
     shares: () =>
       replica.state.cluster().shares.filter(({ name }) => fileNode.shareNames.includes(name ?? "")),
     isDrained: () => replica.state.node(config.name)?.draining === true,
+    hasQuorum: (deadlineMs: number) =>
+      replica.readBarrier(deadlineMs).then(
+        () => true,
+        () => false,
+      ),
     encrypt,
     minDialect: DIALECTS[minDialect],
     multichannel,

@@ -33,7 +33,7 @@ export const SESSION_GONE: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Clients of other protocols give up a server after half a minute without an answer. */
-const PATIENCE_MS = 25_000;
+export const PATIENCE_MS = 25_000;
 const PAUSE_FIRST_MS = 10;
 const PAUSE_MAX_MS = 250;
 

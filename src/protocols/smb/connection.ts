@@ -1,3 +1,4 @@
+import type { Timer } from "../../runtime/api.js";
 import { sleep, within } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { Backpressure } from "./backpressure.js";
@@ -15,6 +16,7 @@ import {
   type SmbServer,
   type Transport,
 } from "./model.js";
+import { untilServing } from "./readiness.js";
 import type { Request } from "./request.js";
 import { MalformedMessage, SmbError } from "./wire/errors.js";
 import {
@@ -51,6 +53,9 @@ export class ServerConnection implements Connection {
   private readonly compounds = new CompoundProcessor(this, () => this.onProgress?.());
   private closing: Promise<void> | null = null;
   private messageCount = 0;
+  private logonTimer: Timer;
+  /** Of the first message, and of any that arrive while it waits. */
+  private admission: Promise<void> | null = null;
   /** Called when responses have been sent, and at the disconnect. */
   private onProgress: (() => void) | null = null;
 
@@ -60,7 +65,11 @@ export class ServerConnection implements Connection {
     readonly address: string,
   ) {
     this.backpressure = new Backpressure(() => transport.unsent?.() ?? 0, server.runtime.scheduler);
-    server.runtime.scheduler.after(limits.smbLogonWithinMs, () => {
+    this.logonTimer = this.expectLogon();
+  }
+
+  private expectLogon(): Timer {
+    return this.server.runtime.scheduler.after(limits.smbLogonWithinMs, () => {
       if (![...this.sessions.values()].some(({ user }) => user !== null)) this.end();
     });
   }
@@ -79,6 +88,8 @@ export class ServerConnection implements Connection {
     this.messageCount += 1;
     this.load += message.length;
     try {
+      if (this.negotiated === NOT_NEGOTIATED) await (this.admission ??= this.admit());
+      if (this.isEnded) return;
       const isSmb1 = message.length >= 4 && message.readUInt32LE(0) === ProtocolId.SMB1;
       if (isSmb1 && this.negotiated === NOT_NEGOTIATED) this.receiveSmb1(message);
       else await this.compounds.process(message);
@@ -87,6 +98,13 @@ export class ServerConnection implements Connection {
     } finally {
       this.load -= message.length;
     }
+  }
+
+  /** The time that the node takes does not count against the client's login. */
+  private async admit(): Promise<void> {
+    this.logonTimer.cancel();
+    if (await untilServing(this)) this.logonTimer = this.expectLogon();
+    else this.end();
   }
 
   /** Of SMB 1, only the negotiate that asks for SMB 2 is served (MS-SMB2 3.3.5.3). */

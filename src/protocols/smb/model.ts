@@ -43,6 +43,8 @@ export interface SmbServer {
   draining: boolean;
   /** An operator has drained the node, so the virtual IP is about to leave it, or has. */
   readonly isDrained?: () => boolean;
+  /** Whether a leader confirms its majority by that time. Never rejects. */
+  readonly hasQuorum?: (deadlineMs: number) => Promise<boolean>;
   /** Called when the graceful close of a connection has begun. */
   onClosing?: () => void;
 }
