@@ -82,9 +82,10 @@ class Negotiation implements SecurityContext {
     if (token.kind === "response") {
       const mechListMic = token.mechListMic && Buffer.from(token.mechListMic);
       if (this.unconfirmed !== null) return this.confirm(this.unconfirmed, mechListMic);
+      if (token.mechToken === null)
+        throw new AuthenticationError("malformed", "the SPNEGO response has no token");
       // HTTP keeps no exchange, so a corrected ticket comes as its first token.
       const chosen = this.chosen ?? this.choose(oidOf(token.mechToken));
-      if (token.mechToken === null) return continued(NegState.REQUEST_MIC, chosen.oid, NO_BYTES);
       return this.forward(chosen, token.mechToken, mechListMic, false);
     }
     // A client that puts NTLM before Kerberos has no ticket, so the search ends there.
@@ -171,8 +172,8 @@ function withoutToken(error: unknown): never {
 }
 
 /** The mechanism that a token names; NTLM if it names none. */
-function oidOf(mechToken: Buffer | null): string {
-  const token = mechToken && readToken(mechToken);
+function oidOf(mechToken: Buffer): string {
+  const token = readToken(mechToken);
   return token?.kind === "bare" ? token.oid : NTLM_OID;
 }
 

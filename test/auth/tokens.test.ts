@@ -221,6 +221,13 @@ describe("SPNEGO", () => {
     await assert.rejects(spnego([tickets]).begin("").step(firstMessage()), /only over SMB/);
   });
 
+  it("rejects a response without a token, as the first and later", async () => {
+    await assert.rejects(begin().step(next(null)), /has no token/);
+    const context = begin();
+    await context.step(init([NTLM_OID], firstMessage()));
+    await assert.rejects(context.step(next(null)), /has no token/);
+  });
+
   it("has limits on a token's size and its mechanisms", async () => {
     const overhead = init([KRB5], Buffer.alloc(1_000)).length - 1_000;
     const ofSize = (bytes: number) => begin().step(init([KRB5], Buffer.alloc(bytes - overhead)));

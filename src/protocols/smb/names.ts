@@ -65,7 +65,7 @@ const DEFAULT_STREAM = /::\$DATA$/i;
 
 /**
  * The components of a path that a client has sent, not decoded yet. As at Samba, "/" separates too, separators may be doubled, and
- * ".." is resolved. Throws for names that SMB does not have, and for named streams, which are not stored.
+ * "." and ".." are resolved. Throws for names that SMB does not have, and for named streams, which are not stored.
  */
 export function componentsOf(name: string): string[] {
   const file = name.replace(DEFAULT_STREAM, "");
@@ -74,9 +74,9 @@ export function componentsOf(name: string): string[] {
   if (ILLEGAL.test(file)) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   const components: string[] = [];
   for (const component of file.split(/[\\/]/)) {
-    if (component === "." || (component === ".." && components.pop() === undefined))
+    if (component === ".." && components.pop() === undefined)
       throw new SmbError(STATUS_OBJECT_PATH_SYNTAX_BAD);
-    if (component !== "" && component !== "..") components.push(component);
+    if (component !== "" && component !== "." && component !== "..") components.push(component);
   }
   return components;
 }

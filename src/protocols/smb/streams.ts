@@ -22,6 +22,13 @@ export function splitStream(name: string): { readonly file: string; readonly str
   return { file, stream };
 }
 
+/** `DIRECTORY::$INDEX_ALLOCATION` and `DIRECTORY:$I30:$INDEX_ALLOCATION` name the directory itself (MS-FSA 2.1.5.1). */
+const INDEX = /:(?:\$I30)?:\$INDEX_ALLOCATION(?=\\|$)/gi;
+
+export function withoutIndexStreams(name: string): string {
+  return name.replace(INDEX, "");
+}
+
 export function streamPath(file: string, stream: string): string {
   return stream === "" ? file : `${streamsDirectory(file)}/${stream}`;
 }

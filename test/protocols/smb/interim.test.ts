@@ -16,7 +16,16 @@ import { STATUS_PENDING } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
 import { type Asked, context, createBody, fixed, leaseOf, type SmbClient } from "./client.js";
 import { requests } from "./linux-client.js";
-import { closeRequest, MAY_DELETE, must, NO_FILE, notifyRequest, OPEN_DIRECTORY, related, renameRequest } from "./requests.js";
+import {
+  closeRequest,
+  MAY_DELETE,
+  must,
+  NO_FILE,
+  notifyRequest,
+  OPEN_DIRECTORY,
+  related,
+  renameRequest,
+} from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const KEY = Buffer.alloc(16, 0x1e);

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { SMB2_QUERY_INFO } from "../../../src/protocols/smb/wire/header.js";
-import { STATUS_INVALID_PARAMETER, STATUS_NO_MORE_FILES } from "../../../src/protocols/smb/wire/status.js";
+import {
+  STATUS_INFO_LENGTH_MISMATCH,
+  STATUS_INVALID_PARAMETER,
+  STATUS_NO_MORE_FILES,
+} from "../../../src/protocols/smb/wire/status.js";
 import { context, fixed, PASSWORD, SmbClient } from "./client.js";
 import { list, listRequest, must, namesIn, OPEN_DIRECTORY, send } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
@@ -11,6 +15,19 @@ const PERSISTENT = Buffer.from([2, 0, 0, 0]);
 const [RESTART_SCANS, RETURN_SINGLE_ENTRY] = [1, 2];
 
 describe("SMB: listings and free space", () => {
+  it("an entry that has not fitted comes with the next request, once", async () => {
+    const anna = await client(await new SmbWorld().server());
+    await anna.create("a long name");
+    for (const pattern of ["a long name", "a l*"]) {
+      const { file } = await anna.create("", OPEN_DIRECTORY);
+      const small = listRequest(file, pattern);
+      small.body.writeUInt32LE(16, 28);
+      assert.equal((await send(anna, small)).status, STATUS_INFO_LENGTH_MISMATCH);
+      assert.deepEqual(namesIn((await must(anna, listRequest(file, pattern))).body), ["a long name"]);
+      assert.equal((await send(anna, listRequest(file, pattern))).status, STATUS_NO_MORE_FILES);
+    }
+  });
+
   for (const failsOver of [false, true])
     it(`a listing does not go on with other names after ${failsOver ? "a failover" : "a reconnect"}`, async () => {
       const world = new SmbWorld();

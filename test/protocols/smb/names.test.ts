@@ -3,6 +3,8 @@ import { decodeName, encodeName } from "../../../src/protocols/smb/names.js";
 import { SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
 import {
   STATUS_BAD_NETWORK_NAME,
+  STATUS_FILE_IS_A_DIRECTORY,
+  STATUS_NOT_A_DIRECTORY,
   STATUS_OBJECT_NAME_COLLISION,
   STATUS_OBJECT_NAME_INVALID,
   STATUS_OBJECT_PATH_SYNTAX_BAD,
@@ -134,7 +136,15 @@ describe("SMB: names", () => {
 
   it("doubled separators, slashes and .. are taken, also in the target of a rename; nothing leads out of the share", async () => {
     const { anna, stored } = await shareWith(["a/", "a/b"]);
-    for (const name of ["a\\\\b", "a/b", "a\\..\\a\\b", "a\\b::$DATA"])
+    for (const name of [
+      "a\\\\b",
+      "a/b",
+      "a\\.\\b",
+      ".\\a\\b",
+      "a::$INDEX_ALLOCATION\\b",
+      "a\\..\\a\\b",
+      "a\\b::$DATA",
+    ])
       assert.equal(await contentOf(anna, name), "a/b");
     const { file } = await anna.create("a\\b", OPEN);
     await must(anna, renameRequest(file, "a/c"));
@@ -143,6 +153,27 @@ describe("SMB: names", () => {
       assert.equal((await anna.create(name)).status, STATUS_OBJECT_PATH_SYNTAX_BAD);
     for (const name of ["x:Zone.Identifier", "why?", "a\0"])
       assert.equal((await anna.create(name)).status, STATUS_OBJECT_NAME_INVALID);
+  });
+
+  it("a backslash at the end, and the index stream, name a directory alone", async () => {
+    const { anna, stored } = await shareWith(["a/", "a/b"]);
+    const [DIRECTORY, NON_DIRECTORY] = [1, 0x40];
+    for (const [name, options, expected] of [
+      ["a\\", 0, 0],
+      ["a\\", NON_DIRECTORY, STATUS_OBJECT_NAME_INVALID],
+      ["a\\b\\", 0, STATUS_OBJECT_NAME_INVALID],
+      ["a\\new\\", 0, STATUS_OBJECT_NAME_INVALID],
+      ["a\\new\\", NON_DIRECTORY, STATUS_OBJECT_NAME_INVALID],
+      ["a::$INDEX_ALLOCATION", 0, 0],
+      ["a:$i30:$index_allocation", DIRECTORY, 0],
+      ["a::$INDEX_ALLOCATION", NON_DIRECTORY, STATUS_FILE_IS_A_DIRECTORY],
+      ["a:other:$INDEX_ALLOCATION", 0, STATUS_OBJECT_NAME_INVALID],
+      ["a\\b::$INDEX_ALLOCATION", 0, STATUS_NOT_A_DIRECTORY],
+      ["a\\made::$INDEX_ALLOCATION", 0, 0],
+    ] as const)
+      assert.equal((await anna.create(name, { options })).status, expected, `${name} ${options}`);
+    assert.deepEqual(await stored("a"), ["b", "made"]);
+    assert.deepEqual(await list(anna, "a\\made"), []);
   });
 
   it("shares are found in any case and Unicode form", async () => {

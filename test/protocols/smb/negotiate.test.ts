@@ -1,15 +1,18 @@
 import assert from "node:assert/strict";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import { Dialect } from "../../../src/protocols/smb/wire/dialects.js";
+import { FSCTL_VALIDATE_NEGOTIATE_INFO } from "../../../src/protocols/smb/wire/fsctl.js";
 import { HEADER, SMB2_READ } from "../../../src/protocols/smb/wire/header.js";
 import {
   STATUS_END_OF_FILE,
   STATUS_INVALID_PARAMETER,
   STATUS_NOT_SUPPORTED,
+  STATUS_USER_SESSION_DELETED,
 } from "../../../src/protocols/smb/wire/status.js";
 import { smbSchema } from "../../../src/node/schema/smb.js";
 import { memoryMeter } from "../../../src/testing/memory-runtime.js";
 import { context, fixed, leaseOf, SmbClient } from "./client.js";
+import { ioctlRequest, must, NO_FILE, send } from "./requests.js";
 import { SmbWorld } from "./world.js";
 
 const { SMB_2_0_2, SMB_2_1, SMB_3_0 } = Dialect;
@@ -52,6 +55,42 @@ describe("SMB: dialects", () => {
       assert.equal((await read(65_536)).status, STATUS_END_OF_FILE);
       assert.equal((await read(65_537)).status, STATUS_INVALID_PARAMETER);
     }
+  });
+
+  it("SMB 3 is announced the capabilities that the client has offered", async () => {
+    const server = await new SmbWorld().server();
+    // All, those of Linux without the option multichannel, and none.
+    for (const [offered, announced] of [
+      [0x7f, 0x3e],
+      [0x77, 0x36],
+      [0, 0x06],
+    ] as const) {
+      const smb = new SmbClient(server);
+      smb.garble = (body) => body.fill(offered, 8, 9);
+      assert.equal((await smb.negotiate()).body.readUInt32LE(24), announced);
+    }
+  });
+
+  it("a ClientGuid logs in with one dialect at a time", async () => {
+    const server = await new SmbWorld().server();
+    const newer = new SmbClient(server);
+    await newer.negotiate();
+    const older = await connected(server, SMB_2_1);
+    assert.equal(await newer.logon(), STATUS_USER_SESSION_DELETED);
+    older.connection.end();
+    assert.equal(await newer.logon(), 0);
+  });
+
+  it("FSCTL_VALIDATE_NEGOTIATE_INFO without room for its response ends the connection", async () => {
+    const smb = await connected(await new SmbWorld().server(), SMB_2_1);
+    await smb.connectTree();
+    const offer = fixed(26, { u32_0: 0x7f, b_4: smb.guid, u16_20: 1, u16_22: 1, u16_24: SMB_2_1 });
+    const validate = ioctlRequest(FSCTL_VALIDATE_NEGOTIATE_INFO, NO_FILE, offer);
+    validate.body.writeUInt32LE(24, 44);
+    await must(smb, validate);
+    validate.body.writeUInt32LE(23, 44);
+    await send(smb, validate);
+    assert.ok(smb.closed);
   });
 
   it("create contexts of later dialects are ignored", async () => {

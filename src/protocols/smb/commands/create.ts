@@ -17,11 +17,12 @@ import { deferBreaks, isOplockKey, OPLOCK_STATES, oplockKey, oplockLevelOf } fro
 import { fileIdOf, type Open, persistentOf, type Session, type Tree } from "../model.js";
 import { replayedCreate } from "../replays.js";
 import type { Body, Request } from "../request.js";
-import { resolvePath } from "../resolve-path.js";
+import { resolvePath, statPath } from "../resolve-path.js";
 import type { RpcService } from "../rpc/dcerpc.js";
 import { callLsarpc } from "../rpc/lsarpc.js";
 import { Pipe, PIPES_MAX } from "../rpc/pipe.js";
 import { callSrvsvc } from "../rpc/srvsvc.js";
+import { withoutIndexStreams } from "../streams.js";
 import {
   ACCESS_SYSTEM_SECURITY,
   type CreateContext,
@@ -74,10 +75,12 @@ import {
   STATUS_BAD_IMPERSONATION_LEVEL,
   STATUS_CANNOT_DELETE,
   STATUS_EAS_NOT_SUPPORTED,
+  STATUS_FILE_IS_A_DIRECTORY,
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_INVALID_PARAMETER,
   STATUS_NOT_A_DIRECTORY,
   STATUS_NOT_SUPPORTED,
+  STATUS_OBJECT_NAME_INVALID,
   STATUS_OBJECT_NAME_NOT_FOUND,
   STATUS_PRIVILEGE_NOT_HELD,
 } from "../wire/status.js";
@@ -116,16 +119,32 @@ export async function create(request: Request): Promise<Body> {
   // A reconnect ignores the other fields.
   if (contexts.reconnect !== null) return reconnect(request, name, contexts, contexts.reconnect);
   validate(fields, contexts);
-  const path = await resolvePath(request, name, contexts.all.get(SMB2_CREATE_TIMEWARP_TOKEN));
-  // FILE::$DATA names a file's data, which a directory does not have.
-  if (!name.toUpperCase().endsWith("::$DATA")) return openFile(request, fields, path, contexts);
-  if (fields.CreateOptions & FILE_DIRECTORY_FILE) throw new SmbError(STATUS_NOT_A_DIRECTORY);
-  return openFile(
+  const path = await resolvePath(
     request,
-    { ...fields, CreateOptions: fields.CreateOptions | FILE_NON_DIRECTORY_FILE },
-    path,
-    contexts,
+    withoutIndexStreams(name),
+    contexts.all.get(SMB2_CREATE_TIMEWARP_TOKEN),
   );
+  const CreateOptions = withTypeOfName(name, fields.CreateOptions);
+  // A backslash at the end suits a directory alone (MS-FSA 2.1.5.1).
+  if (name.endsWith("\\") && (CreateOptions & FILE_DIRECTORY_FILE) === 0) {
+    if (CreateOptions & FILE_NON_DIRECTORY_FILE) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
+    const info = await statPath(request, path);
+    if (info === null ? fields.CreateDisposition !== FILE_OPEN : !info.directory)
+      throw new SmbError(STATUS_OBJECT_NAME_INVALID);
+  }
+  return openFile(request, { ...fields, CreateOptions }, path, contexts);
+}
+
+/** A name's stream type says whether it is that of a file or a directory. */
+function withTypeOfName(name: string, options: number): number {
+  const upper = name.toUpperCase();
+  if (upper.endsWith("::$DATA")) {
+    if (options & FILE_DIRECTORY_FILE) throw new SmbError(STATUS_NOT_A_DIRECTORY);
+    return options | FILE_NON_DIRECTORY_FILE;
+  }
+  if (!upper.endsWith(":$INDEX_ALLOCATION")) return options;
+  if (options & FILE_NON_DIRECTORY_FILE) throw new SmbError(STATUS_FILE_IS_A_DIRECTORY);
+  return options | FILE_DIRECTORY_FILE;
 }
 
 function validate(fields: CreateFields, contexts: CreateContexts): void {
@@ -244,7 +263,7 @@ async function reconnect(
 /** An invalid name is passed on as it is: it matches no handle's path. */
 async function pathToCompare(request: Request, name: string): Promise<string> {
   try {
-    return await resolvePath(request, name);
+    return await resolvePath(request, withoutIndexStreams(name));
   } catch (thrown) {
     if (thrown instanceof SmbError) return name;
     throw thrown;

@@ -65,7 +65,7 @@ const CONTROLS = new Map<number, Control>([
   [FSCTL_SRV_COPYCHUNK_WRITE, copyChunk(FILE_WRITE_DATA)],
   [FSCTL_LMR_REQUEST_RESILIENCY, failWith(STATUS_NOT_SUPPORTED)],
   [FSCTL_QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaceInfo],
-  [FSCTL_VALIDATE_NEGOTIATE_INFO, (request, _, input) => validateNegotiateInfo(request, input)],
+  [FSCTL_VALIDATE_NEGOTIATE_INFO, validateNegotiateInfo],
   [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
   [FSCTL_SET_SPARSE, setSparse],
   [FSCTL_SET_ZERO_DATA, setZeroData],

@@ -71,7 +71,8 @@ export function negotiate(request: Request): Body {
   const signing =
     choice(contexts.get(SMB2_SIGNING_CAPABILITIES), SIGNING_ALGORITHMS.keys(), AES_CMAC) ?? AES_CMAC;
   const capabilities =
-    capabilitiesOf(connection.server, dialect) | (!is311 && encrypts ? SMB2_GLOBAL_CAP_ENCRYPTION : 0);
+    capabilitiesOf(connection.server, dialect, fields.Capabilities) |
+    (!is311 && encrypts ? SMB2_GLOBAL_CAP_ENCRYPTION : 0);
   const negotiated: Negotiated = {
     dialect,
     clientGuid,
@@ -137,12 +138,15 @@ function logNoDialect(connection: Connection, offered: string): void {
   connection.logRefusal(reason, { message: "SMB negotiation refused" });
 }
 
-function capabilitiesOf({ multichannel = true }: SmbServer, dialect: number): number {
+/** Those of SMB 3 are announced only to a client that has `offered` them (MS-SMB2 3.3.5.4). */
+function capabilitiesOf({ multichannel = true }: SmbServer, dialect: number, offered = 0): number {
   if (dialect === Dialect.SMB_2_0_2) return 0;
   const common = SMB2_GLOBAL_CAP_LEASING | SMB2_GLOBAL_CAP_LARGE_MTU;
   if (dialect < Dialect.SMB_3_0) return common;
   const channels = multichannel ? SMB2_GLOBAL_CAP_MULTI_CHANNEL : 0;
-  return common | channels | SMB2_GLOBAL_CAP_PERSISTENT_HANDLES | SMB2_GLOBAL_CAP_DIRECTORY_LEASING;
+  return (
+    common | (offered & (channels | SMB2_GLOBAL_CAP_PERSISTENT_HANDLES | SMB2_GLOBAL_CAP_DIRECTORY_LEASING))
+  );
 }
 
 function response(
@@ -244,8 +248,15 @@ export function multiProtocolNegotiate(connection: Connection, message: Buffer):
 }
 
 /** MS-SMB2 3.3.5.15.12. Before SMB 3.1.1, this signed request detects a negotiation that was tampered with. */
-export function validateNegotiateInfo({ connection }: Request, input: Buffer): Buffer {
+export function validateNegotiateInfo(
+  { connection }: Request,
+  _: Buffer,
+  input: Buffer,
+  maxOutput: number,
+): Buffer {
   const { negotiated, server } = connection;
+  if (maxOutput < ValidateNegotiateInfoResponse.length)
+    throw new MalformedMessage("FSCTL_VALIDATE_NEGOTIATE_INFO leaves no room for its response");
   const { DialectCount, Guid, ...again } = ValidateNegotiateInfoRequest.read(input);
   const list = part(input, ValidateNegotiateInfoRequest.length, 2 * DialectCount);
   const dialects = Array.from({ length: DialectCount }, (_, i) => list.readUInt16LE(2 * i));

@@ -101,8 +101,10 @@ async function fill(request: Request, open: Open, cursor: Cursor, page: Page): P
   const { pattern } = cursor;
   if (cursor.ended) return;
   if (!isPattern(pattern)) {
-    cursor.ended = true;
-    return addNamed(request, open, pattern, page);
+    await addNamed(request, open, pattern, page);
+    // An entry that has not fitted is still to come.
+    cursor.ended = !(page.isEmpty && page.isFull);
+    return;
   }
   const matches = matcher(pattern);
   if (cursor.dots < DOTS.length) {

@@ -164,6 +164,13 @@ async function establish(
   // A reauthentication keeps the keys.
   if (!isNew && !isBinding) return session.reauthenticate(login);
   if (isNew) {
+    if (usesOtherDialect(connection))
+      reject(
+        request,
+        STATUS_USER_SESSION_DELETED,
+        "its ClientGuid is in use with another dialect",
+        login.name,
+      );
     const previous = previousSession < limits.proposedSessionIdMin ? 0 : previousSession;
     await session.open(login, workstation, Number.isSafeInteger(previous) ? previous : 0);
   }
@@ -179,6 +186,15 @@ async function establish(
     session.encryption =
       negotiated.cipher === null ? null : new Encryption(negotiated.cipher, keys, session.id);
   request.signed = true;
+}
+
+/** The connections of a client share its leases, whose rules depend on the dialect. Only those with a login count. */
+function usesOtherDialect({ client, negotiated }: Connection): boolean {
+  return (client?.connections ?? []).some(
+    (other) =>
+      other.negotiated.dialect !== negotiated.dialect &&
+      [...other.sessions.values()].some(({ user }) => user !== null),
+  );
 }
 
 function reject({ connection }: Request, status: number, reason: string, user = ""): never {
