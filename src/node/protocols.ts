@@ -7,6 +7,7 @@ import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
 import { doorAt, type ProtocolParts } from "./door.js";
+import { networkInterfacesAt } from "./network-interfaces.js";
 
 /** The ways in that this node's configuration asks for. */
 export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
@@ -35,6 +36,8 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
     encrypt,
     minDialect: DIALECTS[minDialect],
     multichannel,
+    interfaces: () => networkInterfacesAt(listen),
+    offlineFilesOf: (share: string) => config.shares.find(({ name }) => name === share)?.offlineFiles,
   };
   return [smbProtocol(parts, doorAt(listen, "SMB"))];
 }

@@ -88,6 +88,12 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe("Leaves the share out of the lists that clients see. They can still use it by its name."),
+  offlineFiles: z
+    .enum(["none", "manual", "documents", "programs"])
+    .optional()
+    .describe(
+      "What Windows may keep as [Offline Files](smb.md#settings): nothing, the files that users choose, all that they open, or also programs. Default: `none`.",
+    ),
   streams: z
     .boolean()
     .optional()

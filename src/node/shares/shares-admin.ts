@@ -32,7 +32,7 @@ export interface SharesAdminParts {
 }
 
 /** A member of an older release rejects a definition with one of these fields, and would stop serving the share. */
-const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap"] as const;
+const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap", "offlineFiles"] as const;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
 

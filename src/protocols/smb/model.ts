@@ -18,6 +18,7 @@ import { AES_CMAC, type Signer } from "./crypto/signing.js";
 import type { Pipe } from "./rpc/pipe.js";
 import type { StickyWriteTime } from "./sticky-write-time.js";
 import type { Watch } from "./watch.js";
+import type { OfflineFiles } from "./wire/messages.js";
 
 /** What the connections of a node share (3.3.1.5). */
 export interface SmbServer {
@@ -35,6 +36,10 @@ export interface SmbServer {
   readonly minDialect?: number;
   /** False: SMB2_GLOBAL_CAP_MULTI_CHANNEL is not announced. */
   readonly multichannel?: boolean;
+  /** The host's interfaces that the server listens on. Never rejects. Absent: none is known. */
+  readonly interfaces?: () => Promise<readonly NetworkInterface[]>;
+  /** Absent, or undefined for a share: "none". */
+  readonly offlineFilesOf?: (share: string) => OfflineFiles | undefined;
   readonly rejections: RejectionLog;
   readonly guid: Buffer;
   readonly clients: Clients;
@@ -47,6 +52,16 @@ export interface SmbServer {
   readonly hasQuorum?: (deadlineMs: number) => Promise<boolean>;
   /** Called when the graceful close of a connection has begun. */
   onClosing?: () => void;
+}
+
+export interface NetworkInterface {
+  readonly index: number;
+  /** Null: it is not known, as for most virtual interfaces. */
+  readonly bitsPerSecond: bigint | null;
+  /** Receive-side scaling: it spreads connections over several queues. */
+  readonly hasRss: boolean;
+  /** In the kernel's order, without link-local ones. */
+  readonly addresses: readonly string[];
 }
 
 /** A socket, or an array in tests. */

@@ -279,7 +279,8 @@ function serviceOn({ session, connection }: Request, name: string): RpcService {
       const exposure = exposureOf(session, share);
       const mayUse =
         rightOf(session, share) !== "none" && !exposure.rejection(bestIngress(session, connection));
-      return mayUse ? [{ name: share.name ?? "", hidden: exposure.hidden }] : [];
+      const name = share.name ?? "";
+      return mayUse ? [{ name, hidden: exposure.hidden, offlineFiles: server.offlineFilesOf?.(name) }] : [];
     });
   const lsa = () => ({
     accounts: server.node.accounts,

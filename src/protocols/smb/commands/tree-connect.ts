@@ -7,12 +7,12 @@ import { FILE_ALL_ACCESS, FILE_GENERIC_EXECUTE, FILE_GENERIC_READ } from "../wir
 import { SmbError } from "../wire/errors.js";
 import { part } from "../wire/layout.js";
 import {
+  CACHING_FLAGS,
   SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY,
   SMB2_SHARE_TYPE_DISK,
   SMB2_SHARE_TYPE_PIPE,
   SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM,
   SMB2_SHAREFLAG_ENCRYPT_DATA,
-  SMB2_SHAREFLAG_NO_CACHING,
   TreeConnectRequest,
   TreeConnectResponse,
 } from "../wire/messages.js";
@@ -60,9 +60,8 @@ export function treeConnect(request: Request): Body {
   const isAccessBased = connection.server.node.aclMode(share?.name ?? "") === "access-based";
   return TreeConnectResponse.write({
     ShareType: share === null ? SMB2_SHARE_TYPE_PIPE : SMB2_SHARE_TYPE_DISK,
-    // No offline files: clients would not learn of changes to them.
     ShareFlags:
-      SMB2_SHAREFLAG_NO_CACHING |
+      CACHING_FLAGS[connection.server.offlineFilesOf?.(share?.name ?? "") ?? "none"] |
       (isAccessBased ? SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM : 0) |
       (exposure?.encrypt ? SMB2_SHAREFLAG_ENCRYPT_DATA : 0),
     Capabilities: isContinuous ? SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY : 0,

@@ -1,4 +1,5 @@
 import { shareNamed } from "../../../wire/share-key.js";
+import { CACHING_FLAGS, type OfflineFiles } from "../wire/messages.js";
 import { type Member, NdrReader, POINTER, structures, uint32s } from "./ndr.js";
 
 const NERR_SUCCESS = 0;
@@ -8,28 +9,29 @@ const NERR_NET_NAME_NOT_FOUND = 0x906;
 const STYPE_DISKTREE = 0;
 const STYPE_IPC_SPECIAL = 0x80000003;
 const SHI_USES_UNLIMITED = 0xffffffff;
-const CSC_CACHE_NONE = 0x30;
 const IPC = "IPC$";
 
 /** One that the client may use. */
 interface Share {
   readonly name: string;
   readonly hidden?: boolean;
+  readonly offlineFiles?: OfflineFiles | undefined;
 }
 
 const typeOf = (name: string) => (name === IPC ? STYPE_IPC_SPECIAL : STYPE_DISKTREE);
-const info1 = (name: string): Member[] => [name, typeOf(name), ""];
+const flagsOf = ({ offlineFiles = "none" }: Share) => CACHING_FLAGS[offlineFiles];
+const info1 = ({ name }: Share): Member[] => [name, typeOf(name), ""];
 /** The path on the storage is not disclosed. */
-const info2 = (name: string): Member[] => [...info1(name), 0, SHI_USES_UNLIMITED, 0, "", ""];
+const info2 = (share: Share): Member[] => [...info1(share), 0, SHI_USES_UNLIMITED, 0, "", ""];
 
 /** SHARE_INFO_* by level (MS-SRVS 2.2.4.22 to 2.2.4.29). */
-const SHARE_INFO = new Map<number, (name: string) => Member[]>([
-  [0, (name) => [name]],
+const SHARE_INFO = new Map<number, (share: Share) => Member[]>([
+  [0, ({ name }) => [name]],
   [1, info1],
   [2, info2],
-  [501, (name) => [...info1(name), CSC_CACHE_NONE]],
-  [502, (name) => [...info2(name), 0, 0]],
-  [1005, () => [CSC_CACHE_NONE]],
+  [501, (share) => [...info1(share), flagsOf(share)]],
+  [502, (share) => [...info2(share), 0, 0]],
+  [1005, (share) => [flagsOf(share)]],
 ]);
 /** The levels that SHARE_ENUM_UNION, SHARE_INFO and SERVER_INFO have a pointer for; other levels have no arm (MS-SRVS 2.2.3). */
 const ENUM_ARMS = [0, 1, 2, 501, 502, 503];
@@ -44,7 +46,7 @@ function netrShareEnum(input: NdrReader, shares: readonly Share[]): Buffer {
   const hasArm = ENUM_ARMS.includes(level);
   const infoOf = hasArm ? SHARE_INFO.get(level) : undefined;
   if (infoOf === undefined) return uint32s(level, level, ...(hasArm ? [0] : []), 0, 0, ERROR_INVALID_LEVEL);
-  const entries = [...shares.flatMap(({ name, hidden }) => (hidden ? [] : [name])), IPC].map(infoOf);
+  const entries = [...shares.filter(({ hidden }) => !hidden), { name: IPC }].map(infoOf);
   const count = entries.length;
   return Buffer.concat([
     uint32s(level, level, POINTER, count, POINTER + 4, count),
@@ -61,7 +63,8 @@ function netrShareGetInfo(input: NdrReader, shares: readonly Share[]): Buffer {
   const infoOf = SHARE_INFO.get(level);
   if (infoOf === undefined) return failure(level, SHARE_ARMS.includes(level), ERROR_INVALID_LEVEL);
   const name = shareNamed([...shares.map((share) => share.name), IPC], wanted);
-  return name === undefined ? failure(level, true, NERR_NET_NAME_NOT_FOUND) : success(level, infoOf(name));
+  if (name === undefined) return failure(level, true, NERR_NET_NAME_NOT_FOUND);
+  return success(level, infoOf(shares.find((share) => share.name === name) ?? { name }));
 }
 
 const PLATFORM_ID_NT = 500;

@@ -48,11 +48,13 @@ export const SRV_REQUEST_RESUME_KEY = struct(32, { ResumeKey: bytes(0, 16) });
 /** MS-SMB2 2.2.32.5, with its SOCKADDR_STORAGE. */
 export const NETWORK_INTERFACE_INFO = struct(152, {
   IfIndex: u32(4),
+  Capability: u32(8),
   LinkSpeed: u64(16),
   Family: u16(24),
   IPv4Address: bytes(28, 4),
   IPv6Address: bytes(32, 16),
 });
+export const RSS_CAPABLE = 0x1;
 export const AddressFamily = { InterNetwork: 0x2, InterNetworkV6: 0x17 } as const;
 /** MS-SMB2 2.2.32.6 */
 export const ValidateNegotiateInfoResponse = struct(24, {

@@ -80,7 +80,9 @@ export const TreeConnectResponse = body(16, {
 });
 export const SMB2_SHARE_TYPE_DISK = 0x1;
 export const SMB2_SHARE_TYPE_PIPE = 0x2;
-export const SMB2_SHAREFLAG_NO_CACHING = 0x30;
+/** SMB2_SHAREFLAG_*_CACHING by the share setting `offlineFiles`. The CSC_CACHE_* of MS-SRVS have the same values. */
+export const CACHING_FLAGS = { manual: 0, documents: 0x10, programs: 0x20, none: 0x30 } as const;
+export type OfflineFiles = keyof typeof CACHING_FLAGS;
 export const SMB2_SHAREFLAG_ACCESS_BASED_DIRECTORY_ENUM = 0x800;
 export const SMB2_SHAREFLAG_ENCRYPT_DATA = 0x8000;
 export const SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY = 0x10;
