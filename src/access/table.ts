@@ -189,6 +189,7 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   flush: "writer",
   zero: "writer",
   ranges: "reader",
+  setHandle: "reader",
   stage: "writer",
   put: "writer",
   // By name; by request id it names no share.
@@ -221,6 +222,8 @@ export const HANDLE_CALLS = {
   stat: { is: "query", verb: "query" },
   listStreams: { is: "query", verb: "list the streams of" },
   flush: { is: "query", verb: "flush" },
+  // It leaves the file alone, so it also works in a snapshot.
+  setHandle: { is: "query", verb: "change the handle of" },
   read: { is: "query", granted: access.readData | access.execute, verb: "read" },
   copy: { is: "query", granted: access.readData, verb: "copy" },
   list: { is: "query", granted: access.readData, verb: "list" },
@@ -292,6 +295,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   descriptor: "reader",
   sparesMarked: "reader",
   putsOnly: "reader",
+  mode: "reader",
   desiredAccess: {
     forWriters: ({ desiredAccess }) => ((desiredAccess ?? 0) & CHANGING) !== 0,
     forReaders: ({ desiredAccess }) => ({ desiredAccess: withoutMaximum(desiredAccess ?? 0) }),

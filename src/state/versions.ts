@@ -84,6 +84,10 @@ const FEATURES = {
   caseVariants: 10,
   /** A file that other handles have open stays the same file when it is superseded. */
   supersedeInPlace: 10,
+  /** A handle records its mode. An open one can get another, and become resilient. */
+  handleChanges: 10,
+  /** A handle with append access alone may write at an offset, so its node takes part in write barriers. */
+  appendWriters: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -105,6 +105,7 @@ describe("a user whom an ACL restricts", () => {
     stat: (handle) => ({ stat: { handle } }),
     listStreams: (handle) => ({ list: { handle, streams: true } }),
     flush: (handle) => ({ flush: { handle } }),
+    setHandle: (handle) => ({ setHandle: { handle, mode: 4 } }),
     read: (handle) => ({ read: { handle, length: 9 } }),
     copy: (copy) => ({ stage: { share, path: "copy", staged: guidOf("copy"), copy } }),
     list: (handle) => ({ list: { handle } }),

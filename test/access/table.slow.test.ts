@@ -181,6 +181,7 @@ describe("each row of the authorization table", function () {
       flush: (_, handle) => ({ handle }),
       zero: (_, handle) => ({ handle, length: 1 }),
       ranges: (_, handle) => ({ handle, length: 1 }),
+      setHandle: (_, handle) => ({ handle, mode: 4 }),
       stage: (place) => ({ ...place, staged: randomBytes(16), data }),
       put: (place) => ({ ...place, size: 1, content: data }),
       resolve: (place) => place,
@@ -255,6 +256,7 @@ describe("each row of the authorization table", function () {
       descriptor: () => [randomBytes(20)],
       sparesMarked: () => [true],
       putsOnly: () => [true],
+      mode: () => [0xe],
       desiredAccess: () => [
         0x2,
         0x4,

@@ -21,6 +21,7 @@ import { putCall, stageCall } from "./put.js";
 import { recordedIfRejected, resolveCall } from "./outcome.js";
 import { authorize } from "./rights.js";
 import { lookupCall } from "./security.js";
+import { setHandleCall } from "./set-handle.js";
 import { rangesCall, zeroCall } from "./sparse.js";
 
 /** Dispatches a request to its handler. The most frequent kinds come first. */
@@ -59,6 +60,7 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   if (request.flush) return flushCall(core, call, request.flush);
   if (request.zero) return zeroCall(core, call, request.zero);
   if (request.ranges) return rangesCall(core, call, request.ranges);
+  if (request.setHandle) return setHandleCall(core, call, request.setHandle);
   if (request.stage) return stageCall(core, call, request.stage);
   if (put) return recordedIfRejected(core, call, () => putCall(core, call, put));
   if (request.fetch) return fetchCall(core, call, request.fetch);
@@ -79,7 +81,9 @@ async function closeSessionCall(core: NodeCore, call: Call): Promise<Reply> {
   try {
     // I/O in flight would land after other clients have the files.
     await apart(call, () => session.running.drained());
-    const written = [...session.handles.values()].filter((handle) => !handle.writeThrough);
+    const written = [...session.handles.values()].filter(
+      ({ unsynced }) => unsynced.exist || unsynced.failure,
+    );
     failure = (await Promise.all(written.map((handle) => syncForClose(core, handle)))).find(Boolean);
     await core.execute({ closeSession: { fence: session.fence(), request: call.request } }, call.deadlineMs);
   } finally {

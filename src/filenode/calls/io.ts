@@ -11,6 +11,10 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, firstUse, handleOf, onHandle, position, type Reply, executeToEnd } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } from "./barrier.js";
+import { access } from "../../wire/access.js";
+import { sameBytes } from "../../wire/same-bytes.js";
+import { atPath } from "../files/locate.js";
+import { permissionsOn } from "../resolve.js";
 
 /** Reads; beyond end of file the result is empty, which is no error. */
 export function readCall(core: NodeCore, call: Call, request: v1.IReadRequest): Promise<Reply> {
@@ -36,7 +40,9 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
   if (request.append) return appendCall(core, call, handle, data);
   const offset = position(request.offset, "offset");
   position(offset + data.length, "end of the write");
-  return onHandle(core, call, handle, "write", async () => {
+  const byAppend = request.appendSuffices && !(handle.access & access.writeData) && core.has("appendWriters");
+  return onHandle(core, call, handle, byAppend ? "append" : "write", async () => {
+    if (byAppend) await checkOverwrite(core, call, handle, offset, data);
     await asWrite(
       core,
       call,
@@ -47,6 +53,34 @@ export function writeCall(core: NodeCore, call: Call, request: v1.IWriteRequest)
     );
     return { write: { written: data.length, offset } };
   });
+}
+
+/**
+ * Windows lets append access write anywhere, and clients rely on it: they replay writes, and flush whole pages. But an ACL that
+ * allows only appending has to protect what is there (semantics.md F9).
+ */
+async function checkOverwrite(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  offset: number,
+  data: Uint8Array,
+): Promise<void> {
+  if (core.aclMode(handle.share) === "off") return;
+  const present = await (await descriptor(core, handle)).read(offset, data.length);
+  if (present.length === 0) return;
+  const permissions = await permissionsOn(core, call, handle);
+  const rights = await atPath(core, handle, (path) => permissions.rightsTo({ path, directory: false }));
+  // Without the right to read, the comparison would give the content away.
+  if (
+    rights & access.writeData ||
+    (rights & access.readData && sameBytes(present, data.subarray(0, present.length)))
+  )
+    return;
+  throw new HoldfastError(
+    ErrorCode.ACCESS_DENIED,
+    `write ${handle.path}: its ACL allows only appending, and ${offset} is before its end`,
+  );
 }
 
 /**
@@ -80,9 +114,11 @@ export async function asWrite(
   used.catch(() => undefined);
   await withoutConflict(handle, offset, length, true, async () => {
     file.writers.add(handle);
+    // The handle may become write-through after this write has passed its fsync.
+    const { writeThrough } = handle;
     try {
       await queued(core, heldBytes, perform);
-      if (!handle.writeThrough) handle.unsynced.add();
+      if (!writeThrough) handle.unsynced.add();
     } finally {
       handle.wroteMs = core.options.runtime.clock.monotonicMs();
     }

@@ -100,5 +100,6 @@ export function openReply(
     blob: record.blob ?? null,
     locks: record.locks ?? [],
     grantedAccess: record.grantedAccess ?? 0,
+    mode: record.createOptions ?? 0,
   };
 }

@@ -3,6 +3,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
+import { asksWriteThrough, OpenMode } from "../../wire/open-mode.js";
 import { fileOfStream, parentOf, streamsDirectory } from "../../wire/paths.js";
 import type { VfsStat } from "../../vfs/api.js";
 import { removeIfThere } from "../../vfs/names.js";
@@ -33,6 +34,7 @@ interface Attempt {
   readonly call: Call;
   readonly file: Resolved;
   readonly command: v1.IOpenHandle;
+  readonly request: v1.IOpenRequest;
 }
 
 /**
@@ -60,9 +62,10 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
         stat === null ? request : await permittedOpen(vfs, path, stat, withinAcl(request, file.rights));
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
       if (request.ignoreCase && core.has("askedPaths")) command.askedPath = file.asked;
+      if (request.mode && core.has("handleChanges")) command.createOptions = request.mode & OpenMode.all;
       if (file.permissions !== null || file.link !== undefined)
         Object.assign(command, await aclFieldsOf(file, request));
-      return await grant(core, { call, file, command }, request);
+      return await grant(core, { call, file, command, request });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
     }
@@ -79,8 +82,8 @@ function checkParameters(core: NodeCore, { lease, putsOnly, handleId }: v1.IOpen
 }
 
 /** Share modes and leases are the state's to judge (`state/steps/open-rules.ts`): in the log, or in this node's copy. */
-async function grant(core: NodeCore, attempt: Attempt, request: v1.IOpenRequest): Promise<Reply> {
-  const { call, file, command } = attempt;
+async function grant(core: NodeCore, attempt: Attempt): Promise<Reply> {
+  const { call, file, command, request } = attempt;
   const { session, replay } = call;
   const { share, stat } = file;
   const mode = modeOf(core, "open", { session, replay, request, file });
@@ -108,7 +111,7 @@ interface Opened {
 }
 
 async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandResult): Promise<Reply> {
-  const { call, file, command } = attempt;
+  const { call, file, command, request } = attempt;
   const granted = result.open ?? {};
   const { open, created }: Opened =
     granted.status === v1.OpenResult.Status.PERFORM && granted.effect
@@ -125,6 +128,7 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   const handle = result.repeated ? null : takenHandle(core, call.session, record);
   if (handle !== null) {
     handle.writeThrough &&= isWriteThrough(core, granted.handle ?? {});
+    handle.writeThrough ||= asksWriteThrough(request.mode);
     handle.commitState.opened(command, granted.effect);
     if (!open.replayed && hasLostStreams(core, record)) await removeStreams(file.vfs, record.path ?? "");
   }
@@ -134,19 +138,21 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   const stat = created ?? (await (handle ? keptStat(handle, read) : read()));
   core.admitReply(call.session);
   const reply = openReply(record, open, stat);
+  reply.mode = (request.mode ?? 0) & OpenMode.all;
   if (file.permissions !== null) reply.maximalAccess = file.rights;
   return { open: reply };
 }
 
 async function createOrOverwrite(
   core: NodeCore,
-  { call: { session }, file: { vfs } }: Attempt,
+  { call: { session }, file: { vfs }, request }: Attempt,
   granted: v1.IOpenResult,
   effect: v1.IEffectRecord,
 ): Promise<Opened> {
   const { promised } = granted;
   const take = (result: v1.ICommandResult) => takeHandle(core, session, result);
-  const how = isWriteThrough(core, granted.handle ?? {}) ? "first" : "unsynced";
+  const how =
+    asksWriteThrough(request.mode) || isWriteThrough(core, granted.handle ?? {}) ? "first" : "unsynced";
   let early: Opened = { open: granted };
   const acknowledge = ({ finish: { fileId }, stat }: Performed) => {
     early = { open: { ...promised, handle: { ...promised?.handle, fileId: fileId ?? "" } }, created: stat };

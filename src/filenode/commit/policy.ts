@@ -6,6 +6,7 @@ import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { access } from "../../wire/access.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { v1 } from "../../wire/index.js";
+import { asksWriteThrough } from "../../wire/open-mode.js";
 import { fileOfStream, isInSnapshot, parentOf } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
 import type { Resolved } from "../resolve.js";
@@ -170,7 +171,7 @@ const LOCAL_PATH_BYTES_MAX = 1024;
 
 function isLocalOpen(
   core: NodeCore,
-  { kind, blob, disposition, fileAttributes }: v1.IOpenRequest,
+  { kind, blob, disposition, fileAttributes, mode }: v1.IOpenRequest,
   { share, path, stat }: Operations["open"]["file"],
 ): boolean {
   if (kind === v1.HandleKind.PERSISTENT || kind === v1.HandleKind.RESILIENT || blob?.length) return false;
@@ -179,7 +180,8 @@ function isLocalOpen(
   if (stat !== null) return stat.directory || stat.linkCount === 1;
   if (disposition === v1.Disposition.OPEN) return true;
   // One system call makes the file: it gets no attributes, and is not fsynced.
-  const isWriteThrough = kind === v1.HandleKind.DURABLE && core.isContinuouslyAvailable(share);
+  const isWriteThrough =
+    asksWriteThrough(mode) || (kind === v1.HandleKind.DURABLE && core.isContinuouslyAvailable(share));
   return !isWriteThrough && ((fileAttributes ?? 0) & KEPT_ATTRIBUTES) === 0;
 }
 

@@ -150,7 +150,7 @@ function holdDescriptor(
         if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
         onStale();
         // Its writes since the last fsync may be lost, which a repeat on a new descriptor would hide.
-        if (kind === "sync" && !handle.writeThrough) throw error;
+        if (kind === "sync" && (!handle.writeThrough || handle.unsynced.exist)) throw error;
         throw new HoldfastError(ErrorCode.SHARE_UNAVAILABLE, error.message, { cause: error });
       }
     }),
@@ -235,7 +235,9 @@ export function pipeOf(core: NodeCore, handle: OpenHandle): WritePipe {
     file: () => descriptor(core, handle),
     admit: () => admitWrite(core, handle),
     writesPerSyncMax: core.limits.writesPerSyncMax,
-    writeThrough: handle.writeThrough,
+    get writeThrough() {
+      return handle.writeThrough;
+    },
   });
   return handle.pipe;
 }

@@ -10,6 +10,7 @@ import type { OpenFile } from "../files/open-file.js";
 import { UnsyncedWrites } from "../files/unsynced-writes.js";
 import type { WritePipe } from "../files/write-pipe.js";
 import { CommitState } from "../commit/handle-state.js";
+import { asksWriteThrough } from "../../wire/open-mode.js";
 
 /** A connection of a session's client. */
 export interface SessionChannel extends FileChannel {
@@ -85,7 +86,7 @@ export class OpenHandle {
     readonly openFile: OpenFile<OpenHandle>,
   ) {
     this.key = idKey(record.id);
-    this.writeThrough = record.kind !== v1.HandleKind.PLAIN;
+    this.writeThrough = record.kind !== v1.HandleKind.PLAIN || asksWriteThrough(record.createOptions);
     this.sequence = new ChannelSequence(record.channelSequence ?? 0);
   }
 

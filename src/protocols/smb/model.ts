@@ -229,6 +229,8 @@ export interface Open {
   cursor: Cursor | null;
   /** The last QUERY_DIRECTORY. They run one at a time, and CLOSE waits for them. */
   listed: Promise<unknown>;
+  /** As FileModeInformation reports it. */
+  mode: number;
   /** CurrentByteOffset. */
   position: bigint;
   /** Null: its writes update LastWriteTime. */

@@ -11,6 +11,7 @@ import { allowEarly } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
+import { outliveHandle, watchDeadline } from "../steps/new-handle.js";
 import { mayRun } from "../steps/ownership.js";
 import { releaseSole } from "../steps/sole.js";
 import { moveIfWaiting } from "../steps/takeover.js";
@@ -125,7 +126,27 @@ export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandR
     handle.replayEligible = false;
     tx.touchHandle(handle);
   }
-  return {};
+  return command.change && tx.has("handleChanges") ? changeHandle(tx, handle, command.change) : {};
+}
+
+function changeHandle(tx: Tx, handle: HandleRow, change: Decoded<v1.IHandleChange>): v1.ICommandResult {
+  handle.createOptions = change.createOptions;
+  if (change.resilientMs > 0) makeResilient(tx, handle, change.resilientMs);
+  tx.touchHandle(handle);
+  return { handle: handle.toRecord() };
+}
+
+/** MS-SMB2 3.3.5.15.9. A persistent handle stays persistent, and keeps at least the timeout that it was promised. */
+function makeResilient(tx: Tx, handle: HandleRow, askedMs: number): void {
+  const isPersistent = handle.kind === v1.HandleKind.PERSISTENT;
+  if (!isPersistent) handle.kind = v1.HandleKind.RESILIENT;
+  handle.timeoutMs = Math.min(
+    Math.max(askedMs, isPersistent ? handle.timeoutMs : 0),
+    limits.handleTimeoutMsMax,
+  );
+  releaseSole(tx, handle);
+  outliveHandle(tx, handle);
+  watchDeadline(tx, handle);
 }
 
 /** What the outcome of an effect would have caused (semantics.md C11). A repeat does that again. */

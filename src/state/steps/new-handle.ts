@@ -20,11 +20,15 @@ export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpen
   handle.volatileId = tx.store.nextHandleNumber();
   tx.store.handles.add(handle);
   tx.touchHandle(handle);
-  if (handle.timeoutMs > session.r.handleTimeoutMaxMs) {
-    session.r.handleTimeoutMaxMs = handle.timeoutMs;
-    tx.touchSession(session);
-  }
+  outliveHandle(tx, handle);
   return handle;
+}
+
+/** A session is kept for as long as any of its handles was promised. */
+export function outliveHandle(tx: Tx, { session, timeoutMs }: HandleRow): void {
+  if (timeoutMs <= session.r.handleTimeoutMaxMs) return;
+  session.r.handleTimeoutMaxMs = timeoutMs;
+  tx.touchSession(session);
 }
 
 /** The handle that an open asks for. It is in no table yet, and has no volatile id. */
@@ -156,7 +160,7 @@ export function openAlone(
 }
 
 /** Its client may have gone while the create was under way: its deadline would not be looked at then. */
-function watchDeadline(tx: Tx, handle: HandleRow): void {
+export function watchDeadline(tx: Tx, handle: HandleRow): void {
   const { session } = handle;
   session.handleTimeoutMinMs = Math.min(session.handleTimeoutMinMs, handle.timeoutMs);
   const deadlineMs = handle.deadlineMs();

@@ -83,13 +83,13 @@ export function tailBeforeText(before: PendingRow): string {
 export function nodesToClose(tx: Tx, share: string, fileId: string, here: string): v1.INodeIncarnation[] {
   const names = new Set<string>();
   for (const other of tx.store.handles.ofFile(share, fileId))
-    if (other.holds && other.isConnected && isWriter(other) && other.ownerNode !== here)
+    if (other.holds && other.isConnected && isWriter(tx, other) && other.ownerNode !== here)
       names.add(other.ownerNode);
   return upNodes(tx, [...names].sort());
 }
 
-function isWriter(handle: HandleRow): boolean {
-  return (handle.grantedAccess & Access.writeData) !== 0;
+function isWriter(tx: Tx, handle: HandleRow): boolean {
+  return tx.has("appendWriters") ? mayAppend(handle) : (handle.grantedAccess & Access.writeData) !== 0;
 }
 
 /** Tells those nodes; the parked call is tried again when all have answered. */
@@ -149,14 +149,14 @@ export function writerMovedSince(
 ): boolean {
   if (revision === 0) return false;
   for (const other of tx.store.handles.ofFile(share, fileId))
-    if (other !== own && other.holds && isWriter(other) && other.session.r.changedRevision > revision)
+    if (other !== own && other.holds && isWriter(tx, other) && other.session.r.changedRevision > revision)
       if (other.session !== own?.session) return true;
   return false;
 }
 
 /** A writer leaves its node while another node serves the file too: an appender there has to look at the end again. */
 export function noteWriterGone(tx: Tx, handle: HandleRow): void {
-  if (!handle.isOpen || handle.directory || handle.fileId === "" || !isWriter(handle)) return;
+  if (!handle.isOpen || handle.directory || handle.fileId === "" || !isWriter(tx, handle)) return;
   const here = handle.ownerNode;
   const appender = tx.store.handles
     .among(handle.share, handle.fileId)

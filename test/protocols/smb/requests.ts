@@ -5,6 +5,7 @@ import {
   SMB2_FLAGS_RELATED_OPERATIONS,
   SMB2_IOCTL,
   SMB2_QUERY_DIRECTORY,
+  SMB2_QUERY_INFO,
   SMB2_SET_INFO,
   SMB2_WRITE,
 } from "../../../src/protocols/smb/wire/header.js";
@@ -37,6 +38,31 @@ export function renameRequest(file: Buffer, target: string): Asked {
   const head = fixed(33, { u8_2: 1, u8_3: 10, u32_4: info.length, u16_8: 96, b_16: file });
   return { command: SMB2_SET_INFO, body: Buffer.concat([head, info]) };
 }
+
+/** Of a file; with `parts`, of its security descriptor. */
+export function setInfoRequest(file: Buffer, infoClass: number, data: Buffer, parts?: number): Asked {
+  const type = parts === undefined ? 1 : 3;
+  const head = fixed(33, {
+    u8_2: type,
+    u8_3: infoClass,
+    u32_4: data.length,
+    u16_8: 96,
+    u32_12: parts ?? 0,
+    b_16: file,
+  });
+  return { command: SMB2_SET_INFO, body: Buffer.concat([head, data]) };
+}
+
+/** Likewise. */
+export function queryInfoRequest(file: Buffer, infoClass: number, parts?: number): Asked {
+  const type = parts === undefined ? 1 : 3;
+  const body = fixed(41, { u8_2: type, u8_3: infoClass, u32_4: 4_096, u32_16: parts ?? 0, b_24: file });
+  return { command: SMB2_QUERY_INFO, body };
+}
+
+export const uint32s = (...values: number[]) => Buffer.from(new Uint32Array(values).buffer);
+export const uint64s = (...values: (number | bigint)[]) =>
+  Buffer.from(new BigUint64Array(values.map(BigInt)).buffer);
 
 export function ioctlRequest(code: number, file: Buffer, input: Buffer = Buffer.alloc(0)): Asked {
   const head = fixed(57, {

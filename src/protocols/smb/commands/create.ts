@@ -2,6 +2,7 @@ import { sleep } from "../../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
+import { OpenMode } from "../../../wire/open-mode.js";
 import { bestIngress, exposureOf, rightOf } from "../authorize.js";
 import {
   type CreateContexts,
@@ -197,6 +198,7 @@ async function openFile(
     wantDirectory: (CreateOptions & FILE_DIRECTORY_FILE) !== 0,
     wantFile: (CreateOptions & FILE_NON_DIRECTORY_FILE) !== 0,
     fileAttributes: fields.FileAttributes & FILE_ATTRIBUTE_VALID_FLAGS,
+    mode: CreateOptions & OpenMode.all,
     sparesMarked: true,
     descriptor: contexts.all.get(SMB2_CREATE_SD_BUFFER) ?? null,
     lease,
@@ -332,6 +334,7 @@ function opened(
     grantedAccess:
       reportedAccess(reply.grantedAccess ?? 0, desiredAccess) | deleteChildOf(reply, tree, desiredAccess),
     kind: reply.kind ?? v1.HandleKind.PLAIN,
+    mode: reply.mode ?? 0,
     leaseKey: granted === null ? "" : Buffer.from(granted.key ?? []).toString("hex"),
     leaseVersion: version,
   });
@@ -388,6 +391,7 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
     leaseVersion: 2,
     cursor: null,
     listed: Promise.resolve(),
+    mode: 0,
     position: 0n,
     stickyWriteTime: null,
     watch: null,

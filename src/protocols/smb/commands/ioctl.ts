@@ -5,6 +5,7 @@ import { queryNetworkInterfaceInfo } from "../fsctl/network-interface.js";
 import { queryAllocatedRanges, setSparse, setZeroData } from "../fsctl/sparse.js";
 import type { Body, Request } from "../request.js";
 import { FILE_READ_DATA, FILE_WRITE_DATA } from "../wire/create.js";
+import { Dialect } from "../wire/dialects.js";
 import { SmbError } from "../wire/errors.js";
 import {
   Compression,
@@ -26,6 +27,7 @@ import {
   FSCTL_SRV_ENUMERATE_SNAPSHOTS,
   FSCTL_SRV_REQUEST_RESUME_KEY,
   FSCTL_VALIDATE_NEGOTIATE_INFO,
+  NETWORK_RESILIENCY_REQUEST,
 } from "../wire/fsctl.js";
 import { ALL_ONES, HEADER } from "../wire/header.js";
 import { part } from "../wire/layout.js";
@@ -63,7 +65,7 @@ const CONTROLS = new Map<number, Control>([
   [FSCTL_SRV_REQUEST_RESUME_KEY, requestResumeKey],
   [FSCTL_SRV_COPYCHUNK, copyChunk(FILE_READ_DATA | FILE_WRITE_DATA)],
   [FSCTL_SRV_COPYCHUNK_WRITE, copyChunk(FILE_WRITE_DATA)],
-  [FSCTL_LMR_REQUEST_RESILIENCY, failWith(STATUS_NOT_SUPPORTED)],
+  [FSCTL_LMR_REQUEST_RESILIENCY, requestResiliency],
   [FSCTL_QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaceInfo],
   [FSCTL_VALIDATE_NEGOTIATE_INFO, validateNegotiateInfo],
   [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
@@ -107,6 +109,16 @@ async function pipeTransceive(
   if (pipe === null) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
   await pipe.write(input);
   return readPipe(request, pipe, maxOutput);
+}
+
+/** MS-SMB2 3.3.5.15.9 */
+async function requestResiliency(request: Request, fileId: Buffer, input: Buffer): Promise<Buffer> {
+  const { handle } = request.file(fileId);
+  if (request.connection.negotiated.dialect === Dialect.SMB_2_0_2)
+    throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
+  const resilientMs = NETWORK_RESILIENCY_REQUEST.read(input).Timeout || limits.smbHandleTimeoutMsDefault;
+  await request.call({ setHandle: { handle, resilientMs } });
+  return Buffer.alloc(0);
 }
 
 /** No file is compressed. A program may ask, and may turn compression off. */

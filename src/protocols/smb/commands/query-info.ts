@@ -110,7 +110,7 @@ const FILE_QUERIES = byClass<
   FileEaInformation: () => ({ data: FILE_EA_INFORMATION.write({}) }),
   FileAccessInformation: ({ open }) => ({ data: accessInformation(open) }),
   FilePositionInformation: ({ open }) => ({ data: positionInformation(open) }),
-  FileModeInformation: () => ({ data: FILE_MODE_INFORMATION.write({}) }),
+  FileModeInformation: ({ open }) => ({ data: FILE_MODE_INFORMATION.write({ Mode: open.mode }) }),
   FileAlignmentInformation: () => ({ data: FILE_ALIGNMENT_INFORMATION.write({}) }),
   FileAllInformation: (queried) => ({ data: allInformation(queried), minLength: 104 }),
   FileStreamInformation: async ({ request, open, info }) => ({
@@ -173,7 +173,7 @@ function allInformation(queried: Queried): Buffer {
     FILE_EA_INFORMATION.write({}),
     accessInformation(open),
     positionInformation(open),
-    FILE_MODE_INFORMATION.write({}),
+    FILE_MODE_INFORMATION.write({ Mode: open.mode }),
     FILE_ALIGNMENT_INFORMATION.write({}),
     nameInformation(`\\${clientNameOf(info.path ?? "")}`),
   ]);

@@ -1,5 +1,6 @@
 import { isSamePath } from "../../../wire/folded.js";
 import { v1 } from "../../../wire/index.js";
+import { OpenMode } from "../../../wire/open-mode.js";
 import { fileInformation } from "../file-information.js";
 import type { Open } from "../model.js";
 import { replayedLink } from "../replays.js";
@@ -17,6 +18,7 @@ import {
   FILE_BASIC_INFORMATION,
   FILE_DISPOSITION_INFORMATION,
   FILE_END_OF_FILE_INFORMATION,
+  FILE_MODE_INFORMATION,
   FILE_POSITION_INFORMATION,
   FILE_RENAME_INFORMATION,
   FileInformationClass,
@@ -44,8 +46,7 @@ const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>
   FileDispositionInformation: (request, open, data) =>
     set(request, open, { deleteOnClose: isDeletePending(data) }, true),
   FilePositionInformation: setPosition,
-  // Write-through and the like are accepted and ignored.
-  FileModeInformation: verifyChannelSequence,
+  FileModeInformation: setMode,
   FileAllocationInformation: setAllocation,
   FileEndOfFileInformation: (request, open, data) =>
     setEndOfFile(request, open, FILE_END_OF_FILE_INFORMATION.read(data).EndOfFile),
@@ -136,6 +137,16 @@ async function setBasic(request: Request, open: Open, data: Buffer): Promise<voi
 /** MS-SMB2 3.3.5.2.10, for a change that does not reach the file node otherwise. */
 function verifyChannelSequence(request: Request, { handle }: Open): Promise<v1.IFileResponse> {
   return request.call({ stat: { handle, modifying: true } });
+}
+
+/** MS-FSA 2.1.5.15.7. No open of a server is synchronous, and whether it is buffered is decided by its create. */
+async function setMode(request: Request, open: Open, data: Buffer): Promise<void> {
+  await verifyChannelSequence(request, open);
+  const { Mode } = FILE_MODE_INFORMATION.read(data);
+  if (Mode & ~(OpenMode.writeThrough | OpenMode.sequential)) throw new SmbError(STATUS_INVALID_PARAMETER);
+  const mode = Mode | (open.mode & OpenMode.unbuffered);
+  if (mode !== open.mode) await request.call({ setHandle: { handle: open.handle, mode } });
+  open.mode = mode;
 }
 
 async function setPosition(request: Request, open: Open, data: Buffer): Promise<void> {

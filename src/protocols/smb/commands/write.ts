@@ -1,10 +1,17 @@
 import { fromBigInt, v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
+import { asksWriteThrough } from "../../../wire/open-mode.js";
 import { doneWith } from "../../../wire/piece.js";
 import type { Body, Request } from "../request.js";
 import { SmbError } from "../wire/errors.js";
 import { part } from "../wire/layout.js";
-import { MAXLONGLONG, SMB2_WRITEFLAG_WRITE_THROUGH, WriteRequest, WriteResponse } from "../wire/messages.js";
+import {
+  MAXLONGLONG,
+  SMB2_WRITEFLAG_WRITE_THROUGH,
+  SMB2_WRITEFLAG_WRITE_UNBUFFERED,
+  WriteRequest,
+  WriteResponse,
+} from "../wire/messages.js";
 import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
 
 /** SMB2_WRITE (MS-SMB2 3.3.5.13). */
@@ -20,10 +27,13 @@ export async function write(request: Request): Promise<Body> {
     // An empty write succeeds at any offset. Another may wait for lease breaks.
     if (Length > 0 || Offset <= BigInt(Number.MAX_SAFE_INTEGER))
       await request.changeData(open, () =>
-        request.call({ write: { handle: open.handle, offset: fromBigInt(Offset), data } }, { waits: true }),
+        request.call(
+          { write: { handle: open.handle, offset: fromBigInt(Offset), data, appendSuffices: true } },
+          { waits: true },
+        ),
       );
-    // A persistent handle is write-through anyway.
-    if (Flags & SMB2_WRITEFLAG_WRITE_THROUGH && open.kind !== v1.HandleKind.PERSISTENT)
+    const isSynced = open.kind === v1.HandleKind.PERSISTENT || asksWriteThrough(open.mode);
+    if (Flags & (SMB2_WRITEFLAG_WRITE_THROUGH | SMB2_WRITEFLAG_WRITE_UNBUFFERED) && !isSynced)
       await request.call({ flush: { handle: open.handle } });
     // The buffer is that of the whole message, which the other requests of a compound may still need.
     if (request.header.NextCommand === 0 && request.message.byteOffset === 0) doneWith(data);

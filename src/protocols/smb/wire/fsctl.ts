@@ -23,6 +23,8 @@ export const FSCTL_SRV_COPYCHUNK_WRITE = 0x001480f2;
 export const SRV_COPYCHUNK_COPY = struct(32, { SourceKey: bytes(0, 16), ChunkCount: u32(24) });
 /** MS-SMB2 2.2.31.1.1 */
 export const SRV_COPYCHUNK = struct(24, { SourceOffset: u64(0), TargetOffset: u64(8), Length: u32(16) });
+/** MS-SMB2 2.2.31.3 */
+export const NETWORK_RESILIENCY_REQUEST = struct(8, { Timeout: u32(0) });
 /** MS-SMB2 2.2.31.4 */
 export const ValidateNegotiateInfoRequest = struct(24, {
   Capabilities: u32(0),

@@ -125,6 +125,7 @@ export const WriteRequest = body(49, {
   Flags: u32(44),
 });
 export const SMB2_WRITEFLAG_WRITE_THROUGH = 0x1;
+export const SMB2_WRITEFLAG_WRITE_UNBUFFERED = 0x2;
 
 /** 2.2.22 */
 export const WriteResponse = body(17, { Count: u32(4) });
