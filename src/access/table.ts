@@ -229,6 +229,7 @@ export const HANDLE_CALLS = {
   list: { is: "query", granted: access.readData, verb: "list" },
   ranges: { is: "query", granted: access.readData, verb: "query the allocated ranges of" },
   readAcl: { is: "query", granted: access.readControl, verb: "read the ACL of" },
+  readAuditList: { is: "query", granted: access.systemSecurity, verb: "read the audit list of" },
   unlock: { is: "lock", verb: "unlock" },
   lockShared: { is: "lock", granted: DATA, verb: "lock" },
   // Windows programs take it on handles for reading. It stops the reads of others.
@@ -238,16 +239,18 @@ export const HANDLE_CALLS = {
   zero: { is: "change", granted: access.writeData, verb: "zero a range of" },
   put: { is: "change", granted: access.writeData, verb: "put" },
   setEndOfFile: { is: "change", granted: access.writeData, verb: "set the end of" },
+  allocate: { is: "change", granted: access.writeData, verb: "reserve space for" },
   setSparse: {
     is: "change",
     granted: WRITES_DATA | access.writeAttributes,
     verb: "set the sparse attribute of",
   },
   setAttributes: { is: "change", granted: access.writeAttributes, verb: "set attributes of" },
-  // Then by the next two, for the parts that it has.
+  // Then by the next three, for the parts that it has.
   setSecurity: { is: "change", verb: "change the descriptor of" },
   setDacl: { is: "change", granted: access.writeDac, verb: "change the ACL of" },
   setOwner: { is: "change", granted: access.writeOwner, verb: "change the owner of" },
+  setAuditList: { is: "change", granted: access.systemSecurity, verb: "change the audit list of" },
   setDeletePending: { is: "change", granted: access.delete, verb: "delete" },
   rename: { is: "change", granted: access.delete, verb: "rename" },
   // Linux links through a handle for attributes alone.
@@ -293,6 +296,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   // These act only where the open creates, overwrites or writes.
   fileAttributes: "reader",
   descriptor: "reader",
+  allocation: "reader",
   sparesMarked: "reader",
   putsOnly: "reader",
   mode: "reader",

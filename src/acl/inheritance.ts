@@ -1,7 +1,16 @@
 /** How descriptors come about: by inheritance (MS-DTYP 2.5.3.4), and by a client's change (MS-FSA 2.1.5.17). */
 import { access } from "../wire/access.js";
 import { WellKnownSid } from "../wire/sid.js";
-import { type Ace, AceFlag, Control, type Descriptor, Part } from "./descriptor.js";
+import {
+  type Ace,
+  AceFlag,
+  Control,
+  type Descriptor,
+  Part,
+  ALL_PARTS,
+  SACL_PARTS,
+  saclEntries,
+} from "./descriptor.js";
 import { mapGeneric } from "./rights.js";
 
 const { OBJECT_INHERIT, CONTAINER_INHERIT, NO_PROPAGATE_INHERIT, INHERIT_ONLY, INHERITED } = AceFlag;
@@ -65,7 +74,7 @@ function passedOn(ace: Ace, { owner, group }: Owners, directory: boolean): Ace[]
 /** The parts of `parts` that `given` has something for. An absent DACL counts as the NULL DACL. */
 export function partsGiven(given: Descriptor, parts: number): number {
   const absent = (given.owner === null ? Part.OWNER : 0) | (given.group === null ? Part.GROUP : 0);
-  return parts & (Part.OWNER | Part.GROUP | Part.DACL) & ~absent;
+  return parts & ALL_PARTS & ~absent;
 }
 
 /** `present` with these parts taken from `given`. */
@@ -73,9 +82,17 @@ export function applyChange(present: Descriptor, given: Descriptor, parts: numbe
   const changed = partsGiven(given, parts);
   const owner = changed & Part.OWNER ? given.owner : present.owner;
   const group = changed & Part.GROUP ? given.group : present.group;
-  if ((changed & Part.DACL) === 0) return { ...present, owner, group };
+  const next = { ...(changed & SACL_PARTS ? withSacl(present, given, changed) : present), owner, group };
+  if ((changed & Part.DACL) === 0) return next;
   // Windows keeps AUTO_INHERITED only where the client also asks for it.
   const kept = given.control & Control.AUTO_INHERIT_REQ ? Control.AUTO_INHERITED : 0;
   const dacl = given.dacl?.map((ace) => ({ ...ace, mask: mapGeneric(ace.mask) })) ?? null;
-  return { control: given.control & (Control.PROTECTED | kept), owner, group, dacl };
+  return { ...next, control: given.control & (Control.PROTECTED | kept), dacl };
+}
+
+function withSacl(present: Descriptor, given: Descriptor, parts: number): Descriptor {
+  const described = (parts & Part.SACL ? given : present).sacl;
+  const entries = [...saclEntries(given.sacl, parts), ...saclEntries(present.sacl, ~parts)];
+  const hasSacl = described !== undefined || entries.length > 0;
+  return { ...present, sacl: hasSacl ? { control: described?.control ?? 0, entries } : undefined };
 }

@@ -1,6 +1,6 @@
 /** The permissions of one user on a share that has ACLs. `resolve.ts` asks here before any call by path. */
 import { FROM_PARENT, grantedBy, grantedByParent } from "../acl/access-check.js";
-import { type Descriptor, Part } from "../acl/descriptor.js";
+import { type Descriptor, Part, SACL_PARTS, saclEntries } from "../acl/descriptor.js";
 import { applyChange, inherit, OPEN_TO_ALL } from "../acl/inheritance.js";
 import { decodeNtacl, encodeNtacl } from "../acl/ntacl.js";
 import { DirectoryRight, formatRights, mapGeneric, VISIBLE } from "../acl/rights.js";
@@ -149,7 +149,14 @@ export class Permissions {
     const [user = null, primaryGroup = null] = this.identity.sids;
     const owners = { owner: given?.owner ?? user, group: given?.group ?? primaryGroup };
     const inherited = inherit(await this.descriptorOf(parentEntry(path)), owners, directory);
-    return encodeNtacl(given?.dacl === undefined ? inherited : applyChange(inherited, given, Part.DACL));
+    if (given === null) return encodeNtacl(inherited);
+    if (saclEntries(given.sacl, Part.SACL | Part.SCOPE).length > 0 && !isAdministrator(this.identity))
+      throw new HoldfastError(
+        ErrorCode.ACCESS_DENIED,
+        `/${path}: only administrators may give a file an audit list`,
+      );
+    const parts = (given.dacl === undefined ? 0 : Part.DACL) | (given.sacl ? SACL_PARTS : 0);
+    return encodeNtacl(applyChange(inherited, given, parts));
   }
 
   /** The attribute that fixes the permissions of an entry without a descriptor, before it leaves the directory that they come from. */

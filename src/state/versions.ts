@@ -88,6 +88,8 @@ const FEATURES = {
   handleChanges: 10,
   /** A handle with append access alone may write at an offset, so its node takes part in write barriers. */
   appendWriters: 10,
+  /** Handles with ACCESS_SYSTEM_SECURITY, and changes of a SACL. */
+  auditLists: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

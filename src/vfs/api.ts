@@ -4,6 +4,8 @@ export interface VfsStat {
   readonly fileId: string;
   readonly directory: boolean;
   readonly size: number;
+  /** What a file takes of the storage, if that reaches a block or more beyond its size. */
+  readonly reservedBytes?: number;
   readonly modifiedMs: number;
   /** Beyond the millisecond, in units of 100 ns. */
   readonly modifiedTicks: number;
@@ -63,6 +65,11 @@ export interface SparseFile {
    * cannot.
    */
   punchHole(range: ByteRange): Promise<void>;
+  /**
+   * Reserves space for the first bytes where the storage can. Size and content stay. DISK_FULL if they do not fit, also where it
+   * cannot. Durable with the next fsync.
+   */
+  reserve?(length: number): Promise<void>;
   /** The first `limit` parts of a range inside the file that may hold data. */
   dataRanges(within: ByteRange, limit: number): Promise<ByteRange[]>;
 }

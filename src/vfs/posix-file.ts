@@ -6,8 +6,8 @@ import type { SetTimes } from "./exact-times.js";
 import * as calls from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, isStale } from "./posix-errors.js";
-import { toVfsStat } from "./posix-stat.js";
-import { dataRanges, punchHole } from "./sparse.js";
+import { allocatedBytes, toVfsStat } from "./posix-stat.js";
+import { dataRanges, punchHole, reserve } from "./sparse.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /**
@@ -80,6 +80,12 @@ export class PosixFile implements VfsFile {
       punchHole: (range) => {
         this.guard.check();
         return this.run("punch a hole in", () => punchHole(this.fd, range));
+      },
+      reserve: (length) => {
+        this.guard.check();
+        return this.run("reserve space for", async () =>
+          reserve(this.fd, length, allocatedBytes(await this.stats())),
+        );
       },
       dataRanges: (within, limit) => this.run("find the holes of", () => dataRanges(this.fd, within, limit)),
     };

@@ -47,10 +47,18 @@ export function nsOf(ms: number, ticks = 0): bigint {
   return BigInt(ms) * NS_PER_MS + BigInt(ticks) * NS_PER_TICK;
 }
 
+const BLOCK_BYTES = 4096;
+
+/** `st_blocks` counts 512 bytes, whatever the block size. */
+export function allocatedBytes({ blocks }: BigIntStats): number {
+  return Number(blocks) * 512;
+}
+
 /** The part of a stat that the file node works with. */
 export function toVfsStat(stats: BigIntStats): VfsStat {
   const birthNs = birthOf(stats);
-  return {
+  const allocated = allocatedBytes(stats);
+  const stat = {
     fileId: fileIdOf(stats, birthNs),
     directory: stats.isDirectory(),
     size: Number(stats.size),
@@ -62,4 +70,7 @@ export function toVfsStat(stats: BigIntStats): VfsStat {
     linkCount: Number(stats.nlink),
     mode: Number(stats.mode & MODE_BITS),
   };
+  return !stat.directory && allocated >= stat.size + BLOCK_BYTES
+    ? { ...stat, reservedBytes: allocated }
+    : stat;
 }

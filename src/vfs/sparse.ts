@@ -1,4 +1,5 @@
-/** Holes in files, through the system calls that Node lacks. */
+/** Holes in files and reserved space, through the system calls that Node lacks. */
+import { statfs } from "node:fs/promises";
 import { constants } from "node:os";
 import type { ByteRange } from "./api.js";
 import { checked, type SystemCall, systemCall } from "./system-call.js";
@@ -7,7 +8,7 @@ const FALLOC_FL_KEEP_SIZE = 0x1;
 const FALLOC_FL_PUNCH_HOLE = 0x2;
 const SEEK_DATA = 3;
 const SEEK_HOLE = 4;
-const { ENXIO, EOPNOTSUPP } = constants.errno;
+const { ENOSPC, ENXIO, EOPNOTSUPP } = constants.errno;
 
 let loaded: Promise<{ fallocate: SystemCall; lseek: SystemCall } | null> | undefined;
 
@@ -27,6 +28,15 @@ export async function punchHole(fd: number, { offset, length }: ByteRange): Prom
   const calls = await systemCalls();
   const mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
   checked(calls === null ? -EOPNOTSUPP : await calls.fallocate(fd, mode, offset, length), "fallocate");
+}
+
+/** `allocated`: what the file takes already. */
+export async function reserve(fd: number, length: number, allocated: number): Promise<void> {
+  // A fallocate that fails may keep what it got, which is all the free space.
+  const { bavail, bsize } = await statfs(`/proc/self/fd/${fd}`);
+  if (length - allocated > bavail * bsize) checked(-ENOSPC, "fallocate");
+  const result = (await (await systemCalls())?.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, length)) ?? -EOPNOTSUPP;
+  if (result !== -EOPNOTSUPP) checked(result, "fallocate");
 }
 
 /** Moves the descriptor's offset, which no read or write here uses. */

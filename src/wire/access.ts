@@ -13,8 +13,10 @@ export const access = {
   writeDac: 0x40000,
   writeOwner: 0x80000,
   synchronize: 0x100000,
-  /** Everything that a handle can be granted. */
+  /** Everything that an ACL can grant. */
   all: 0x1f01ff,
+  /** To the audit list. A privilege of administrators. */
+  systemSecurity: 0x1000000,
   maximumAllowed: 0x2000000,
   genericAll: 0x10000000,
   genericExecute: 0x20000000,

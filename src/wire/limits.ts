@@ -125,6 +125,8 @@ export const limits = {
   smbBytesUnderWayMax: 16 * 1024 * 1024,
   /** SMB: requests that may wait for changes of one open folder. */
   smbNotifiesMax: 64,
+  /** Of one FSCTL_FILE_LEVEL_TRIM. */
+  smbTrimRangesMax: 4_096,
   /** SMB: what is kept of changes of an open folder until its client asks; beyond, it is told to look again. */
   smbNotifyBytesMax: 64 * 1024,
   /** Entries in one page of a listing. */

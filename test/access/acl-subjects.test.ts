@@ -111,6 +111,7 @@ describe("a user whom an ACL restricts", () => {
     list: (handle) => ({ list: { handle } }),
     ranges: (handle) => ({ ranges: { handle, length: 9 } }),
     readAcl: (handle) => ({ stat: { handle, descriptor: true } }),
+    readAuditList: (handle) => ({ stat: { handle, descriptor: true, descriptorParts: Part.SACL } }),
     lockShared: (handle) => ({ lock: { handle, elements: [range] } }),
     unlock: (handle) => ({ lock: { handle, elements: [{ length: 1, unlock: true }] } }),
     lockExclusive: (handle) => ({ lock: { handle, elements: [{ ...range, exclusive: true }] } }),
@@ -119,11 +120,13 @@ describe("a user whom an ACL restricts", () => {
     zero: (handle) => ({ zero: { handle, length: 9 } }),
     put: (handle) => ({ put: { share, path: FILE, handle, content: data, size: 1 } }),
     setEndOfFile: (handle) => ({ setInfo: { handle, endOfFile: 0 } }),
+    allocate: (handle) => ({ setInfo: { handle, allocation: 9 } }),
     setSparse: (handle) => ({ setInfo: { handle, sparse: true } }),
     setAttributes: (handle) => ({ setInfo: { handle, attributes: 1 } }),
     setSecurity: securing(Part.DACL | Part.OWNER),
     setDacl: securing(Part.DACL),
     setOwner: securing(Part.OWNER),
+    setAuditList: securing(Part.SACL),
     setDeletePending: (handle) => ({ setInfo: { handle, deleteOnClose: true } }),
     rename: (handle) => ({ rename: { handle, targetPath: "taken" } }),
     link: (handle) => ({ link: { handle, targetPath: "linked" } }),
@@ -145,7 +148,9 @@ describe("a user whom an ACL restricts", () => {
   }
 
   it("and lets read gets the queries and a shared lock", async () => {
-    const queries = Object.entries(HANDLE_CALLS).flatMap(([row, { is }]) => (is === "query" ? row : []));
+    const queries = Object.entries(HANDLE_CALLS).flatMap(([row, { is }]) =>
+      is === "query" && row !== "readAuditList" ? row : [],
+    );
     assert.deepEqual(await admitted(subjects.reader), [...queries, "unlock", "lockShared"]);
   });
 

@@ -257,6 +257,7 @@ describe("each row of the authorization table", function () {
       sparesMarked: () => [true],
       putsOnly: () => [true],
       mode: () => [0xe],
+      allocation: () => [4096],
       desiredAccess: () => [
         0x2,
         0x4,

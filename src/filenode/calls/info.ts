@@ -1,3 +1,4 @@
+import { ACCESS_PARTS, Part } from "../../acl/descriptor.js";
 import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -12,7 +13,8 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needFeature, onHandle, position, type Reply, executeToEnd } from "./call.js";
 import { effectCall } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
-import { setSparse } from "./sparse.js";
+import { needAccess } from "./handle-access.js";
+import { allocate, setSparse } from "./sparse.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
@@ -23,16 +25,18 @@ import type { HandleCall } from "../../access/table.js";
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
   if (request.handle) {
     const handle = handleOf(call.session, request.handle);
+    const parts = request.descriptor ? request.descriptorParts || ACCESS_PARTS : 0;
     const query = async (): Promise<Reply> => {
+      if (parts & Part.SACL) needAccess(handle, "readAuditList");
       const { path, stat } = await mustLocate(core, handle);
       const info = fileInfo(path, stat);
       info.deletePending = await isDeletePending(core, handle);
       if (!request.descriptor) return { stat: { info } };
       const { share, vfs } = handle;
-      const read = (path: string) => descriptorFor(core, call, { share, vfs, path }, stat.directory);
+      const read = (path: string) => descriptorFor(core, call, { share, vfs, path }, stat.directory, parts);
       return { stat: { info, descriptor: await atPath(core, handle, read) } };
     };
-    return onHandle(core, call, handle, request.descriptor ? "readAcl" : "stat", query, !!request.modifying);
+    return onHandle(core, call, handle, parts & ~Part.SACL ? "readAcl" : "stat", query, !!request.modifying);
   }
   core.admit(call.session);
   const needed =
@@ -88,12 +92,14 @@ export function missing(path: string): never {
 /** Sets delete pending, the end of the file, attributes or the modification time. */
 export function setInfoCall(core: NodeCore, call: Call, request: v1.ISetInfoRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
-  const { deleteOnClose, endOfFile, security, sparse } = request;
+  const { deleteOnClose, endOfFile, security, sparse, allocation } = request;
   const as = (name: HandleCall, set: () => Promise<Reply>) => onHandle(core, call, handle, name, set);
   if (typeof deleteOnClose === "boolean")
     return as("setDeletePending", () => setDisposition(core, call, handle, deleteOnClose));
   if (endOfFile !== null && endOfFile !== undefined)
     return as("setEndOfFile", () => setEnd(core, call, handle, endOfFile));
+  if (allocation !== null && allocation !== undefined)
+    return as("allocate", () => allocate(core, call, handle, position(allocation, "allocation")));
   if (security) return as("setSecurity", () => setSecurity(core, call, handle, security));
   if (typeof sparse === "boolean") return as("setSparse", () => setSparse(core, call, handle, sparse));
   return as("setAttributes", () => setAttributes(core, call, handle, request));

@@ -1,4 +1,7 @@
 /** What an open request means: the access that it needs, the dispositions that a file forbids, and its command. */
+import { WRITES_DATA } from "../../access/table.js";
+import { mapGeneric } from "../../acl/rights.js";
+import { isAdministrator } from "../../auth/identity.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
 import { access } from "../../wire/access.js";
 import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
@@ -6,7 +9,8 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { isInSnapshot } from "../../wire/paths.js";
 import type { Resolved, Wanted } from "../resolve.js";
-import type { Call } from "./call.js";
+import type { NodeCore } from "../core.js";
+import { type Call, needFeature } from "./call.js";
 import { useOf } from "./rights.js";
 
 const { CREATE, OPEN, OPEN_IF, OVERWRITE, OVERWRITE_IF, SUPERSEDE } = v1.Disposition;
@@ -50,6 +54,27 @@ export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOp
       ErrorCode.ACCESS_DENIED,
       `${path} is hidden or a system file: name that to overwrite it`,
     );
+}
+
+/** What a privilege adds to an open, and what the read-only attribute takes from MAXIMUM_ALLOWED (MS-FSA 2.1.5.1.2.1). */
+export function accessBeyondAcl(
+  core: NodeCore,
+  { session }: Call,
+  { stat }: Resolved,
+  command: v1.IOpenHandle,
+): v1.IOpenHandle {
+  const asked = command.desiredAccess ?? 0;
+  const fields: v1.IOpenHandle = {};
+  if (asked & access.systemSecurity && isAdministrator(core.identityOf(session))) {
+    needFeature(core, "auditLists", "access to audit lists");
+    fields.systemSecurity = true;
+  }
+  const onlyWishes = asked & access.maximumAllowed && !(mapGeneric(asked) & WRITES_DATA);
+  if (stat?.readOnly && onlyWishes && core.has("acls")) {
+    fields.limitsAccess = true;
+    fields.maximalAccess = (command.maximalAccess ?? 0) & ~WRITES_DATA;
+  }
+  return fields;
 }
 
 export function openCommand(

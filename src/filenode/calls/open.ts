@@ -24,10 +24,11 @@ import { type Call, needFeature, type Reply, executeToEnd } from "./call.js";
 import { closeCall } from "./close.js";
 import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
-import { checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
+import { accessBeyondAcl, checkDisposition, openCommand, replacesContent, wantedBy } from "./open-request.js";
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { withinAcl } from "./rights.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
+import { allocateNew, needSpace } from "./sparse.js";
 
 /** One attempt at an open, once its file is known. */
 interface Attempt {
@@ -65,6 +66,8 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
       if (request.mode && core.has("handleChanges")) command.createOptions = request.mode & OpenMode.all;
       if (file.permissions !== null || file.link !== undefined)
         Object.assign(command, await aclFieldsOf(file, request));
+      Object.assign(command, accessBeyondAcl(core, call, file, command));
+      if (request.allocation && !call.replay) await needSpace(file, request);
       return await grant(core, { call, file, command, request });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
@@ -135,7 +138,9 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   const seen = call.wasApart || record.createAction !== v1.CreateAction.OPENED ? null : file.stat;
   const read = () =>
     handle && seen ? statAgain(core, handle, file.vfs, seen) : statGranted(core, record, file.vfs);
-  const stat = created ?? (await (handle ? keptStat(handle, read) : read()));
+  let stat = created ?? (await (handle ? keptStat(handle, read) : read()));
+  if (request.allocation && handle && stat && record.createAction !== v1.CreateAction.OPENED)
+    stat = await allocateNew(core, handle, stat, request.allocation);
   core.admitReply(call.session);
   const reply = openReply(record, open, stat);
   reply.mode = (request.mode ?? 0) & OpenMode.all;

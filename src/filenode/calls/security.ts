@@ -1,5 +1,13 @@
 /** Calls that read and change security descriptors, and what repeated calls need on a share with ACLs. */
-import { decodeDescriptor, encodeDescriptor, Part } from "../../acl/descriptor.js";
+import {
+  decodeDescriptor,
+  encodeDescriptor,
+  Part,
+  ACCESS_PARTS,
+  ALL_PARTS,
+  SACL_PARTS,
+  selectParts,
+} from "../../acl/descriptor.js";
 import { partsGiven } from "../../acl/inheritance.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -8,7 +16,7 @@ import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, type Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, type Reply } from "./call.js";
+import { type Call, needFeature, type Reply } from "./call.js";
 import { effectCall } from "./effect.js";
 import { fileOfStream } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
@@ -20,9 +28,10 @@ export async function descriptorFor(
   call: Call,
   file: Pick<Resolved, "share" | "vfs" | "path">,
   directory: boolean,
+  parts = ACCESS_PARTS,
 ): Promise<Uint8Array> {
   const permissions = await permissionsOn(core, call, file);
-  return encodeDescriptor(await permissions.descriptorOf({ path: file.path, directory }));
+  return encodeDescriptor(selectParts(await permissions.descriptorOf({ path: file.path, directory }), parts));
 }
 
 /** What a share's ACLs, or a symbolic link, add to the command of an open. */
@@ -42,7 +51,7 @@ export async function aclFieldsOf(
   };
 }
 
-/** Changes the owner, the group or the DACL of an open file. */
+/** Changes parts of an open file's descriptor. Each takes its own right (MS-SMB2 3.3.5.21.3). */
 export async function setSecurity(
   core: NodeCore,
   call: Call,
@@ -54,10 +63,17 @@ export async function setSecurity(
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `${handle.path}: a stream has the ACL of its file`, {
       next: "change that",
     });
+  if ((change.parts ?? 0) & ~ALL_PARTS)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      `a security descriptor has no parts beyond ${ALL_PARTS}`,
+    );
   const given = decodeDescriptor(change.descriptor ?? new Uint8Array(0));
   const parts = partsGiven(given, change.parts ?? 0);
-  if (parts & Part.DACL) needAccess(handle, "setDacl");
-  if (parts & (Part.OWNER | Part.GROUP)) needAccess(handle, "setOwner");
+  if (parts & (Part.DACL | Part.ATTRIBUTE)) needAccess(handle, "setDacl");
+  if (parts & (Part.OWNER | Part.GROUP | Part.LABEL)) needAccess(handle, "setOwner");
+  if (parts & (Part.SACL | Part.SCOPE)) needAccess(handle, "setAuditList");
+  if (parts & SACL_PARTS) needFeature(core, "auditLists", "audit lists and labels");
   if (parts === 0) return { done: {} };
   const check = async (path: string) => {
     const entry = { path, directory: handle.record.directory ?? false };

@@ -1,6 +1,7 @@
-// Sparse files (semantics.md F7).
+// Sparse files and reserved space (semantics.md F7, F8).
 
-import type { ByteRange } from "../../vfs/api.js";
+import { WRITES_DATA } from "../../access/table.js";
+import type { ByteRange, VfsStat } from "../../vfs/api.js";
 import { Attribute } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
@@ -12,6 +13,8 @@ import { type Call, handleOf, needFeature, onHandle, position, type Reply } from
 import { effectCall } from "./effect.js";
 import { asWrite } from "./io.js";
 import { locate } from "../files/locate.js";
+import type { Resolved } from "../resolve.js";
+import { replacesContent } from "./open-request.js";
 
 /** Sets or clears the sparse attribute. It allocates and frees nothing. */
 export async function setSparse(
@@ -57,18 +60,81 @@ export function rangesCall(core: NodeCore, call: Call, request: v1.IRangesReques
     const file = await descriptor(core, handle);
     const range = upTo((await file.stat()).size, wanted);
     if (range.length === 0) return { ranges: {} };
-    const isSparse = ((await locate(core, handle))?.stat.marks ?? 0) & Attribute.SPARSE_FILE;
-    const found = isSparse && file.sparse ? await file.sparse.dataRanges(range, limit + 1) : [range];
+    const found =
+      (await isSparse(core, handle)) && file.sparse
+        ? await file.sparse.dataRanges(range, limit + 1)
+        : [range];
     return { ranges: { ranges: found.slice(0, limit), more: found.length > limit } };
   });
 }
 
+/** Reserves space for the first bytes of a file. A sparse file gets its space by writes. To leases it is a write. */
+export async function allocate(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  length: number,
+): Promise<Reply> {
+  needFile(handle);
+  const reserves = length > 0 && !(await isSparse(core, handle));
+  await asWrite(core, call, handle, { offset: 0, length: 0 }, async () => {
+    if (reserves) await reserve(core, handle, length);
+  });
+  return { done: {} };
+}
+
+async function reserve(core: NodeCore, handle: OpenHandle, length: number): Promise<void> {
+  const file = await descriptor(core, handle);
+  await core.writeGateOf(handle.share).run(
+    () => core.admit(handle.session),
+    async () => {
+      await file.sparse?.reserve?.(length);
+      if (handle.writeThrough) await file.sync();
+    },
+  );
+}
+
+/** Throws DISK_FULL before an open creates or overwrites a file whose allocation does not fit. */
+export async function needSpace({ vfs, path, stat }: Resolved, request: v1.IOpenRequest): Promise<void> {
+  const isNew = stat === null ? request.disposition !== v1.Disposition.OPEN : replacesContent(request);
+  if (!isNew || request.wantDirectory) return;
+  const wanted = position(request.allocation, "allocation");
+  const available = (await vfs.space()).availableBytes + (stat?.size ?? 0);
+  if (wanted > available)
+    throw new HoldfastError(
+      ErrorCode.DISK_FULL,
+      `${path}: ${wanted} bytes do not fit; ${available} are free`,
+    );
+}
+
+/** The same as `allocate` for the file of a new handle. Returns its stat, which shows what was reserved: the open stands anyway. */
+export async function allocateNew(
+  core: NodeCore,
+  handle: OpenHandle,
+  stat: VfsStat,
+  length: number,
+): Promise<VfsStat> {
+  if (stat.directory || !(handle.access & WRITES_DATA)) return stat;
+  handle.running.begin();
+  try {
+    await reserve(core, handle, position(length, "allocation"));
+    const { reservedBytes = 0, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
+    return { ...stat, reservedBytes, modifiedMs, modifiedTicks };
+  } catch (error) {
+    core.options.runtime.log.debug({ path: handle.path, error: String(error) }, "no space reserved");
+    return stat;
+  } finally {
+    handle.running.end();
+  }
+}
+
+async function isSparse(core: NodeCore, handle: OpenHandle): Promise<boolean> {
+  return (((await locate(core, handle))?.stat.marks ?? 0) & Attribute.SPARSE_FILE) !== 0;
+}
+
 function needFile({ record, path }: OpenHandle): void {
   if (record.directory)
-    throw new HoldfastError(
-      ErrorCode.INVALID_PARAMETER,
-      `${path} is a directory, and only files can be sparse`,
-    );
+    throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path} is a directory, which has no data`);
 }
 
 function rangeOf(request: v1.IZeroRequest): ByteRange {

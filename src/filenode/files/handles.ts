@@ -278,6 +278,7 @@ export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
       (stat.directory ? Attribute.DIRECTORY : 0),
     name,
     linkCount: stat.linkCount,
+    ...(stat.reservedBytes ? { reservedBytes: stat.reservedBytes } : {}),
     ...(stat.archived ? { archived: true } : {}),
     ...(stat.link ? { link: true } : {}),
   };

@@ -37,7 +37,9 @@ export function fileInformation(info: v1.IFileInfo | null | undefined): FileInfo
     LastWriteTime: written,
     ChangeTime: written,
     EndOfFile: BigInt(size),
-    AllocationSize: BigInt(Math.ceil(size / CLUSTER_BYTES) * CLUSTER_BYTES),
+    AllocationSize: BigInt(
+      Math.ceil(Math.max(size, info?.reservedBytes ?? 0) / CLUSTER_BYTES) * CLUSTER_BYTES,
+    ),
     FileAttributes:
       kind | ((info?.attributes ?? 0) & (KEPT_ATTRIBUTES | FILE_ATTRIBUTE_SPARSE_FILE)) ||
       FILE_ATTRIBUTE_NORMAL,

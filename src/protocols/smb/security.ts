@@ -7,6 +7,7 @@ import {
   Part,
   selectParts,
 } from "../../acl/descriptor.js";
+import { isAdministrator } from "../../auth/identity.js";
 import type { AclMode } from "../../filenode/api.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import type { Open } from "./model.js";
@@ -14,8 +15,8 @@ import type { Body, Request } from "./request.js";
 import { uint32s } from "./rpc/ndr.js";
 import { FILE_ALL_ACCESS } from "./wire/create.js";
 import { SmbError } from "./wire/errors.js";
-import { outputResponse } from "./wire/messages.js";
-import { STATUS_ACCESS_DENIED, STATUS_BUFFER_TOO_SMALL, STATUS_NOT_SUPPORTED } from "./wire/status.js";
+import { BACKUP_SECURITY_INFORMATION, outputResponse } from "./wire/messages.js";
+import { STATUS_BUFFER_TOO_SMALL, STATUS_NOT_SUPPORTED } from "./wire/status.js";
 
 /** What every file of a share without ACLs shows: its permissions are the share's. */
 const WITHOUT_ACLS: Descriptor = {
@@ -34,20 +35,19 @@ export function aclModeOf({ connection, tree }: Request): AclMode {
 export async function querySecurity(
   request: Request,
   open: Open,
-  parts: number,
+  information: number,
   maxOutput: number,
 ): Promise<Body> {
+  const parts = partsOf(information);
   const data = encodeDescriptor(selectParts(await descriptorOf(request, open, parts), parts));
   if (maxOutput < data.length) throw new SmbError(STATUS_BUFFER_TOO_SMALL, uint32s(data.length));
   return outputResponse(data);
 }
 
 async function descriptorOf(request: Request, { handle }: Open, parts: number): Promise<Descriptor> {
-  if (aclModeOf(request) === "off") return WITHOUT_ACLS;
-  rejectSacl(parts);
   // A query for no part needs no READ_CONTROL.
-  if ((parts & ALL_PARTS) === 0) return WITHOUT_ACLS;
-  const { stat } = await request.call({ stat: { handle, descriptor: true } });
+  if (parts === 0 || aclModeOf(request) === "off") return WITHOUT_ACLS;
+  const { stat } = await request.call({ stat: { handle, descriptor: true, descriptorParts: parts } });
   return decodeDescriptor(stat?.descriptor ?? new Uint8Array(0));
 }
 
@@ -55,16 +55,22 @@ async function descriptorOf(request: Request, { handle }: Open, parts: number): 
 export async function setSecurity(
   request: Request,
   open: Open,
-  parts: number,
+  information: number,
   descriptor: Buffer,
 ): Promise<void> {
   if (aclModeOf(request) === "off") throw new SmbError(STATUS_NOT_SUPPORTED);
-  rejectSacl(parts);
-  const security = { descriptor, parts: parts & ALL_PARTS };
+  // A backup without a DACL does not ask for the NULL DACL.
+  const keepsDacl =
+    information & BACKUP_SECURITY_INFORMATION && decodeDescriptor(descriptor).dacl === undefined;
+  const security = { descriptor, parts: partsOf(information) & ~(keepsDacl ? Part.DACL : 0) };
   await request.call({ setInfo: { handle: open.handle, security } }, { once: true });
 }
 
-/** No open is granted ACCESS_SYSTEM_SECURITY. */
-function rejectSacl(parts: number): void {
-  if (parts & Part.SACL) throw new SmbError(STATUS_ACCESS_DENIED);
+function partsOf(information: number): number {
+  return information & BACKUP_SECURITY_INFORMATION ? ALL_PARTS : information & ALL_PARTS;
+}
+
+/** SeSecurityPrivilege. */
+export function mayAccessAuditLists({ connection, session }: Request): boolean {
+  return isAdministrator(connection.server.node.identityOf(session.user ?? { principal: "" }));
 }

@@ -31,7 +31,12 @@ export function specificAccess(desired: number): number {
 }
 
 /** Rights that neither need a cache nor harm one: an open for them alone leaves the leases of others as they are. */
-const QUIET = Access.readAttributes | Access.writeAttributes | Access.readControl | Access.synchronize;
+const QUIET =
+  Access.readAttributes |
+  Access.writeAttributes |
+  Access.readControl |
+  Access.synchronize |
+  Access.systemSecurity;
 
 /** True for an open that leases have to reckon with. */
 export function touchesContent(access: number): boolean {
@@ -52,8 +57,9 @@ export function accessGroups(access: number): number {
 
 /** What an open is granted. On a share with ACLs, MAXIMUM_ALLOWED and EXECUTE bring no more than the file's ACL allows. */
 export function accessOf(
-  open: Pick<v1.OpenHandle, "desiredAccess" | "maximalAccess" | "limitsAccess">,
+  open: Pick<v1.OpenHandle, "desiredAccess" | "maximalAccess" | "limitsAccess" | "systemSecurity">,
 ): number {
   const access = specificAccess(open.desiredAccess);
-  return open.limitsAccess ? access & (open.maximalAccess | Access.synchronize) : access;
+  const granted = open.limitsAccess ? access & (open.maximalAccess | Access.synchronize) : access;
+  return open.systemSecurity ? granted | Access.systemSecurity : granted;
 }

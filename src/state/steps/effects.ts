@@ -199,7 +199,10 @@ function needs(attempt: EffectAttempt, rights: number, name: string): Step {
 
 /** The effect may change a security descriptor instead; the file node knows which right that takes. */
 function rightsToSetAttributes(tx: Tx): number {
-  return Access.writeAttributes | (tx.has("acls") ? Access.writeDac | Access.writeOwner : 0);
+  return (
+    Access.writeAttributes |
+    (tx.has("acls") ? Access.writeDac | Access.writeOwner | Access.systemSecurity : 0)
+  );
 }
 
 function actorOf(attempt: EffectAttempt): Actor {

@@ -18,6 +18,16 @@ async function written() {
   return { world, anna, file };
 }
 
+describe("SMB: delete on close of a directory that is not empty", () => {
+  it("closes with success, and keeps the directory", async () => {
+    const anna = await client(await new SmbWorld().server());
+    const { file } = await anna.create("full", { access: 0x10080, options: 0x1001 });
+    await must(anna, closeRequest((await anna.create("full\\kept")).file));
+    await must(anna, closeRequest(file));
+    assert.equal((await anna.create("full\\kept", { disposition: 1 })).status, 0);
+  });
+});
+
 describe("SMB: the close of a non-durable handle on a continuously available share", () => {
   it("leaves what was written on the storage, also as part of a tree disconnect or a logoff", async () => {
     for (const command of [null, SMB2_TREE_DISCONNECT, SMB2_LOGOFF] as const) {

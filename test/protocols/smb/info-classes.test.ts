@@ -4,8 +4,10 @@ import {
   STATUS_BUFFER_OVERFLOW,
   STATUS_INFO_LENGTH_MISMATCH,
   STATUS_INVALID_INFO_CLASS,
+  STATUS_INVALID_PARAMETER,
 } from "../../../src/protocols/smb/wire/status.js";
 import { fixed } from "./client.js";
+import { send, setInfoRequest, uint64s } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 /** Of a file "a" with five bytes. The numbers are MS-FSCC's, and are not taken from the code under test. */
@@ -40,6 +42,24 @@ describe("SMB: information classes", () => {
       const { status, data } = await (await queryOf("a"))(infoClass);
       assert.deepEqual([status, data.length, data.readUInt32LE(at)], [0, length, value]);
     });
+
+  it("rejects a time below -2, short input, and a temporary directory", async () => {
+    const anna = await client(await new SmbWorld().server());
+    const { file } = await anna.create("a");
+    const setBasic = async (data: Buffer) => (await send(anna, setInfoRequest(file, 4, data))).status;
+    for (const at of [0, 1, 2, 3]) {
+      const times = (time: bigint) => uint64s(...[0, 1, 2, 3, 4].map((i) => (i === at ? time : 0n)));
+      assert.deepEqual(
+        [await setBasic(times(-3n)), await setBasic(times(-2n))],
+        [STATUS_INVALID_PARAMETER, 0],
+      );
+    }
+    assert.equal(await setBasic(uint64s(0)), STATUS_INFO_LENGTH_MISMATCH);
+    assert.equal(
+      (await anna.create("d", { options: 1, attributes: 0x100 })).status,
+      STATUS_INVALID_PARAMETER,
+    );
+  });
 
   it("a short buffer truncates a name, but not the fixed part", async () => {
     const query = await queryOf("a longer name");

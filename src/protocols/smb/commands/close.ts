@@ -1,3 +1,4 @@
+import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { fileInformation } from "../file-information.js";
 import type { Open } from "../model.js";
@@ -25,6 +26,12 @@ async function closeOpen({ session }: Request, open: Open, briefly = false): Pro
   if (open.pipe !== null || open.gone !== null) return null;
   // LastWriteTime is restored through the handle.
   if (open.stickyWriteTime !== null) await open.stickyWriteTime.settled();
-  const response = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });
-  return response.close?.info ?? null;
+  try {
+    const response = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });
+    return response.close?.info ?? null;
+  } catch (error) {
+    // The handle is closed, and the directory stays (MS-FSA 2.1.5.5).
+    if (error instanceof HoldfastError && error.code === ErrorCode.DIRECTORY_NOT_EMPTY) return null;
+    throw error;
+  }
 }

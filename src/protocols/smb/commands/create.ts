@@ -1,6 +1,6 @@
 import { sleep } from "../../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
-import { v1 } from "../../../wire/index.js";
+import { fromBigInt, v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { OpenMode } from "../../../wire/open-mode.js";
 import { bestIngress, exposureOf, rightOf } from "../authorize.js";
@@ -23,6 +23,7 @@ import type { RpcService } from "../rpc/dcerpc.js";
 import { callLsarpc } from "../rpc/lsarpc.js";
 import { Pipe, PIPES_MAX } from "../rpc/pipe.js";
 import { callSrvsvc } from "../rpc/srvsvc.js";
+import { mayAccessAuditLists } from "../security.js";
 import { withoutIndexStreams } from "../streams.js";
 import {
   ACCESS_SYSTEM_SECURITY,
@@ -58,6 +59,7 @@ import {
   ImpersonationLevel,
   MAXIMUM_ALLOWED,
   RESERVED_ACCESS_BITS,
+  SMB2_CREATE_ALLOCATION_SIZE,
   SMB2_CREATE_EA_BUFFER,
   SMB2_CREATE_QUERY_MAXIMAL_ACCESS_REQUEST,
   SMB2_CREATE_QUERY_ON_DISK_ID,
@@ -68,7 +70,12 @@ import {
   writeContexts,
 } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
-import { FILE_ATTRIBUTE_READONLY, FILE_ATTRIBUTE_VALID_FLAGS } from "../wire/fscc.js";
+import {
+  FILE_ALLOCATION_INFORMATION,
+  FILE_ATTRIBUTE_READONLY,
+  FILE_ATTRIBUTE_TEMPORARY,
+  FILE_ATTRIBUTE_VALID_FLAGS,
+} from "../wire/fscc.js";
 import { ALL_ONES, HEADER } from "../wire/header.js";
 import { part, type ValuesOf } from "../wire/layout.js";
 import {
@@ -119,7 +126,7 @@ export async function create(request: Request): Promise<Body> {
   if (request.tree.share === null) return openPipe(request, name);
   // A reconnect ignores the other fields.
   if (contexts.reconnect !== null) return reconnect(request, name, contexts, contexts.reconnect);
-  validate(fields, contexts);
+  validate(request, fields, contexts);
   const path = await resolvePath(
     request,
     withoutIndexStreams(name),
@@ -148,17 +155,20 @@ function withTypeOfName(name: string, options: number): number {
   return options | FILE_DIRECTORY_FILE;
 }
 
-function validate(fields: CreateFields, contexts: CreateContexts): void {
+function validate(request: Request, fields: CreateFields, contexts: CreateContexts): void {
   const { DesiredAccess, ShareAccess, CreateDisposition, CreateOptions, FileAttributes } = fields;
   if (fields.ImpersonationLevel > ImpersonationLevel.Delegate)
     throw new SmbError(STATUS_BAD_IMPERSONATION_LEVEL);
   if (DesiredAccess === 0 || DesiredAccess & RESERVED_ACCESS_BITS) throw new SmbError(STATUS_ACCESS_DENIED);
-  // No user has SeSecurityPrivilege.
-  if (DesiredAccess & ACCESS_SYSTEM_SECURITY) throw new SmbError(STATUS_PRIVILEGE_NOT_HELD);
+  if (DesiredAccess & ACCESS_SYSTEM_SECURITY && !mayAccessAuditLists(request))
+    throw new SmbError(STATUS_PRIVILEGE_NOT_HELD);
   if (
     !DISPOSITIONS.has(CreateDisposition) ||
     ShareAccess & ~(FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE) ||
     (CreateOptions & FILE_DIRECTORY_FILE && CreateOptions & FILE_NON_DIRECTORY_FILE) ||
+    (CreateOptions & FILE_DIRECTORY_FILE &&
+      FileAttributes & FILE_ATTRIBUTE_TEMPORARY &&
+      CreateDisposition !== FILE_OPEN) ||
     CreateOptions & ~FILE_VALID_OPTION_FLAGS ||
     FileAttributes & ~(FILE_ATTRIBUTE_VALID_FLAGS | IGNORED_ATTRIBUTES)
   )
@@ -182,6 +192,7 @@ async function openFile(
   const lease = requestedLease(request, fields, contexts, handleId);
   const createGuid = contexts.durable?.createGuid ?? null;
   const replay = request.replay && createGuid !== null;
+  const allocation = contexts.all.get(SMB2_CREATE_ALLOCATION_SIZE);
   // The root always exists.
   const disposition = path === "" && CreateDisposition === FILE_OPEN_IF ? FILE_OPEN : CreateDisposition;
   const open: v1.IOpenRequest = {
@@ -199,6 +210,7 @@ async function openFile(
     wantFile: (CreateOptions & FILE_NON_DIRECTORY_FILE) !== 0,
     fileAttributes: fields.FileAttributes & FILE_ATTRIBUTE_VALID_FLAGS,
     mode: CreateOptions & OpenMode.all,
+    allocation: allocation ? fromBigInt(FILE_ALLOCATION_INFORMATION.read(allocation).AllocationSize) : 0,
     sparesMarked: true,
     descriptor: contexts.all.get(SMB2_CREATE_SD_BUFFER) ?? null,
     lease,

@@ -2,7 +2,7 @@ import { limits } from "../../../wire/limits.js";
 import { fileInformation, volumeIdOf } from "../file-information.js";
 import { copyChunk, requestResumeKey } from "../fsctl/copy-chunk.js";
 import { queryNetworkInterfaceInfo } from "../fsctl/network-interface.js";
-import { queryAllocatedRanges, setSparse, setZeroData } from "../fsctl/sparse.js";
+import { fileLevelTrim, queryAllocatedRanges, setSparse, setZeroData } from "../fsctl/sparse.js";
 import type { Body, Request } from "../request.js";
 import { FILE_READ_DATA, FILE_WRITE_DATA } from "../wire/create.js";
 import { Dialect } from "../wire/dialects.js";
@@ -14,6 +14,7 @@ import {
   FSCTL_CREATE_OR_GET_OBJECT_ID,
   FSCTL_DFS_GET_REFERRALS,
   FSCTL_DFS_GET_REFERRALS_EX,
+  FSCTL_FILE_LEVEL_TRIM,
   FSCTL_GET_COMPRESSION,
   FSCTL_LMR_REQUEST_RESILIENCY,
   FSCTL_PIPE_TRANSCEIVE,
@@ -71,6 +72,7 @@ const CONTROLS = new Map<number, Control>([
   [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
   [FSCTL_SET_SPARSE, setSparse],
   [FSCTL_SET_ZERO_DATA, setZeroData],
+  [FSCTL_FILE_LEVEL_TRIM, fileLevelTrim],
   [FSCTL_QUERY_ALLOCATED_RANGES, queryAllocatedRanges],
   [FSCTL_GET_COMPRESSION, getCompression],
   [FSCTL_SET_COMPRESSION, setCompression],

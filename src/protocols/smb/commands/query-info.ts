@@ -42,6 +42,7 @@ import {
   FsInformationClass,
   SSINFO_FLAGS_ALIGNED_DEVICE,
   SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE,
+  SSINFO_FLAGS_TRIM_ENABLED,
 } from "../wire/fscc.js";
 import { ALL_ONES } from "../wire/header.js";
 import { utf16 } from "../wire/layout.js";
@@ -225,7 +226,8 @@ const FILE_SYSTEM_QUERIES = byClass<
       PhysicalBytesPerSectorForAtomicity: CLUSTER_BYTES,
       PhysicalBytesPerSectorForPerformance: CLUSTER_BYTES,
       FileSystemEffectivePhysicalBytesPerSectorForAtomicity: CLUSTER_BYTES,
-      Flags: SSINFO_FLAGS_ALIGNED_DEVICE | SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE,
+      Flags:
+        SSINFO_FLAGS_ALIGNED_DEVICE | SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE | SSINFO_FLAGS_TRIM_ENABLED,
     }),
   }),
 });

@@ -1,5 +1,5 @@
 import { isSamePath } from "../../../wire/folded.js";
-import { v1 } from "../../../wire/index.js";
+import { fromBigInt, v1 } from "../../../wire/index.js";
 import { OpenMode } from "../../../wire/open-mode.js";
 import { fileInformation } from "../file-information.js";
 import type { Open } from "../model.js";
@@ -14,6 +14,7 @@ import {
   byClass,
   FILE_ALLOCATION_INFORMATION,
   FILE_ATTRIBUTE_ARCHIVE,
+  FILE_ATTRIBUTE_SPARSE_FILE,
   FILE_ATTRIBUTE_TEMPORARY,
   FILE_BASIC_INFORMATION,
   FILE_DISPOSITION_INFORMATION,
@@ -21,12 +22,20 @@ import {
   FILE_MODE_INFORMATION,
   FILE_POSITION_INFORMATION,
   FILE_RENAME_INFORMATION,
+  FILE_VALID_DATA_LENGTH_INFORMATION,
   FileInformationClass,
 } from "../wire/fscc.js";
 import { part, struct } from "../wire/layout.js";
-import { SetInfoRequest, SetInfoResponse, SMB2_0_INFO_FILE, SMB2_0_INFO_SECURITY } from "../wire/messages.js";
+import {
+  MAXLONGLONG,
+  SetInfoRequest,
+  SetInfoResponse,
+  SMB2_0_INFO_FILE,
+  SMB2_0_INFO_SECURITY,
+} from "../wire/messages.js";
 import {
   STATUS_ACCESS_DENIED,
+  STATUS_INFO_LENGTH_MISMATCH,
   STATUS_INVALID_INFO_CLASS,
   STATUS_INVALID_PARAMETER,
   STATUS_NOT_SUPPORTED,
@@ -49,12 +58,12 @@ const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>
   FileModeInformation: setMode,
   FileAllocationInformation: setAllocation,
   FileEndOfFileInformation: (request, open, data) =>
-    setEndOfFile(request, open, FILE_END_OF_FILE_INFORMATION.read(data).EndOfFile),
+    setEndOfFile(request, open, read(FILE_END_OF_FILE_INFORMATION, data).EndOfFile),
   FileFullEaInformation: STATUS_NOT_SUPPORTED,
   FileObjectIdInformation: STATUS_NOT_SUPPORTED,
   FileQuotaInformation: STATUS_NOT_SUPPORTED,
   FileReparsePointInformation: STATUS_NOT_SUPPORTED,
-  FileValidDataLengthInformation: STATUS_NOT_SUPPORTED,
+  FileValidDataLengthInformation: setValidDataLength,
   FileShortNameInformation: STATUS_NOT_SUPPORTED,
   FileIoCompletionNotificationInformation: STATUS_NOT_SUPPORTED,
   FileIoPriorityHintInformation: STATUS_NOT_SUPPORTED,
@@ -94,7 +103,7 @@ async function repeatsFirstRun(
 }
 
 function isDeletePending(data: Buffer): boolean {
-  return FILE_DISPOSITION_INFORMATION.read(data).DeletePending !== 0;
+  return read(FILE_DISPOSITION_INFORMATION, data).DeletePending !== 0;
 }
 
 function set(
@@ -114,7 +123,14 @@ const UNCHANGED: ReadonlySet<bigint> = new Set([0n, FREEZE, THAW]);
 const UnpaddedBasicInformation = struct(36, FILE_BASIC_INFORMATION.fields);
 
 async function setBasic(request: Request, open: Open, data: Buffer): Promise<void> {
-  const { CreationTime, LastAccessTime, LastWriteTime, FileAttributes } = UnpaddedBasicInformation.read(data);
+  const { CreationTime, LastAccessTime, LastWriteTime, ChangeTime, FileAttributes } = read(
+    UnpaddedBasicInformation,
+    data,
+  );
+  // The times are signed.
+  const isNegative = (time: bigint) => time > MAXLONGLONG && time < THAW;
+  if ([CreationTime, LastAccessTime, LastWriteTime, ChangeTime].some(isNegative))
+    throw new SmbError(STATUS_INVALID_PARAMETER);
   if (open.directory && FileAttributes & FILE_ATTRIBUTE_TEMPORARY)
     throw new SmbError(STATUS_INVALID_PARAMETER);
   if (LastWriteTime !== 0n && (open.grantedAccess & FILE_WRITE_ATTRIBUTES) === 0)
@@ -142,7 +158,7 @@ function verifyChannelSequence(request: Request, { handle }: Open): Promise<v1.I
 /** MS-FSA 2.1.5.15.7. No open of a server is synchronous, and whether it is buffered is decided by its create. */
 async function setMode(request: Request, open: Open, data: Buffer): Promise<void> {
   await verifyChannelSequence(request, open);
-  const { Mode } = FILE_MODE_INFORMATION.read(data);
+  const { Mode } = read(FILE_MODE_INFORMATION, data);
   if (Mode & ~(OpenMode.writeThrough | OpenMode.sequential)) throw new SmbError(STATUS_INVALID_PARAMETER);
   const mode = Mode | (open.mode & OpenMode.unbuffered);
   if (mode !== open.mode) await request.call({ setHandle: { handle: open.handle, mode } });
@@ -151,11 +167,11 @@ async function setMode(request: Request, open: Open, data: Buffer): Promise<void
 
 async function setPosition(request: Request, open: Open, data: Buffer): Promise<void> {
   await verifyChannelSequence(request, open);
-  open.position = FILE_POSITION_INFORMATION.read(data).CurrentByteOffset;
+  open.position = read(FILE_POSITION_INFORMATION, data).CurrentByteOffset;
 }
 
 async function target(request: Request, open: Open, data: Buffer): Promise<v1.IRenameRequest> {
-  const { ReplaceIfExists, FileNameLength } = FILE_RENAME_INFORMATION.read(data);
+  const { ReplaceIfExists, FileNameLength } = read(FILE_RENAME_INFORMATION, data);
   const name = part(data, FILE_RENAME_INFORMATION.length, FileNameLength).toString("utf16le");
   const targetPath = name.startsWith(":")
     ? await renamedStream(request, open, name)
@@ -181,9 +197,29 @@ function setEndOfFile(request: Request, open: Open, end: bigint): Promise<v1.IFi
   return request.changeData(open, () => set(request, open, { endOfFile: Number(end) }, true));
 }
 
-/** Space is allocated by writes, so only an AllocationSize that truncates the file has an effect. */
-async function setAllocation(request: Request, open: Open, data: Buffer): Promise<void> {
-  const { AllocationSize } = FILE_ALLOCATION_INFORMATION.read(data);
+/** MS-FSA 2.1.5.15.1. Less than the file's length truncates it. */
+async function setAllocation(request: Request, open: Open, data: Buffer): Promise<unknown> {
+  const { AllocationSize } = read(FILE_ALLOCATION_INFORMATION, data);
   if (AllocationSize < fileInformation(await request.info(open)).EndOfFile)
-    await setEndOfFile(request, open, AllocationSize);
+    return setEndOfFile(request, open, AllocationSize);
+  return reserve(request, open, AllocationSize);
+}
+
+/** Holes read as zeros, so this exposes nothing and takes no privilege. What is left to do is to give them space. */
+async function setValidDataLength(request: Request, open: Open, data: Buffer): Promise<unknown> {
+  const { ValidDataLength } = read(FILE_VALID_DATA_LENGTH_INFORMATION, data);
+  const { EndOfFile, FileAttributes } = fileInformation(await request.info(open));
+  if (ValidDataLength > EndOfFile || FileAttributes & FILE_ATTRIBUTE_SPARSE_FILE)
+    throw new SmbError(STATUS_INVALID_PARAMETER);
+  return reserve(request, open, ValidDataLength);
+}
+
+function reserve(request: Request, open: Open, length: bigint): Promise<v1.IFileResponse> {
+  return request.changeData(open, () => set(request, open, { allocation: fromBigInt(length) }, true));
+}
+
+/** A short buffer has a status of its own here (MS-FSA 2.1.5.15). */
+function read<T>(layout: { readonly length: number; read(from: Buffer): T }, data: Buffer): T {
+  if (data.length < layout.length) throw new SmbError(STATUS_INFO_LENGTH_MISMATCH);
+  return layout.read(data);
 }

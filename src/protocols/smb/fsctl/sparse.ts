@@ -1,8 +1,12 @@
 import { limits } from "../../../wire/limits.js";
+import { CLUSTER_BYTES } from "../file-information.js";
 import type { Request } from "../request.js";
 import { SmbError } from "../wire/errors.js";
 import {
   FILE_ALLOCATED_RANGE_BUFFER,
+  FILE_LEVEL_TRIM,
+  FILE_LEVEL_TRIM_OUTPUT,
+  FILE_LEVEL_TRIM_RANGE,
   FILE_SET_SPARSE_BUFFER,
   FILE_ZERO_DATA_INFORMATION,
 } from "../wire/fsctl.js";
@@ -37,6 +41,44 @@ export async function setZeroData(request: Request, fileId: Buffer, input: Buffe
   };
   await request.changeData(open, () => request.call({ zero }, { waits: true }));
   return NO_OUTPUT;
+}
+
+/** So many ranges share an fsync. */
+const TRIMS_AT_ONCE = 32;
+
+/** FSCTL_FILE_LEVEL_TRIM (MS-FSA 2.1.5.10). Frees the whole clusters inside each range. */
+export async function fileLevelTrim(
+  request: Request,
+  fileId: Buffer,
+  input: Buffer,
+  maxOutput: number,
+): Promise<Buffer> {
+  const open = request.file(fileId);
+  const { Key, NumRanges } = FILE_LEVEL_TRIM.read(input);
+  if (
+    Key !== 0 ||
+    NumRanges === 0 ||
+    NumRanges > limits.smbTrimRangesMax ||
+    (maxOutput > 0 && maxOutput < FILE_LEVEL_TRIM_OUTPUT.length)
+  )
+    throw new SmbError(STATUS_INVALID_PARAMETER);
+  const ranges = FILE_LEVEL_TRIM_RANGE.readArray(input, FILE_LEVEL_TRIM.length, NumRanges);
+  const trim = ({ Offset, Length }: (typeof ranges)[number]) => {
+    const offset = clamped(BigInt(Math.ceil(clamped(Offset) / CLUSTER_BYTES) * CLUSTER_BYTES));
+    const end = Math.floor(clamped(Offset + Length) / CLUSTER_BYTES) * CLUSTER_BYTES;
+    return request.call(
+      { zero: { handle: open.handle, offset, length: Math.max(0, end - offset) } },
+      { waits: true },
+    );
+  };
+  await request.changeData(open, async () => {
+    for (let i = 0; i < ranges.length; i += TRIMS_AT_ONCE) {
+      // None may still run after the response: the client may write there next.
+      const results = await Promise.allSettled(ranges.slice(i, i + TRIMS_AT_ONCE).map(trim));
+      for (const result of results) if (result.status === "rejected") throw result.reason;
+    }
+  });
+  return maxOutput === 0 ? NO_OUTPUT : FILE_LEVEL_TRIM_OUTPUT.write({ NumRangesProcessed: NumRanges });
 }
 
 /** FSCTL_QUERY_ALLOCATED_RANGES (MS-FSA 2.1.5.10). After STATUS_BUFFER_OVERFLOW the client asks again from the last range on. */

@@ -92,6 +92,7 @@ export const FILE_RENAME_INFORMATION = struct(20, { ReplaceIfExists: u8(0), File
 export const FILE_DISPOSITION_INFORMATION = struct(1, { DeletePending: u8(0) });
 export const FILE_ALLOCATION_INFORMATION = struct(8, { AllocationSize: u64(0) });
 export const FILE_END_OF_FILE_INFORMATION = struct(8, { EndOfFile: u64(0) });
+export const FILE_VALID_DATA_LENGTH_INFORMATION = struct(8, { ValidDataLength: u64(0) });
 export const FILE_STREAM_INFORMATION = struct(24, {
   StreamNameLength: u32(4),
   StreamSize: u64(8),
@@ -172,6 +173,7 @@ export const FILE_FS_SECTOR_SIZE_INFORMATION = struct(28, {
 });
 export const SSINFO_FLAGS_ALIGNED_DEVICE = 0x1;
 export const SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE = 0x2;
+export const SSINFO_FLAGS_TRIM_ENABLED = 0x8;
 
 // MS-FSCC 2.6
 export const FILE_ATTRIBUTE_DIRECTORY = 0x10;

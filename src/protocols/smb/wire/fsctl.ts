@@ -8,6 +8,7 @@ export const FSCTL_GET_COMPRESSION = 0x0009003c;
 export const FSCTL_SET_COMPRESSION = 0x0009c040;
 export const FSCTL_SET_SPARSE = 0x000900c4;
 export const FSCTL_SET_ZERO_DATA = 0x000980c8;
+export const FSCTL_FILE_LEVEL_TRIM = 0x00098208;
 export const FSCTL_QUERY_ALLOCATED_RANGES = 0x000940cf;
 export const FSCTL_CREATE_OR_GET_OBJECT_ID = 0x000900c0;
 export const FSCTL_PIPE_TRANSCEIVE = 0x0011c017;
@@ -70,6 +71,9 @@ export const ValidateNegotiateInfoResponse = struct(24, {
 export const FILE_SET_SPARSE_BUFFER = struct(1, { SetSparse: u8(0) });
 export const FILE_ZERO_DATA_INFORMATION = struct(16, { FileOffset: u64(0), BeyondFinalZero: u64(8) });
 export const FILE_ALLOCATED_RANGE_BUFFER = struct(16, { FileOffset: u64(0), Length: u64(8) });
+export const FILE_LEVEL_TRIM = struct(8, { Key: u32(0), NumRanges: u32(4) });
+export const FILE_LEVEL_TRIM_RANGE = struct(16, { Offset: u64(0), Length: u64(8) });
+export const FILE_LEVEL_TRIM_OUTPUT = struct(4, { NumRangesProcessed: u32(0) });
 export const Compression = struct(2, { CompressionState: u16(0) });
 export const COMPRESSION_FORMAT_NONE = 0;
 

@@ -211,6 +211,8 @@ export const QueryInfoRequest = body(41, {
 export const SMB2_0_INFO_FILE = 0x1;
 export const SMB2_0_INFO_FILESYSTEM = 0x2;
 export const SMB2_0_INFO_SECURITY = 0x3;
+/** In AdditionalInformation: every part of a security descriptor. */
+export const BACKUP_SECURITY_INFORMATION = 0x10000;
 
 const OutputResponse = body(9, { OutputBufferOffset: u16(2), OutputBufferLength: u32(4) });
 
