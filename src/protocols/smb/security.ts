@@ -17,6 +17,7 @@ import { FILE_ALL_ACCESS } from "./wire/create.js";
 import { SmbError } from "./wire/errors.js";
 import { BACKUP_SECURITY_INFORMATION, outputResponse } from "./wire/messages.js";
 import { STATUS_BUFFER_TOO_SMALL, STATUS_NOT_SUPPORTED } from "./wire/status.js";
+import { admitFlags, FLAGS } from "./support.js";
 
 /** What every file of a share without ACLs shows: its permissions are the share's. */
 const WITHOUT_ACLS: Descriptor = {
@@ -67,7 +68,8 @@ export async function setSecurity(
 }
 
 function partsOf(information: number): number {
-  return information & BACKUP_SECURITY_INFORMATION ? ALL_PARTS : information & ALL_PARTS;
+  const parts = admitFlags(FLAGS.securityInformation, information);
+  return parts & BACKUP_SECURITY_INFORMATION ? ALL_PARTS : parts;
 }
 
 /** SeSecurityPrivilege. */

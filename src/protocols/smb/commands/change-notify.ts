@@ -13,6 +13,7 @@ import {
   STATUS_INVALID_PARAMETER,
   STATUS_NOTIFY_ENUM_DIR,
 } from "../wire/status.js";
+import { admitFlags, FLAGS } from "../support.js";
 
 /** SMB2_CHANGE_NOTIFY (MS-SMB2 3.3.5.19). */
 export async function changeNotify(request: Request): Promise<Body> {
@@ -27,7 +28,7 @@ export async function changeNotify(request: Request): Promise<Body> {
   open.watch ??= startWatch(request, open, {
     filter: CompletionFilter,
     bufferBytes: OutputBufferLength,
-    watchTree: (Flags & SMB2_WATCH_TREE) !== 0,
+    watchTree: (admitFlags(FLAGS.changeNotify, Flags) & SMB2_WATCH_TREE) !== 0,
     aclMode: aclModeOf(request),
   });
   const result = await open.watch.next(OutputBufferLength, request);

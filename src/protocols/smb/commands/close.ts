@@ -4,13 +4,14 @@ import { fileInformation } from "../file-information.js";
 import type { Open } from "../model.js";
 import type { Body, Request } from "../request.js";
 import { CloseRequest, CloseResponse, SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB } from "../wire/messages.js";
+import { admitFlags, FLAGS } from "../support.js";
 
 /** SMB2_CLOSE (MS-SMB2 3.3.5.10). */
 export async function close(request: Request): Promise<Body> {
   const { Flags, FileId } = CloseRequest.read(request.body);
   const open = request.open(FileId);
   await open.listed;
-  const wantsAttributes = (Flags & SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB) !== 0;
+  const wantsAttributes = (admitFlags(FLAGS.close, Flags) & SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB) !== 0;
   const info = await closeOpen(request, open, !wantsAttributes);
   return CloseResponse.write(wantsAttributes && info !== null ? { Flags, ...fileInformation(info) } : {});
 }

@@ -31,8 +31,8 @@ import {
   CreateRequest,
   CreateResponse,
   FILE_ALL_ACCESS,
+  FILE_APPEND_DATA,
   FILE_CREATE,
-  FILE_CREATE_TREE_CONNECTION,
   FILE_CREATED,
   FILE_DELETE_CHILD,
   FILE_DELETE_ON_CLOSE,
@@ -40,27 +40,22 @@ import {
   FILE_EXECUTE,
   FILE_NON_DIRECTORY_FILE,
   FILE_OPEN,
-  FILE_OPEN_BY_FILE_ID,
   FILE_OPEN_IF,
   FILE_OPENED,
   FILE_OVERWRITE,
   FILE_OVERWRITE_IF,
   FILE_OVERWRITTEN,
   FILE_READ_DATA,
-  FILE_RESERVE_OPFILTER,
   FILE_SHARE_DELETE,
   FILE_SHARE_READ,
   FILE_SHARE_WRITE,
   FILE_SUPERSEDE,
   FILE_SUPERSEDED,
-  FILE_VALID_OPTION_FLAGS,
   GENERIC_ALL,
   GENERIC_READ,
   ImpersonationLevel,
   MAXIMUM_ALLOWED,
-  RESERVED_ACCESS_BITS,
   SMB2_CREATE_ALLOCATION_SIZE,
-  SMB2_CREATE_EA_BUFFER,
   SMB2_CREATE_QUERY_MAXIMAL_ACCESS_REQUEST,
   SMB2_CREATE_QUERY_ON_DISK_ID,
   SMB2_CREATE_SD_BUFFER,
@@ -82,20 +77,18 @@ import {
   STATUS_ACCESS_DENIED,
   STATUS_BAD_IMPERSONATION_LEVEL,
   STATUS_CANNOT_DELETE,
-  STATUS_EAS_NOT_SUPPORTED,
   STATUS_FILE_IS_A_DIRECTORY,
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_INVALID_PARAMETER,
   STATUS_NOT_A_DIRECTORY,
-  STATUS_NOT_SUPPORTED,
   STATUS_OBJECT_NAME_INVALID,
   STATUS_OBJECT_NAME_NOT_FOUND,
   STATUS_PRIVILEGE_NOT_HELD,
 } from "../wire/status.js";
+import { admit, admitFlags, CREATE_CONTEXTS, FLAGS } from "../support.js";
 
 /** FILE_ATTRIBUTE_INTEGRITY_STREAM, _NO_SCRUB_DATA, _RECALL_ON_OPEN, _PINNED, _UNPINNED, _RECALL_ON_DATA_ACCESS. */
 const IGNORED_ATTRIBUTES = 0x5e8000;
-const UNSUPPORTED_OPTIONS = FILE_CREATE_TREE_CONNECTION | FILE_OPEN_BY_FILE_ID | FILE_RESERVE_OPFILTER;
 
 const DISPOSITIONS = new Map<number, v1.Disposition>([
   [FILE_SUPERSEDE, v1.Disposition.SUPERSEDE],
@@ -155,29 +148,31 @@ function withTypeOfName(name: string, options: number): number {
   return options | FILE_DIRECTORY_FILE;
 }
 
+/** Leaves in `fields` what is honoured. */
 function validate(request: Request, fields: CreateFields, contexts: CreateContexts): void {
   const { DesiredAccess, ShareAccess, CreateDisposition, CreateOptions, FileAttributes } = fields;
   if (fields.ImpersonationLevel > ImpersonationLevel.Delegate)
     throw new SmbError(STATUS_BAD_IMPERSONATION_LEVEL);
-  if (DesiredAccess === 0 || DesiredAccess & RESERVED_ACCESS_BITS) throw new SmbError(STATUS_ACCESS_DENIED);
+  if (admitFlags(FLAGS.desiredAccess, DesiredAccess) === 0) throw new SmbError(STATUS_ACCESS_DENIED);
   if (DesiredAccess & ACCESS_SYSTEM_SECURITY && !mayAccessAuditLists(request))
     throw new SmbError(STATUS_PRIVILEGE_NOT_HELD);
   if (
     !DISPOSITIONS.has(CreateDisposition) ||
-    ShareAccess & ~(FILE_SHARE_READ | FILE_SHARE_WRITE | FILE_SHARE_DELETE) ||
     (CreateOptions & FILE_DIRECTORY_FILE && CreateOptions & FILE_NON_DIRECTORY_FILE) ||
     (CreateOptions & FILE_DIRECTORY_FILE &&
       FileAttributes & FILE_ATTRIBUTE_TEMPORARY &&
       CreateDisposition !== FILE_OPEN) ||
-    CreateOptions & ~FILE_VALID_OPTION_FLAGS ||
     FileAttributes & ~(FILE_ATTRIBUTE_VALID_FLAGS | IGNORED_ATTRIBUTES)
   )
     throw new SmbError(STATUS_INVALID_PARAMETER);
-  if (CreateOptions & UNSUPPORTED_OPTIONS) throw new SmbError(STATUS_NOT_SUPPORTED);
+  fields.ShareAccess = admitFlags(FLAGS.shareAccess, ShareAccess);
+  fields.CreateOptions = admitFlags(FLAGS.createOptions, CreateOptions);
+  // MS-SMB2 3.3.5.9
+  if (CreateOptions & OpenMode.unbuffered) fields.DesiredAccess = (DesiredAccess & ~FILE_APPEND_DATA) >>> 0;
   // MS-FSA 2.1.5.1.1
   const makesReadOnly = CreateDisposition === FILE_CREATE && FileAttributes & FILE_ATTRIBUTE_READONLY;
   if (makesReadOnly && CreateOptions & FILE_DELETE_ON_CLOSE) throw new SmbError(STATUS_CANNOT_DELETE);
-  if (contexts.all.has(SMB2_CREATE_EA_BUFFER)) throw new SmbError(STATUS_EAS_NOT_SUPPORTED);
+  for (const name of contexts.all.keys()) admit(CREATE_CONTEXTS, name);
 }
 
 async function openFile(

@@ -6,35 +6,17 @@ import { fileLevelTrim, queryAllocatedRanges, setSparse, setZeroData } from "../
 import type { Body, Request } from "../request.js";
 import { FILE_READ_DATA, FILE_WRITE_DATA } from "../wire/create.js";
 import { Dialect } from "../wire/dialects.js";
-import { SmbError } from "../wire/errors.js";
+import { SmbError, statusOf } from "../wire/errors.js";
 import {
   Compression,
   COMPRESSION_FORMAT_NONE,
   FILE_OBJECTID_BUFFER,
-  FSCTL_CREATE_OR_GET_OBJECT_ID,
-  FSCTL_DFS_GET_REFERRALS,
-  FSCTL_DFS_GET_REFERRALS_EX,
-  FSCTL_FILE_LEVEL_TRIM,
-  FSCTL_GET_COMPRESSION,
-  FSCTL_LMR_REQUEST_RESILIENCY,
-  FSCTL_PIPE_TRANSCEIVE,
-  FSCTL_QUERY_ALLOCATED_RANGES,
-  FSCTL_QUERY_NETWORK_INTERFACE_INFO,
-  FSCTL_SET_COMPRESSION,
-  FSCTL_SET_SPARSE,
-  FSCTL_SET_ZERO_DATA,
-  FSCTL_SRV_COPYCHUNK,
-  FSCTL_SRV_COPYCHUNK_WRITE,
-  FSCTL_SRV_ENUMERATE_SNAPSHOTS,
-  FSCTL_SRV_REQUEST_RESUME_KEY,
-  FSCTL_VALIDATE_NEGOTIATE_INFO,
   NETWORK_RESILIENCY_REQUEST,
 } from "../wire/fsctl.js";
 import { ALL_ONES, HEADER } from "../wire/header.js";
 import { part } from "../wire/layout.js";
 import { IoctlRequest, IoctlResponse, SMB2_0_IOCTL_IS_FSCTL } from "../wire/messages.js";
 import {
-  STATUS_FS_DRIVER_REQUIRED,
   STATUS_INVALID_DEVICE_REQUEST,
   STATUS_INVALID_PARAMETER,
   STATUS_NOT_SUPPORTED,
@@ -42,6 +24,7 @@ import {
 import { validateNegotiateInfo } from "./negotiate.js";
 import { readPipe } from "./read.js";
 import { enumerateSnapshots } from "../fsctl/enumerate-snapshots.js";
+import { admitFlags, CODES, FLAGS, handlersOf } from "../support.js";
 
 /** Returns the output buffer. */
 type Control = (
@@ -51,32 +34,23 @@ type Control = (
   maxOutput: number,
 ) => Promise<Buffer> | Buffer;
 
-const failWith =
-  (status: number): Control =>
-  () => {
-    throw new SmbError(status);
-  };
-
-const CONTROLS = new Map<number, Control>([
-  [FSCTL_SRV_ENUMERATE_SNAPSHOTS, enumerateSnapshots],
-  // MS-SMB2 3.3.5.15.2: the status of a server without DFS.
-  [FSCTL_DFS_GET_REFERRALS, failWith(STATUS_FS_DRIVER_REQUIRED)],
-  [FSCTL_DFS_GET_REFERRALS_EX, failWith(STATUS_FS_DRIVER_REQUIRED)],
-  [FSCTL_PIPE_TRANSCEIVE, pipeTransceive],
-  [FSCTL_SRV_REQUEST_RESUME_KEY, requestResumeKey],
-  [FSCTL_SRV_COPYCHUNK, copyChunk(FILE_READ_DATA | FILE_WRITE_DATA)],
-  [FSCTL_SRV_COPYCHUNK_WRITE, copyChunk(FILE_WRITE_DATA)],
-  [FSCTL_LMR_REQUEST_RESILIENCY, requestResiliency],
-  [FSCTL_QUERY_NETWORK_INTERFACE_INFO, queryNetworkInterfaceInfo],
-  [FSCTL_VALIDATE_NEGOTIATE_INFO, validateNegotiateInfo],
-  [FSCTL_CREATE_OR_GET_OBJECT_ID, createOrGetObjectId],
-  [FSCTL_SET_SPARSE, setSparse],
-  [FSCTL_SET_ZERO_DATA, setZeroData],
-  [FSCTL_FILE_LEVEL_TRIM, fileLevelTrim],
-  [FSCTL_QUERY_ALLOCATED_RANGES, queryAllocatedRanges],
-  [FSCTL_GET_COMPRESSION, getCompression],
-  [FSCTL_SET_COMPRESSION, setCompression],
-]);
+const controlOf = handlersOf<typeof CODES.control, Control>(CODES.control, {
+  FSCTL_SRV_ENUMERATE_SNAPSHOTS: enumerateSnapshots,
+  FSCTL_PIPE_TRANSCEIVE: pipeTransceive,
+  FSCTL_SRV_REQUEST_RESUME_KEY: requestResumeKey,
+  FSCTL_SRV_COPYCHUNK: copyChunk(FILE_READ_DATA | FILE_WRITE_DATA),
+  FSCTL_SRV_COPYCHUNK_WRITE: copyChunk(FILE_WRITE_DATA),
+  FSCTL_LMR_REQUEST_RESILIENCY: requestResiliency,
+  FSCTL_QUERY_NETWORK_INTERFACE_INFO: queryNetworkInterfaceInfo,
+  FSCTL_VALIDATE_NEGOTIATE_INFO: validateNegotiateInfo,
+  FSCTL_CREATE_OR_GET_OBJECT_ID: createOrGetObjectId,
+  FSCTL_SET_SPARSE: setSparse,
+  FSCTL_SET_ZERO_DATA: setZeroData,
+  FSCTL_FILE_LEVEL_TRIM: fileLevelTrim,
+  FSCTL_QUERY_ALLOCATED_RANGES: queryAllocatedRanges,
+  FSCTL_GET_COMPRESSION: getCompression,
+  FSCTL_SET_COMPRESSION: setCompression,
+});
 
 /** SMB2_IOCTL (MS-SMB2 3.3.5.15). */
 export async function ioctl(request: Request): Promise<Body> {
@@ -85,19 +59,25 @@ export async function ioctl(request: Request): Promise<Body> {
   );
   request.verifyCreditCharge(Math.max(InputCount, MaxOutputResponse));
   const input = part(request.message, InputOffset, InputCount);
-  if (Flags !== SMB2_0_IOCTL_IS_FSCTL) throw new SmbError(STATUS_NOT_SUPPORTED);
-  const control = CONTROLS.get(CtlCode);
-  if (control === undefined) {
-    // Some codes come without a file.
-    if (FileId.readBigUInt64LE() !== ALL_ONES) request.open(FileId);
-    throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);
-  }
+  if (admitFlags(FLAGS.ioctl, Flags) !== SMB2_0_IOCTL_IS_FSCTL) throw new SmbError(STATUS_NOT_SUPPORTED);
+  const control = controlFor(request, CtlCode, FileId);
   const output = await control(request, FileId, input, Math.min(MaxOutputResponse, limits.chunkBytesMax));
   const at = HEADER + IoctlResponse.length;
   return [
     IoctlResponse.write({ CtlCode, FileId, InputOffset: at, OutputOffset: at, OutputCount: output.length }),
     output,
   ];
+}
+
+/** A closed file goes before a code that is rejected. Some codes come without a file. */
+function controlFor(request: Request, code: number, fileId: Buffer): Control {
+  try {
+    return controlOf(code);
+  } catch (error) {
+    if (statusOf(error) === STATUS_INVALID_DEVICE_REQUEST && fileId.readBigUInt64LE() !== ALL_ONES)
+      request.open(fileId);
+    throw error;
+  }
 }
 
 /** MS-SMB2 3.3.5.15.3 */

@@ -20,6 +20,7 @@ import {
   STATUS_NETWORK_SESSION_EXPIRED,
   STATUS_RANGE_NOT_LOCKED,
 } from "../wire/status.js";
+import { admitFlags, FLAGS } from "../support.js";
 
 const LOCKS_AT = 24;
 const LOCK_FLAGS: ReadonlySet<number> = new Set([
@@ -54,7 +55,10 @@ async function lockAll(
 ): Promise<void> {
   if (request.session.isExpired) throw new SmbError(STATUS_NETWORK_SESSION_EXPIRED);
   const waits = elements.some(({ Flags }) => (Flags & SMB2_LOCKFLAG_FAIL_IMMEDIATELY) === 0);
-  if (!elements.every(({ Flags }) => LOCK_FLAGS.has(Flags)) || (waits && elements.length > 1))
+  if (
+    !elements.every(({ Flags }) => LOCK_FLAGS.has(admitFlags(FLAGS.lock, Flags))) ||
+    (waits && elements.length > 1)
+  )
     throw new SmbError(STATUS_INVALID_PARAMETER);
   try {
     const wanted = elements.map(elementOf);

@@ -10,7 +10,6 @@ import type { Body, Request } from "../request.js";
 import { listedName, resolveChild, statPath } from "../resolve-path.js";
 import { SmbError } from "../wire/errors.js";
 import {
-  byClass,
   FILE_BOTH_DIR_INFORMATION,
   FILE_DIRECTORY_INFORMATION,
   FILE_FULL_DIR_INFORMATION,
@@ -18,7 +17,6 @@ import {
   FILE_ID_EXTD_DIR_INFORMATION,
   FILE_ID_FULL_DIR_INFORMATION,
   FILE_NAMES_INFORMATION,
-  FileInformationClass,
 } from "../wire/fscc.js";
 import { chained, gap, part, utf16 } from "../wire/layout.js";
 import {
@@ -31,16 +29,16 @@ import {
 import {
   STATUS_ACCESS_DENIED,
   STATUS_INFO_LENGTH_MISMATCH,
-  STATUS_INVALID_INFO_CLASS,
   STATUS_INVALID_PARAMETER,
   STATUS_NO_MORE_FILES,
   STATUS_NO_SUCH_FILE,
   STATUS_OBJECT_NAME_INVALID,
 } from "../wire/status.js";
+import { admitFlags, CODES, FLAGS, handlersOf } from "../support.js";
 
 type EntryLayout = Pick<typeof FILE_ID_BOTH_DIR_INFORMATION, "write" | "length">;
 
-const ENTRY_LAYOUTS = byClass<keyof typeof FileInformationClass, EntryLayout>(FileInformationClass, {
+const layoutOf = handlersOf<typeof CODES.queryDirectory, EntryLayout>(CODES.queryDirectory, {
   FileDirectoryInformation: FILE_DIRECTORY_INFORMATION,
   FileFullDirectoryInformation: FILE_FULL_DIR_INFORMATION,
   FileBothDirectoryInformation: FILE_BOTH_DIR_INFORMATION,
@@ -61,14 +59,14 @@ export function queryDirectory(request: Request): Promise<Body> {
   request.verifyCreditCharge(fields.OutputBufferLength);
   const open = request.file(fields.FileId);
   if (!open.directory) throw new SmbError(STATUS_INVALID_PARAMETER);
-  const layout = ENTRY_LAYOUTS.get(fields.FileInformationClass);
-  if (layout === undefined) throw new SmbError(STATUS_INVALID_INFO_CLASS);
+  const layout = layoutOf(fields.FileInformationClass);
+  const flags = admitFlags(FLAGS.queryDirectory, fields.Flags);
   const pattern = part(request.message, fields.FileNameOffset, fields.FileNameLength).toString("utf16le");
   if (pattern.length > PATTERN_LENGTH_MAX) throw new SmbError(STATUS_OBJECT_NAME_INVALID);
   const response = open.listed.then(() => {
-    const cursor = cursorOf(open, pattern, fields.Flags);
+    const cursor = cursorOf(open, pattern, flags);
     const maxOutput = Math.min(fields.OutputBufferLength, limits.chunkBytesMax);
-    const page = new Page(layout, maxOutput, (fields.Flags & SMB2_RETURN_SINGLE_ENTRY) !== 0);
+    const page = new Page(layout, maxOutput, (flags & SMB2_RETURN_SINGLE_ENTRY) !== 0);
     return request.connection.backpressure.reserve(maxOutput, () => list(request, open, cursor, page));
   });
   open.listed = response.catch(() => {});

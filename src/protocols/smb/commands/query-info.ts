@@ -7,7 +7,6 @@ import type { Body, Request } from "../request.js";
 import { aclModeOf, querySecurity } from "../security.js";
 import { SmbError } from "../wire/errors.js";
 import {
-  byClass,
   FILE_ACCESS_INFORMATION,
   FILE_ALIGNMENT_INFORMATION,
   FILE_ATTRIBUTE_TAG_INFORMATION,
@@ -38,8 +37,6 @@ import {
   FILE_SUPPORTS_HARD_LINKS,
   FILE_SUPPORTS_SPARSE_FILES,
   FILE_UNICODE_ON_DISK,
-  FileInformationClass,
-  FsInformationClass,
   SSINFO_FLAGS_ALIGNED_DEVICE,
   SSINFO_FLAGS_PARTITION_ALIGNED_ON_DEVICE,
   SSINFO_FLAGS_TRIM_ENABLED,
@@ -50,16 +47,14 @@ import {
   outputResponse,
   QueryInfoRequest,
   SMB2_0_INFO_FILE,
-  SMB2_0_INFO_FILESYSTEM,
   SMB2_0_INFO_SECURITY,
 } from "../wire/messages.js";
 import {
   STATUS_BUFFER_OVERFLOW,
   STATUS_INFO_LENGTH_MISMATCH,
   STATUS_INVALID_INFO_CLASS,
-  STATUS_NO_EAS_ON_FILE,
-  STATUS_NOT_SUPPORTED,
 } from "../wire/status.js";
+import { admit, CODES, handlersOf } from "../support.js";
 
 interface Output {
   readonly data: Buffer;
@@ -74,10 +69,9 @@ export async function queryInfo(request: Request): Promise<Body> {
   request.verifyCreditCharge(OutputBufferLength);
   const open = request.open(FileId);
   const maxOutput = Math.min(OutputBufferLength, limits.chunkBytesMax);
+  admit<number>(CODES.queryInfoType, InfoType);
   if (InfoType === SMB2_0_INFO_SECURITY)
     return querySecurity(request, open, AdditionalInformation, maxOutput);
-  if (InfoType !== SMB2_0_INFO_FILE && InfoType !== SMB2_0_INFO_FILESYSTEM)
-    throw new SmbError(STATUS_NOT_SUPPORTED);
   const query = InfoType === SMB2_0_INFO_FILE ? queryFile : queryFileSystem;
   const { data, minLength = data.length } = await query(request, open, FileInfoClass);
   if (maxOutput < minLength) throw new SmbError(STATUS_INFO_LENGTH_MISMATCH);
@@ -87,8 +81,7 @@ export async function queryInfo(request: Request): Promise<Body> {
 
 /** MS-SMB2 3.3.5.20.1 */
 async function queryFile(request: Request, open: Open, infoClass: number): Promise<Output> {
-  const query = FILE_QUERIES.get(infoClass) ?? STATUS_INVALID_INFO_CLASS;
-  if (typeof query === "number") throw new SmbError(query);
+  const query = fileQueryOf(infoClass);
   const info = open.pipe === null ? await request.info(open) : {};
   return query({ file: fileInformation(info), info, open, request });
 }
@@ -100,11 +93,9 @@ interface Queried {
   readonly request: Request;
 }
 
-/** A number is the status with which a class fails. */
-const FILE_QUERIES = byClass<
-  keyof typeof FileInformationClass,
-  number | ((queried: Queried) => Output | Promise<Output>)
->(FileInformationClass, {
+type FileQuery = (queried: Queried) => Output | Promise<Output>;
+
+const fileQueryOf = handlersOf<typeof CODES.queryFile, FileQuery>(CODES.queryFile, {
   FileBasicInformation: ({ file }) => ({ data: FILE_BASIC_INFORMATION.write(file) }),
   FileStandardInformation: (queried) => ({ data: standardInformation(queried) }),
   FileInternalInformation: ({ file }) => ({ data: FILE_INTERNAL_INFORMATION.write(file) }),
@@ -133,11 +124,6 @@ const FILE_QUERIES = byClass<
       FileId: file.IndexNumber,
     }),
   }),
-  FileFullEaInformation: STATUS_NO_EAS_ON_FILE,
-  FileAlternateNameInformation: STATUS_NOT_SUPPORTED,
-  FileObjectIdInformation: STATUS_NOT_SUPPORTED,
-  FileQuotaInformation: STATUS_NOT_SUPPORTED,
-  FileReparsePointInformation: STATUS_NOT_SUPPORTED,
 });
 
 function standardInformation({ file, info }: Queried): Buffer {
@@ -182,8 +168,8 @@ function allInformation(queried: Queried): Buffer {
 
 /** MS-SMB2 3.3.5.20.2 */
 async function queryFileSystem(request: Request, open: Open, infoClass: number): Promise<Output> {
-  const query = FILE_SYSTEM_QUERIES.get(infoClass);
-  if (query === undefined || open.pipe !== null) throw new SmbError(STATUS_INVALID_INFO_CLASS);
+  const query = fileSystemQueryOf(infoClass);
+  if (open.pipe !== null) throw new SmbError(STATUS_INVALID_INFO_CLASS);
   return query(open.tree.share?.name ?? "", request);
 }
 
@@ -196,10 +182,9 @@ const FILE_SYSTEM_ATTRIBUTES =
   FILE_SUPPORTS_SPARSE_FILES |
   FILE_SUPPORTS_HARD_LINKS;
 
-const FILE_SYSTEM_QUERIES = byClass<
-  keyof typeof FsInformationClass,
-  (share: string, request: Request) => Output | Promise<Output>
->(FsInformationClass, {
+type FileSystemQuery = (share: string, request: Request) => Output | Promise<Output>;
+
+const fileSystemQueryOf = handlersOf<typeof CODES.queryFileSystem, FileSystemQuery>(CODES.queryFileSystem, {
   FileFsVolumeInformation: (share) => ({ data: volumeInformation(share), minLength: 24 }),
   FileFsSizeInformation: async (share, request) => ({
     data: FILE_FS_SIZE_INFORMATION.write(await sizesOf(share, request)),

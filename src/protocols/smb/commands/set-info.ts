@@ -11,7 +11,6 @@ import { StickyWriteTime } from "../sticky-write-time.js";
 import { FILE_WRITE_ATTRIBUTES } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
 import {
-  byClass,
   FILE_ALLOCATION_INFORMATION,
   FILE_ATTRIBUTE_ARCHIVE,
   FILE_ATTRIBUTE_SPARSE_FILE,
@@ -26,29 +25,21 @@ import {
   FileInformationClass,
 } from "../wire/fscc.js";
 import { part, struct } from "../wire/layout.js";
-import {
-  MAXLONGLONG,
-  SetInfoRequest,
-  SetInfoResponse,
-  SMB2_0_INFO_FILE,
-  SMB2_0_INFO_SECURITY,
-} from "../wire/messages.js";
+import { MAXLONGLONG, SetInfoRequest, SetInfoResponse, SMB2_0_INFO_SECURITY } from "../wire/messages.js";
 import {
   STATUS_ACCESS_DENIED,
   STATUS_INFO_LENGTH_MISMATCH,
-  STATUS_INVALID_INFO_CLASS,
   STATUS_INVALID_PARAMETER,
-  STATUS_NOT_SUPPORTED,
   STATUS_OBJECT_NAME_INVALID,
   STATUS_OBJECT_NAME_NOT_FOUND,
 } from "../wire/status.js";
 import { fileTime } from "../wire/times.js";
 import { renamedStream } from "../streams.js";
+import { admit, CODES, handlersOf } from "../support.js";
 
 type Setter = (request: Request, open: Open, data: Buffer) => Promise<unknown>;
 
-/** A number is the status with which a class fails. */
-const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>(FileInformationClass, {
+const setterOf = handlersOf<typeof CODES.setFile, Setter>(CODES.setFile, {
   FileBasicInformation: setBasic,
   FileRenameInformation: rename,
   FileLinkInformation: link,
@@ -59,14 +50,7 @@ const FILE_SETTERS = byClass<keyof typeof FileInformationClass, number | Setter>
   FileAllocationInformation: setAllocation,
   FileEndOfFileInformation: (request, open, data) =>
     setEndOfFile(request, open, read(FILE_END_OF_FILE_INFORMATION, data).EndOfFile),
-  FileFullEaInformation: STATUS_NOT_SUPPORTED,
-  FileObjectIdInformation: STATUS_NOT_SUPPORTED,
-  FileQuotaInformation: STATUS_NOT_SUPPORTED,
-  FileReparsePointInformation: STATUS_NOT_SUPPORTED,
   FileValidDataLengthInformation: setValidDataLength,
-  FileShortNameInformation: STATUS_NOT_SUPPORTED,
-  FileIoCompletionNotificationInformation: STATUS_NOT_SUPPORTED,
-  FileIoPriorityHintInformation: STATUS_NOT_SUPPORTED,
 });
 
 /** SMB2_SET_INFO (MS-SMB2 3.3.5.21). */
@@ -76,13 +60,12 @@ export async function setInfo(request: Request): Promise<Body> {
   request.verifyCreditCharge(BufferLength);
   const data = part(request.message, BufferOffset, BufferLength);
   const open = request.file(FileId);
+  admit<number>(CODES.setInfoType, InfoType);
   if (InfoType === SMB2_0_INFO_SECURITY) {
     await setSecurity(request, open, AdditionalInformation, data);
     return SetInfoResponse.write({});
   }
-  if (InfoType !== SMB2_0_INFO_FILE) throw new SmbError(STATUS_NOT_SUPPORTED);
-  const setter = FILE_SETTERS.get(FileInfoClass) ?? STATUS_INVALID_INFO_CLASS;
-  if (typeof setter === "number") throw new SmbError(setter);
+  const setter = setterOf(FileInfoClass);
   if (open.gone === null) await setter(request, open, data);
   else if (!(await repeatsFirstRun(request, open, FileInfoClass, data)))
     throw new SmbError(STATUS_OBJECT_NAME_NOT_FOUND);

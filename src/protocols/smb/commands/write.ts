@@ -13,11 +13,14 @@ import {
   WriteResponse,
 } from "../wire/messages.js";
 import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
+import { admitFlags, FLAGS } from "../support.js";
 
 /** SMB2_WRITE (MS-SMB2 3.3.5.13). */
 export async function write(request: Request): Promise<Body> {
   const { DataOffset, Length, Offset, FileId, Flags } = WriteRequest.read(request.body);
   request.verifyCreditCharge(Length);
+  const syncs =
+    admitFlags(FLAGS.write, Flags) & (SMB2_WRITEFLAG_WRITE_THROUGH | SMB2_WRITEFLAG_WRITE_UNBUFFERED);
   const data = part(request.message, DataOffset, Length);
   const open = request.open(FileId);
   if (open.pipe !== null) await open.pipe.write(data);
@@ -33,8 +36,7 @@ export async function write(request: Request): Promise<Body> {
         ),
       );
     const isSynced = open.kind === v1.HandleKind.PERSISTENT || asksWriteThrough(open.mode);
-    if (Flags & (SMB2_WRITEFLAG_WRITE_THROUGH | SMB2_WRITEFLAG_WRITE_UNBUFFERED) && !isSynced)
-      await request.call({ flush: { handle: open.handle } });
+    if (syncs && !isSynced) await request.call({ flush: { handle: open.handle } });
     // The buffer is that of the whole message, which the other requests of a compound may still need.
     if (request.header.NextCommand === 0 && request.message.byteOffset === 0) doneWith(data);
   }

@@ -48,7 +48,6 @@ export const FILE_CREATE_TREE_CONNECTION = 0x80;
 export const FILE_DELETE_ON_CLOSE = 0x1000;
 export const FILE_OPEN_BY_FILE_ID = 0x2000;
 export const FILE_RESERVE_OPFILTER = 0x100000;
-export const FILE_VALID_OPTION_FLAGS = 0xffffff;
 
 // The access mask (2.2.13.1).
 export const FILE_READ_DATA = 0x1;
@@ -66,7 +65,6 @@ export const GENERIC_READ = 0x80000000;
 export const FILE_GENERIC_READ = 0x120089;
 export const FILE_GENERIC_EXECUTE = 0x1200a0;
 export const FILE_ALL_ACCESS = 0x1f01ff;
-export const RESERVED_ACCESS_BITS = 0x0ce0fe00;
 
 /** 2.2.14 */
 export const CreateResponse = body(89, {
@@ -113,6 +111,7 @@ export const SMB2_CREATE_DURABLE_HANDLE_REQUEST_V2 = "DH2Q";
 export const SMB2_CREATE_DURABLE_HANDLE_RECONNECT_V2 = "DH2C";
 export const SMB2_CREATE_APP_INSTANCE_ID = guidName("45bca66aefa7f74a9008fa462e144d74");
 export const SMB2_CREATE_APP_INSTANCE_VERSION = guidName("b982d0b73b56074fa07b524a8116a010");
+export const SVHDX_OPEN_DEVICE_CONTEXT = guidName("9ccbcf9e04c1e643980e158da1f6ec83");
 
 /** 2.2.13.2.8, 2.2.14.2.10 */
 export const LeaseV1 = struct(32, { LeaseKey: bytes(0, 16), LeaseState: u32(16), Flags: u32(20) });

@@ -54,14 +54,6 @@ export const FsInformationClass = {
   FileFsSectorSizeInformation: 11,
 } as const;
 
-/** A table that is written by class name and looked up by class number. */
-export function byClass<Name extends string, T>(
-  classes: Readonly<Record<Name, number>>,
-  table: Partial<Record<NoInfer<Name>, T>>,
-): ReadonlyMap<number, T> {
-  return new Map(Object.entries(table).map(([name, entry]) => [classes[name as Name], entry as T]));
-}
-
 /** The four times, in the order that every structure has them. */
 export function fileTimes(at: number) {
   return {

@@ -105,6 +105,7 @@ export const FlushRequest = body(24, { FileId: bytes(8, 16) });
 
 /** 2.2.19 */
 export const ReadRequest = body(49, {
+  Flags: u8(3),
   Length: u32(4),
   Offset: u64(8),
   FileId: bytes(16, 16),
