@@ -162,6 +162,7 @@ export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   handlesAwaiting: "member",
   nameChangesBy: "member",
   preview: "member",
+  reclaim: "member",
   changedBy: "member",
   fileOf: "member",
 };

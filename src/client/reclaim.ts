@@ -31,8 +31,10 @@ export async function reclaimAll(
   owner: ReclaimOwner,
 ): Promise<void> {
   const left = handles.values();
+  // Each further window would wait for a commit of its own.
+  const unrecorded = handles.length > WINDOW;
   const some = async () => {
-    for (const handle of left) await reclaim(runtime, handle, answered.get(handle), owner);
+    for (const handle of left) await reclaim(runtime, handle, answered.get(handle), owner, unrecorded);
   };
   await Promise.all(Array.from({ length: Math.min(WINDOW, handles.length) }, some));
 }
@@ -43,10 +45,13 @@ async function reclaim(
   handle: HandleState,
   answer: v1.IFileResponse | undefined,
   owner: ReclaimOwner,
+  unrecorded: boolean,
 ): Promise<void> {
   const pauses = new Backoff(runtime.random, PAUSE_FIRST_MS, PAUSE_MAX_MS);
   for (let response = answer; ; response = undefined) {
-    response ??= await owner.ask({ reconnect: handle.reconnectBody() });
+    response ??= await owner.ask({
+      reconnect: { ...handle.reconnectBody(), ...(unrecorded && { unrecorded }) },
+    });
     if (!response.error) return response.open ? handle.reconnected(response.open) : undefined;
     const error = HoldfastError.fromDetail(response.error);
     if (error.extras.sessionId !== undefined) return owner.handleMoved(handle, error);

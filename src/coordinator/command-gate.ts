@@ -70,7 +70,8 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     bytesProblem("outcome", c.outcome, limits.replyBytesMax) ??
     counted("held", c.held, limits.heldFilesMax, 0),
   setBlob: (c) => onHandle(c) ?? bytesProblem("blob", c.blob, limits.blobBytesMax),
-  requestDelegation: (c) => fenced(c) ?? labelProblem("share", c.share),
+  // Without a share it is for reclaims.
+  requestDelegation: (c) => fenced(c) ?? (c.share || c.path ? labelProblem("share", c.share) : null),
   useDelegation: (c) => fenced(c) ?? optionalGuidProblem("parentKey", c.parentKey),
   returnDelegation: fenced,
   claimKey: (c) => keyed(c) ?? ofNode(c) ?? bytesProblem("state", c.state, limits.keyStateBytesMax),

@@ -30,6 +30,7 @@ function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): 
   if (query.sessionId) return sessionAnswer(state, Number(query.sessionId), revision);
   if (query.handleId && query.handleId.length > 0) return handleAnswer(state, query.handleId, revision);
   if (query.preview) return { revision, preview: state.previewOpen(query.preview) };
+  if (query.reclaim) return { revision, preview: state.previewReclaim(query.reclaim) };
   if (query.changedBy?.length) return { revision, listingCached: state.isListingCached(query.changedBy) };
   if (query.fileOf?.length) return { revision, deletePending: state.isDeletePending(query.fileOf) };
   if (query.key) return keyAnswer(state, query.key, revision);

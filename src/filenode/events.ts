@@ -57,7 +57,11 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   [EventKind.sessionExpired]: sessionEnded,
   [EventKind.sessionReplaced]: sessionEnded,
   [EventKind.handleOpened]: leaseGranted,
-  [EventKind.handleResumed]: leaseGranted,
+  [EventKind.handleResumed]: (core, event) => {
+    // After a reclaim under a delegation: the former owner was told of a rename meanwhile.
+    handleRenamed(core, event);
+    leaseGranted(core, event);
+  },
   [EventKind.handleRecalled]: (core, { handle }) => void releaseSole(core, handle ?? {}),
   [EventKind.handleRenamed]: handleRenamed,
   [EventKind.folderGoes]: (core, { handle }) => core.changes.goes(handle ?? {}),

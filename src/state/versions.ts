@@ -90,6 +90,7 @@ const FEATURES = {
   appendWriters: 10,
   /** Handles with ACCESS_SYSTEM_SECURITY, and changes of a SACL. */
   auditLists: 10,
+  delegatedReclaims: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -4,6 +4,7 @@ import { limits } from "../wire/limits.js";
 import { directoryOf } from "../wire/paths.js";
 import { sameBytes } from "../wire/same-bytes.js";
 import { previewOpen } from "./commands/delegations.js";
+import { previewReclaim } from "./commands/reclaims.js";
 import { type Id, idOf } from "./ids.js";
 import type { HeldLock } from "./rules/lock-conflict.js";
 import { parentKeyOf } from "./steps/changes.js";
@@ -171,6 +172,12 @@ export class View {
   previewOpen(open: v1.IOpenHandle): v1.ICommandResult | null {
     const whole = v1.OpenHandle.decode(v1.OpenHandle.encode(open).finish()) as Decoded<v1.IOpenHandle>;
     return previewOpen(new Tx(this.store, 0, this.cluster().clusterTimeMs), whole);
+  }
+
+  /** The same for a reclaim under its session's delegation for reclaims. */
+  previewReclaim(reclaim: v1.IReconnectHandle): v1.ICommandResult | null {
+    const tx = new Tx(this.store, 0, this.cluster().clusterTimeMs);
+    return previewReclaim(tx, new v1.ReconnectHandle(reclaim) as Decoded<v1.IReconnectHandle>);
   }
 
   /** True if any handle has set delete pending for the name that this one has open. */

@@ -57,6 +57,8 @@ export const limits = {
   delegationsPerSessionMax: 16,
   /** Volatile ids that a delegation reserves. Its owner returns it when they are used up. */
   delegationNumbers: 16_384,
+  /** Handles in one UseDelegation. */
+  reclaimsPerCommandMax: 128,
   /** Below cluster level 7. */
   locksPerHandleMax: 10_000,
   /** At cluster levels 4 to 6, where each change of a file's locks lists all of them. */

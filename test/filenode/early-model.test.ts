@@ -14,13 +14,15 @@ describe("a cluster beside one that awaits each command", function () {
   this.timeout(600_000);
 
   it("deferred commands change no response", async () => {
-    let [delegated, deferred] = [0, 0];
+    let [delegated, deferred, reclaimed] = [0, 0, 0];
     for (const seed of SEEDS) {
       const run = await model.playBeside(seed, delegating(seed));
       delegated += run.delegated;
       deferred += run.deferred;
+      reclaimed += run.reclaimed;
     }
     assert.ok(RUNS < 10 || (delegated >= RUNS / 2 && deferred > delegated), `${delegated}, ${deferred}`);
+    assert.ok(RUNS < 10 || reclaimed > 0);
   });
 
   it("nor does deferCommits: false, where no command follows its response", async () => {

@@ -52,8 +52,11 @@ export class LocalCoordinator {
   /** Lets cluster time pass and executes what it makes due. */
   advance(ms: number): void {
     this.clusterTimeMs += ms;
-    for (let due = this.due(); due.length > 0; due = this.due())
-      for (const command of due) this.apply(command);
+    // An expiry is rejected until a file node has returned its delegation.
+    for (let isDone = false; !isDone; )
+      isDone = this.due()
+        .map((command) => this.apply(command))
+        .every(({ error }) => error);
   }
 
   /** Tells all watchers to load anew, as a member does that caught up by a snapshot. */

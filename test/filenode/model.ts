@@ -46,6 +46,8 @@ export class Run {
 
   /** Opens that the log has not granted. */
   delegated = 0;
+  /** Reclaims that the log has not granted. */
+  reclaimed = 0;
   /** Responses that left before one of their commands was committed. */
   deferred = 0;
 
@@ -225,9 +227,17 @@ export class Run {
         createGuid: open.createGuid,
         lease: open.lease,
         persistent: true,
+        unrecorded: true,
       };
       open.handle = (await this.ask(player, { reconnect })).open?.handle ?? null;
+      if (this.prng.chance(0.15)) return this.failOver(player);
     }
+    const { deferred } = player.node.node.core;
+    this.reclaimed += deferred
+      .commandsOf()
+      .flatMap(({ useDelegation }) => useDelegation?.reclaimed ?? []).length;
+    // Until then other clients find the handles disconnected.
+    await deferred.committed();
   }
 }
 

@@ -5,6 +5,7 @@ import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
+import { RECLAIM_BUGS } from "./bugs/reclaims.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
 import { SMB_BUGS } from "./bugs/smb.js";
 import { LEGACY_STATE_BUGS, STATE_BUGS } from "./bugs/state.js";
@@ -34,6 +35,7 @@ export type BugName =
   | keyof typeof LATE_MEMBER_BUGS
   | keyof typeof LEGACY_STATE_BUGS
   | keyof typeof RAFT_BUGS
+  | keyof typeof RECLAIM_BUGS
   | keyof typeof REPLICA_BUGS
   | keyof typeof SMB_BUGS
   | keyof typeof STATE_BUGS
@@ -60,8 +62,9 @@ export const BUGS: readonly KnownBug[] = [
   ...known(REPLICA_BUGS, "cluster"),
   ...known(STORAGE_BUGS, "damaged", "scenes"),
   ...known(FILENODE_BUGS, "cluster", "scenes"),
-  // late-member.slow.test.ts and the model test of the file node find them.
+  // solo-scenes.slow.test.ts finds these.
   ...known(LATE_MEMBER_BUGS),
+  ...known(RECLAIM_BUGS),
   ...known(SMB_BUGS, "cluster"),
 ];
 

@@ -152,6 +152,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     handlesAwaiting: () => [],
     nameChangesBy: () => [],
     previewOpen: () => null,
+    previewReclaim: () => null,
     isDeletePending: () => false,
     isListingCached: () => false,
     isDelegated: () => false,

@@ -8,6 +8,7 @@ import { type Caller, closeDirectories } from "../resolve.js";
 import { idKey } from "../ids.js";
 import { useLocally } from "../commit/local.js";
 import { modeOf } from "../commit/policy.js";
+import { awaitsReclaim, reclaimCommitted } from "../commit/reclaims.js";
 import type { SequenceTicket } from "../sessions/channel-sequence.js";
 import type { OpenHandle, OwnedSession, Running, SessionChannel } from "../sessions/sessions.js";
 import { writeProtected } from "../../vfs/previous-versions.js";
@@ -194,6 +195,7 @@ export async function onHandle<T>(
   call.counted.push(handle.running);
   let ticket: SequenceTicket | null = null;
   try {
+    if (awaitsReclaim(handle)) await reclaimCommitted(core, handle);
     ticket = await enter(core, call, handle, modifying);
     if (row.byWriter) await needWriter(core, call, handle);
     // Locks and changes go through the log, which records the use of the handle.

@@ -28,6 +28,7 @@ async function declareForgotten(core: NodeCore, session: OwnedSession, orphans: 
     const { error } = await core.options.coordinator.execute({ closeHandle });
     if (error && error.code !== ErrorCode.NO_CHANGE) orphans.unheard();
   };
+  core.delegations.endReclaims(session);
   const handles = orphans.those(({ forgotten }) => !forgotten);
   for (let at = 0; at < handles.length && !session.gone; at += AT_ONCE)
     await Promise.all(handles.slice(at, at + AT_ONCE).map(declare));
@@ -57,6 +58,7 @@ export async function closeOrphans(core: NodeCore, call: Call, inWay: InWay): Pr
       throw new HoldfastError(ErrorCode.CANCELLED, "cancelled while the client reclaims its handles");
   }
   for (const { id } of orphans.those(inWay)) {
+    core.delegations.endReclaims(session);
     const closeHandle = { fence: session.fence(), handleId: id ?? null, orphan: true };
     const { error } = await core.options.coordinator.execute({ closeHandle }, call.deadlineMs);
     if (error && error.code !== ErrorCode.NO_CHANGE) throw HoldfastError.fromDetail(error);

@@ -1,4 +1,3 @@
-import { copyOf } from "../../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
@@ -10,6 +9,8 @@ import { type Call, needFeature, type Reply } from "./call.js";
 import { openReply, statGranted } from "./open-reply.js";
 import { lastChangeOf } from "./outcome.js";
 import { checkIngress, useOf } from "./rights.js";
+import { modeOf } from "../commit/policy.js";
+import { reclaimLocally, repeatedReclaim } from "../commit/reclaims.js";
 
 /** Reconnects a handle on this connection, with a new volatile id (semantics.md A6). */
 export async function reconnectCall(
@@ -23,58 +24,41 @@ export async function reconnectCall(
 }
 
 async function reconnect(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<Reply> {
-  await mayTakeUp(core, call, request);
+  const { session, replay } = call;
+  const known = await core.options.coordinator.query({ stale: true, handleId: request.handleId ?? null });
+  const [handle] = known.handles ?? [];
+  if (handle !== undefined && core.isRestricted) mayTakeUp(core, call, handle);
   if (request.byId) needFeature(core, "reconnectById", "handles that are named by their id alone");
-  const path = await pathKnown(core, call.session, request);
-  const hasMoved = await comesFromAnotherNode(core, request);
-  const command = reconnectCommand(call.session, { ...request, path }, call.channelSequence);
-  const result = await core.execute(
-    { reconnectHandle: copyOf(command, { request: call.request }) },
-    call.deadlineMs,
-    (response) => takeHandle(core, call.session, response),
-  );
-  return reconnected(core, call.session, result, hasMoved);
-}
-
-/** An SMB client reconnects in a new session, so the handle's former one tells. */
-async function comesFromAnotherNode(
-  core: NodeCore,
-  { handleId = null }: v1.IReconnectRequest,
-): Promise<boolean> {
-  const { sessions } = await core.options.coordinator.query({ stale: true, handleId });
-  return !!sessions?.[0]?.previousOwner;
+  const command = reconnectCommand(session, request, call.channelSequence);
+  command.request = call.request;
+  if (handle !== undefined && request.ignoreCase && request.path)
+    command.path = await pathKnown(core, session, handle, request.path);
+  const local =
+    modeOf(core, "reclaim", { session, replay, request }) === "local"
+      ? await reclaimLocally(core, session, command)
+      : repeatedReclaim(session, command);
+  const take = (response: v1.ICommandResult) => takeHandle(core, session, response);
+  const result = local ?? (await core.execute({ reconnectHandle: command }, call.deadlineMs, take));
+  // An SMB client reconnects in a new session, so the handle's former one tells whether it comes from another node.
+  return reconnected(core, session, result, !!known.sessions?.[0]?.previousOwner);
 }
 
 /** The state compares names byte by byte: it gets the path as it has it, or had it before this client renamed the file. */
 async function pathKnown(
   core: NodeCore,
   session: OwnedSession,
-  request: v1.IReconnectRequest,
+  { share, path }: v1.IHandleRecord,
+  asked: string,
 ): Promise<string> {
-  const asked = request.path ?? "";
-  if (!request.ignoreCase || asked === "") return asked;
-  const { handles } = await core.options.coordinator.query({
-    stale: true,
-    handleId: request.handleId ?? null,
-  });
-  const [handle] = handles ?? [];
-  if (handle === undefined) return asked;
-  if (isSamePath(handle.path ?? "", asked)) return handle.path ?? "";
-  return (await lastChangeOf(core, session, handle.share ?? "", asked))?.path ?? asked;
+  if (isSamePath(path ?? "", asked)) return path ?? "";
+  return (await lastChangeOf(core, session, share ?? "", asked))?.path ?? asked;
 }
 
 /** Permissions may have changed since the handle was opened. */
-async function mayTakeUp(core: NodeCore, call: Call, request: v1.IReconnectRequest): Promise<void> {
-  if (!core.isRestricted) return;
-  const { handles } = await core.options.coordinator.query({
-    stale: true,
-    handleId: request.handleId ?? null,
-  });
-  const handle = handles?.[0];
-  if (handle === undefined) return;
-  const use = useOf({ desiredAccess: handle.grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
-  checkIngress(core, call, handle.share ?? "");
-  resolveShare(core, core.identityOf(call.session), handle.share ?? "", use);
+function mayTakeUp(core: NodeCore, call: Call, { share, grantedAccess }: v1.IHandleRecord): void {
+  const use = useOf({ desiredAccess: grantedAccess ?? 0, disposition: v1.Disposition.OPEN });
+  checkIngress(core, call, share ?? "");
+  resolveShare(core, core.identityOf(call.session), share ?? "", use);
 }
 
 /** What the state is asked for a reconnect. */

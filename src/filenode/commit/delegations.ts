@@ -48,6 +48,8 @@ class Delegate {
 }
 
 const CONTENDED_KEPT = 1024;
+/** In place of a share. */
+const FOR_RECLAIMS = "";
 
 /**
  * The directories that are delegated to this node's sessions (semantics.md C9): when they are requested and returned, and that no
@@ -89,6 +91,21 @@ export class Delegations {
     if ((isFile && delegate.held.size > 0) || count >= (this.core.options.delegateAfter ?? Infinity))
       this.request(session, delegate, share, parentOf(path));
     return undefined;
+  }
+
+  /** The session's delegation for reclaims. Without one, the reclaim counts towards requesting it. */
+  forReclaim(session: OwnedSession, handleKey: string): Delegation | undefined {
+    return this.forOpen(
+      session,
+      { share: FOR_RECLAIMS, path: Buffer.from(handleKey).toString("hex") },
+      false,
+    );
+  }
+
+  /** Returns it ahead of the session's next command. */
+  endReclaims(session: OwnedSession): void {
+    const held = this.delegates.get(session)?.held.get(keyOf(FOR_RECLAIMS, ""));
+    if (held !== undefined) void this.giveBack(session, held);
   }
 
   /** True if the session has the delegation of the directory that holds this name. */
@@ -163,7 +180,7 @@ export class Delegations {
     const session = this.core.sessions.get(sessionId);
     if (session === undefined) return;
     const key = keyOf(share ?? "", path ?? "");
-    this.backOff(key);
+    this.backOff(session, key);
     const held = this.delegates.get(session)?.held.get(key);
     void this.giveBack(session, held !== undefined && held.id === id ? held : unused(id ?? 0, key), true);
   }
@@ -193,8 +210,14 @@ export class Delegations {
   private request(session: OwnedSession, delegate: Delegate, share: string, path: string): void {
     const { core } = this;
     const key = keyOf(share, path);
-    if (core.stopping || delegate.requested.has(key) || !core.deferred.hasCapacity(session.id)) return;
-    if (core.options.runtime.clock.monotonicMs() < (this.contended.get(key) ?? 0)) return;
+    if (
+      core.stopping ||
+      delegate.requested.has(key) ||
+      !core.deferred.hasCapacity(session.id, share === FOR_RECLAIMS)
+    )
+      return;
+    if (core.options.runtime.clock.monotonicMs() < (this.contended.get(contentionKey(session, key)) ?? 0))
+      return;
     const [oldest] = delegate.held.values();
     if (oldest && delegate.held.size >= filenodeLimits.delegationsPerSessionMax)
       void this.giveBack(session, oldest);
@@ -210,7 +233,7 @@ export class Delegations {
     };
     core
       .defer(session, { requestDelegation: { fence: session.fence(), share, path } }, take)
-      .catch(() => this.backOff(key))
+      .catch(() => this.backOff(session, key))
       .finally(() => delegate.requested.delete(key));
   }
 
@@ -245,7 +268,8 @@ export class Delegations {
     );
   }
 
-  private backOff(key: string): void {
+  private backOff(session: OwnedSession, of: string): void {
+    const key = contentionKey(session, of);
     this.contended.delete(key);
     this.contended.set(
       key,
@@ -261,6 +285,11 @@ function unused(id: number, key: string): Delegation {
 
 function keyOf(share: string, directory: string): string {
   return `${share}\0${directory}`;
+}
+
+/** A directory is contended for all sessions, reclaims for their own. */
+function contentionKey({ id }: OwnedSession, key: string): string {
+  return key === keyOf(FOR_RECLAIMS, "") ? `${id}` : key;
 }
 
 function namesOf({ openHandle, beginEffect }: v1.ICommand): Name[] {

@@ -26,6 +26,14 @@ export interface DelegatedOpen {
   stat: VfsStat | null;
 }
 
+/** How a handle came back whose reclaim the log has not granted (semantics.md C14). */
+export interface DelegatedReclaim {
+  /** For a repeat of the call. */
+  readonly request: v1.IRequestId | null;
+  readonly result: v1.IOpenResult;
+  isCommitted: boolean;
+}
+
 /** What the commit policy knows of a handle. Other directories call the methods; a house rule keeps them from the fields. */
 export class CommitState {
   /** Its client takes a response before the outcome is committed (semantics.md C7). */
@@ -38,6 +46,8 @@ export class CommitState {
   mayDelete = false;
   /** Set if it was opened under a delegation. */
   delegated: DelegatedOpen | null = null;
+  /** Set if it was reclaimed under a delegation. */
+  reclaimed: DelegatedReclaim | null = null;
   /** The id of the effect that created its file; zero: none, or not at this node. */
   createdBy = 0;
 

@@ -14,6 +14,7 @@ import type { Resolved } from "../resolve.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 import type { DelegatedOpen, Delegation } from "./handle-state.js";
 import { unsentUse } from "./policy.js";
+import { awaitsReclaim } from "./reclaims.js";
 
 /** The first result of an open that was decided here, for a repeat of its call. */
 export function repeatedOpen(
@@ -218,9 +219,10 @@ export function closeLocally(core: NodeCore, { commitState }: OpenHandle): void 
   if (!created && !modified) core.deferred.withdraw(command);
 }
 
-/** True while the state may lack a handle that was opened here. */
-export function isUnrecorded(core: NodeCore, { commitState: { delegated } }: OpenHandle): boolean {
-  return delegated !== null && core.deferred.isWaiting(delegated.command);
+/** True while the state may lack a handle that was opened or reclaimed here. */
+export function isUnrecorded(core: NodeCore, handle: OpenHandle): boolean {
+  const { delegated } = handle.commitState;
+  return awaitsReclaim(handle) || (delegated !== null && core.deferred.isWaiting(delegated.command));
 }
 
 /** The stat for the response to an open. That of a handle which was opened here is kept, and a create has it already. */

@@ -1,5 +1,5 @@
 /**
- * Whether a response waits for a commit: the table of semantics.md, C7 to C11. Handlers ask `modeOf`, and decide nothing of
+ * Whether a response waits for a commit: the table of semantics.md, C7 to C11 and C14. Handlers ask `modeOf`, and decide nothing of
  * that themselves. A command that has no row here, such as a lock, is always awaited.
  */
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
@@ -9,6 +9,7 @@ import { v1 } from "../../wire/index.js";
 import { asksWriteThrough } from "../../wire/open-mode.js";
 import { fileOfStream, isInSnapshot, parentOf } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
+import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
 
@@ -40,6 +41,15 @@ interface Operations {
   };
   /** Of an open or effect that was not "await", once it has succeeded on the storage. */
   outcome: { readonly session: OwnedSession; readonly record: v1.IEffectRecord };
+  /**
+   * "local": if the session has the delegation for reclaims, and the state has nothing to tell (`previewReclaim`). The next
+   * request on that handle then awaits the commit.
+   */
+  reclaim: {
+    readonly session: OwnedSession;
+    readonly replay: boolean;
+    readonly request: v1.IReconnectRequest;
+  };
   firstUse: OpenHandle;
   /** "await": it is an effect. "defer": it is made like a write, and a `notification` follows. */
   writeTime: { readonly handle: OpenHandle; readonly replay: boolean; readonly change: v1.ISetInfoRequest };
@@ -91,6 +101,13 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
     return record.early && !record.descriptor?.length && core.deferred.hasCapacity(session.id)
       ? "defer"
       : "await";
+  },
+
+  reclaim(core, { session, replay, request }) {
+    const delegates = core.options.delegateAfter !== undefined && core.has("delegatedReclaims");
+    const isFirst = !replay && !session.handles.has(idKey(request.handleId));
+    const mayBeLocal = delegates && isFirst && request.unrecorded && request.persistent;
+    return mayBeLocal && core.deferred.hasCapacity(session.id, true) ? "local" : "await";
   },
 
   // The state takes a handle that was never used for one that has not written, and breaks no directory lease when it expires.

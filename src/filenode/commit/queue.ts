@@ -34,6 +34,7 @@ export const LINGER_MS = 50;
 export class DeferredCommands implements CoordinatorClient {
   /** In the order in which they were deferred. */
   private readonly waiting = new Set<Deferred>();
+  private readonly bySession = new Map<number, Deferred[]>();
   private timer: Timer | null = null;
   private lingering: Timer | null = null;
 
@@ -43,10 +44,15 @@ export class DeferredCommands implements CoordinatorClient {
     private readonly delayMs: number,
   ) {}
 
-  /** False: too many are waiting, and the caller has to await its command. */
-  hasCapacity(sessionId: number): boolean {
+  /**
+   * False: too many are waiting, and the caller has to await its command. `isReclaim`: after a failover all sessions reclaim at
+   * once, so only the session's own count.
+   */
+  hasCapacity(sessionId: number, isReclaim = false): boolean {
     const { deferredMax, deferredPerSessionMax } = filenodeLimits;
-    return this.waiting.size < deferredMax && this.of(sessionId).length < deferredPerSessionMax;
+    return (
+      (isReclaim || this.waiting.size < deferredMax) && this.of(sessionId).length < deferredPerSessionMax
+    );
   }
 
   /** Resolves with the state's result. The command may be applied more than once, also after later ones. */
@@ -130,7 +136,9 @@ export class DeferredCommands implements CoordinatorClient {
         resolve(result);
       };
     });
-    this.waiting.add({ sessionId, command, settle, settled, carriers: 0, isUnsent: true, lingers });
+    const deferred = { sessionId, command, settle, settled, carriers: 0, isUnsent: true, lingers };
+    this.waiting.add(deferred);
+    this.bySession.set(sessionId, [...this.of(sessionId), deferred]);
     return settled;
   }
 
@@ -139,8 +147,8 @@ export class DeferredCommands implements CoordinatorClient {
     return undefined;
   }
 
-  private of(sessionId?: number): Deferred[] {
-    return [...this.waiting].filter((each) => sessionId === undefined || each.sessionId === sessionId);
+  private of(sessionId?: number): readonly Deferred[] {
+    return sessionId === undefined ? [...this.waiting] : (this.bySession.get(sessionId) ?? []);
   }
 
   /** All of this session, and all of each session that has one to send, as far as an entry holds them. */
@@ -212,7 +220,12 @@ export class DeferredCommands implements CoordinatorClient {
   }
 
   private settle(deferred: Deferred | undefined, result: v1.ICommandResult): void {
-    if (deferred !== undefined && this.waiting.delete(deferred)) deferred.settle(result);
+    if (deferred === undefined || !this.waiting.delete(deferred)) return;
+    const { sessionId } = deferred;
+    const rest = this.of(sessionId).filter((each) => each !== deferred);
+    if (rest.length > 0) this.bySession.set(sessionId, rest);
+    else this.bySession.delete(sessionId);
+    deferred.settle(result);
   }
 }
 

@@ -7,6 +7,7 @@ import { idOf, shortHex } from "../ids.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { noteChanged } from "../steps/changes.js";
 import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
+import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 import { allowEarly } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
 import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
@@ -53,6 +54,7 @@ function closeOrphan(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResu
     return fail(ErrorCode.NOT_READY, `effect ${running.r.id} of handle ${shortHex(id)} is under way`, {
       retryAfterMs: 50,
     });
+  if (recallReclaims(tx, handle.session)) return reclaimsRecalled();
   // A client may have several sessions, and come back with one after the other.
   if (command.whenWanted && handle.session.r.replacedBy === 0)
     return fail(ErrorCode.NO_CHANGE, `the session of handle ${shortHex(id)} may still come back`);
@@ -193,6 +195,7 @@ export function expireHandle(tx: Tx, command: Decoded<v1.IExpireHandle>): v1.ICo
   if (handle.isConnected || !same) return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} was resumed`);
   if (deadline === 0 || tx.nowMs < deadline)
     return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} has ${deadline - tx.nowMs} ms left`);
+  if (recallReclaims(tx, handle.session)) return reclaimsRecalled();
   closeHandle(tx, handle, "expired", "nobody resumed it in time");
   return {};
 }

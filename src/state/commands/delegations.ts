@@ -7,7 +7,13 @@ import { EventKind } from "../events.js";
 import { type Id, idOf } from "../ids.js";
 import { Access, accessOf } from "../rules/access.js";
 import { variantsOfOpen } from "../steps/case-variants.js";
-import { addDelegation, delegationOf, endDelegation, updateDelegation } from "../steps/delegation-rows.js";
+import {
+  addDelegation,
+  delegationOf,
+  endDelegation,
+  FOR_RECLAIMS,
+  updateDelegation,
+} from "../steps/delegation-rows.js";
 import { isAwaited, isListingCached, mayBeDeleted } from "../steps/early.js";
 import { enterSession } from "../steps/fence.js";
 import { presentFileId } from "../steps/file-ids.js";
@@ -22,6 +28,7 @@ import { SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
 import { firstProblem, optionalGuidProblem, pathProblem, shareProblem } from "../validate.js";
 import { openProblem } from "./opens.js";
+import { recordReclaims } from "./reclaims.js";
 
 /** Grants a directory that no other session has, and at which no call waits (semantics.md C9). A repeat gets the same delegation. */
 export function requestDelegation(tx: Tx, command: Decoded<v1.IRequestDelegation>): v1.ICommandResult {
@@ -30,13 +37,16 @@ export function requestDelegation(tx: Tx, command: Decoded<v1.IRequestDelegation
   const session = enterSession(tx, command.fence);
   if (!(session instanceof SessionRow)) return failed(session);
   const { share, path } = command;
+  const isForReclaims = share === FOR_RECLAIMS && path === "" && tx.has("delegatedReclaims");
   const problem = firstProblem(shareProblem(tx.store.share(share), share), pathProblem("path", path));
-  if (problem !== null) return problem;
+  if (problem !== null && !isForReclaims) return problem;
   const { delegations, connected } = session.r;
   const known = delegations.find((each) => each.share === share && each.path === path);
   if (known !== undefined && !known.recalled) return { delegation: delegationOf(known) };
-  if (!connected || tx.store.sessions.delegated.at(share, path).length > 0 || isAwaited(tx, share, path))
-    return fail(ErrorCode.SHARING_VIOLATION, `${share}:${path} is in use`);
+  const isInUse = isForReclaims
+    ? known !== undefined
+    : tx.store.sessions.delegated.at(share, path).length > 0 || isAwaited(tx, share, path);
+  if (!connected || isInUse) return fail(ErrorCode.SHARING_VIOLATION, `${share}:${path} is in use`);
   if (delegations.length >= limits.delegationsPerSessionMax)
     return fail(
       ErrorCode.LIMIT_EXCEEDED,
@@ -68,6 +78,8 @@ export function useDelegation(tx: Tx, command: Decoded<v1.IUseDelegation>): v1.I
   if (!(session instanceof SessionRow)) return failed(session);
   const { id, number, path, created, modified } = command;
   const delegation = session.r.delegations.find((each) => each.id === id);
+  if (command.reclaimed.length > 0 && tx.has("delegatedReclaims"))
+    return recordReclaims(tx, session, delegation, command);
   if (delegation === undefined || number < (delegation.nextNumber ?? 0)) {
     // The result of the first copy may have been lost.
     if (command.open === null || tx.store.handles.byId.has(idOf(command.open.handleId))) return {};
@@ -78,7 +90,8 @@ export function useDelegation(tx: Tx, command: Decoded<v1.IUseDelegation>): v1.I
     optionalGuidProblem("parent lease key", command.parentKey),
   );
   if (problem !== null) return problem;
-  if (number >= id + limits.delegationNumbers || path === "" || parentOf(path) !== delegation.path)
+  const isInside = path !== "" && parentOf(path) === delegation.path && delegation.share !== FOR_RECLAIMS;
+  if (number >= id + limits.delegationNumbers || !isInside)
     return fail(ErrorCode.INVALID_ARGUMENT, `${path} (${number}) is not of delegation ${id}`);
   const changed = delegation.changed || created || modified;
   updateDelegation(tx, session, delegation, { nextNumber: number + 1, changed });

@@ -7,6 +7,7 @@ import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
 import { takeOverApplication } from "../steps/app-instance.js";
 import { closeDoomed } from "../steps/closing.js";
+import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 import { enterSession } from "../steps/fence.js";
 import { openIdentity, reconnectIdentity } from "../steps/identity.js";
 import { askedKey, clientsKey } from "../steps/lease-rows.js";
@@ -188,6 +189,21 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
     return fail(ErrorCode.FILE_NOT_AVAILABLE, "the create of this handle is still under way", {
       retryAfterMs: 200,
     });
+  const problem = reconnectProblem(tx, session, command, handle);
+  if (problem !== null) return problem;
+  if (!handle.isConnected && recallReclaims(tx, handle.session, session)) return reclaimsRecalled();
+  if (isElsewhere(tx, session, handle)) return endFirst(tx, handle.session);
+  const refused = resumeHandle(tx, session, handle, { keepReplayEligible: false });
+  return refused ?? { open: copyOf(openResult(tx, handle, false), { reconnected: true }) };
+}
+
+/** Why this request may not have the handle (semantics.md A6). */
+export function reconnectProblem(
+  tx: Tx,
+  session: SessionRow,
+  command: Decoded<v1.IReconnectHandle>,
+  handle: HandleRow,
+): Problem {
   // An operator sent it elsewhere; its client goes there instead of fetching it back.
   if (leftBySplit(tx, session, handle)) return failed(movedTo(tx, handle));
   const mismatch = mismatchOf(tx, session, command, handle);
@@ -196,9 +212,7 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
   if (invalid !== null) return fail(ErrorCode.INVALID_PARAMETER, invalid);
   if (handle.principal !== session.r.principal)
     return fail(ErrorCode.ACCESS_DENIED, "the handle belongs to another principal");
-  if (isElsewhere(tx, session, handle)) return endFirst(tx, handle.session);
-  const refused = resumeHandle(tx, session, handle, { keepReplayEligible: false });
-  return refused ?? { open: copyOf(openResult(tx, handle, false), { reconnected: true }) };
+  return null;
 }
 
 /** By the persistent id; a persistent one also by its guid, when the id was never learned. */

@@ -16,6 +16,7 @@ import { moveIfWaiting } from "../steps/takeover.js";
 import { sessionRecord, SessionRow } from "../tables/sessions.js";
 import { fail, failed, type Tx } from "../tx.js";
 import { bytesProblem, firstProblem, guidProblem, labelProblem } from "../validate.js";
+import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 
 /**
  * A client opens a session at a node. The same guid and resume token again get the same session: the answer of the first
@@ -298,6 +299,7 @@ export function expireSession(tx: Tx, command: Decoded<v1.IExpireSession>): v1.I
   if (r.connected || !same) return fail(ErrorCode.NO_CHANGE, `session ${r.id} was taken up again`);
   if (tx.nowMs < r.deadlineMs)
     return fail(ErrorCode.NO_CHANGE, `session ${r.id} has ${r.deadlineMs - tx.nowMs} ms left`);
+  if (recallReclaims(tx, session)) return reclaimsRecalled();
   const { isOver } = session;
   noteExpiry(tx, session);
   end(tx, session, DOOMS.expired);

@@ -1,11 +1,10 @@
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { directoryOf } from "../../wire/paths.js";
-import { EventKind } from "../events.js";
 import { Access, specificAccess } from "../rules/access.js";
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
-import { updateDelegation } from "./delegation-rows.js";
+import { recallDelegation } from "./delegation-rows.js";
 import { MOVES } from "./sole.js";
 import { moveIfWaiting } from "./takeover.js";
 
@@ -57,12 +56,7 @@ function recall(
       if (fence?.sessionId === id && fence.generation === delegation.generation) continue;
       const where = `${share}:${delegation.path}`;
       step ??= { waitFor: `the recall of the delegation of ${where} at ${owner}` };
-      if (delegation.recalled) continue;
-      const recalled = updateDelegation(tx, session, delegation, { recalled: true });
-      tx.emit(EventKind.delegationRecalled, owner, `${where} is recalled`, {
-        sessionId: id,
-        delegation: recalled,
-      });
+      recallDelegation(tx, session, delegation);
     }
   }
   return step;

@@ -13,6 +13,7 @@ import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
 import { variantsOfOpen } from "./case-variants.js";
 import { closeAllDoomed, closeHandle } from "./closing.js";
+import { recallReclaims, reclaimsRecalled } from "./delegation-rows.js";
 import { recallBeforeOpen } from "./delegations.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
 import { presentFileId } from "./file-ids.js";
@@ -116,7 +117,8 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const recall = recallForOpen(tx, share, path, fileId) ?? recallLeaseKey(tx, aspirant);
   if (recall !== null) return recall;
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
-  if (command.closeMyOrphans && attempt.parked === null) closeOrphans(tx, session, share, path, fileId);
+  if (command.closeMyOrphans && attempt.parked === null && !closeOrphans(tx, session, share, path, fileId))
+    return { refuse: reclaimsRecalled() };
   const holders = holdersOf(tx, share, path, fileId, reserved, (holder) => mayObstruct(holder, aspirant));
   const away = absentHolders(tx, holders, aspirant);
   if (away !== null) return away;
@@ -145,13 +147,15 @@ function isSizeOutdated(
   return truncates && flushedSince(tx, share, observed?.fileId ?? "", observed?.revision ?? 0);
 }
 
-/** Release valve (semantics.md H 25): a client that forgot its handle and opens again is not held off by itself. */
-function closeOrphans(tx: Tx, session: SessionRow, share: string, path: string, fileId: string): void {
+/** Release valve (semantics.md H 25): a client that forgot its handle and opens again is not held off by itself. False: not yet. */
+function closeOrphans(tx: Tx, session: SessionRow, share: string, path: string, fileId: string): boolean {
   for (const holder of holdersOf(tx, share, path, fileId, null, (handle) => !handle.isConnected)) {
     if (holder.isConnected || !holder.isOpen) continue;
     if (holder.client !== session.client || holder.principal !== session.r.principal) continue;
+    if (recallReclaims(tx, holder.session)) return false;
     closeHandle(tx, holder, "forced", "its client opened the file again");
   }
+  return true;
 }
 
 /** What does not depend on other opens. */

@@ -16,7 +16,7 @@ export function resumeHandle(
   tx: Tx,
   session: SessionRow,
   handle: HandleRow,
-  options: { readonly keepReplayEligible: boolean },
+  options: { readonly keepReplayEligible: boolean; readonly volatileId?: number },
 ): v1.ICommandResult | null {
   if (handle.session !== session) {
     if (tx.store.effects.ofHandle(handle.id).length > 0)
@@ -29,7 +29,7 @@ export function resumeHandle(
   // Its new connection has deferred nothing, and may never hear of a recall that was sent before.
   releaseSole(tx, handle);
   handle.forgotten = false;
-  handle.volatileId = tx.store.nextHandleNumber();
+  handle.volatileId = options.volatileId ?? tx.store.nextHandleNumber();
   if (!options.keepReplayEligible) handle.replayEligible = false;
   tx.touchHandle(handle);
   tx.emitHandle(EventKind.handleResumed, "", handle, `${handle.share}:${handle.path} resumed`);

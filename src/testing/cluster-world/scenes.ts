@@ -8,6 +8,7 @@ import type { ClusterWorld } from "./cluster-world.js";
 import { directoryLeases } from "./directory-scene.js";
 import { folderFilled } from "./fill-scene.js";
 import { lateMember } from "./late-member-scene.js";
+import { massReclaim } from "./reclaim-scene.js";
 import { contentsPut } from "./put-scene.js";
 import type { EditClient } from "./edit-client.js";
 import {
@@ -76,6 +77,7 @@ export class Scenes implements Stage {
       // Last, and with chance of its own: the others go as they went before it was there.
       if (order.length === 0)
         order = [
+          () => massReclaim(this),
           () => lateMember(this),
           () => contentsPut(this),
           () => directoryLeases(this),

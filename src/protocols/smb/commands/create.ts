@@ -263,7 +263,7 @@ async function reconnect(
   deferBreaks(request, lease);
   const wanted = { handleId: persistentOf(fileId), createGuid, byId: createGuid === null, persistent, lease };
   const { open } = await request.call(
-    { reconnect: { path, ignoreCase: true, ...wanted } },
+    { reconnect: { path, ignoreCase: true, unrecorded: true, ...wanted } },
     { once: true, replay: false },
   );
   return opened(request, open ?? {}, { lease, contexts, desiredAccess: 0, gone: null });
