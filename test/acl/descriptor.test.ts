@@ -22,9 +22,19 @@ import { ANNA, anyDescriptor, BEN, STAFF } from "./arbitraries.js";
 const allow = (sid: string, flags = 0, mask: number = access.all): Ace => ({ allow: true, flags, mask, sid });
 const withAces = (...dacl: Ace[]): Descriptor => ({ control: 0, owner: ANNA, group: STAFF, dacl });
 
+/** Audit entries, labels, attributes and policies, with any content. */
+const anyEntry = fc
+  .tuple(fc.constantFrom(0x2, 0x11, 0x12, 0x13), fc.uint8Array({ minLength: 16, maxLength: 16 }))
+  .map(([type, rest]) => Buffer.from([type, 0, 20, 0, ...rest]));
+const withAnySacl = fc
+  .tuple(anyDescriptor, fc.option(fc.array(anyEntry, { maxLength: 3 }), { freq: 2 }))
+  .map(([descriptor, entries]) =>
+    entries ? { ...descriptor, sacl: { control: 0x800, entries } } : descriptor,
+  );
+
 describe("a security descriptor", () => {
   it("is read as it was written, alone and in Samba's attribute", () => {
-    const roundTrip = fc.property(anyDescriptor, (descriptor) => {
+    const roundTrip = fc.property(withAnySacl, (descriptor) => {
       assert.deepEqual(decodeDescriptor(encodeDescriptor(descriptor)), descriptor);
       assert.deepEqual(decodeNtacl(encodeNtacl(descriptor)), descriptor);
     });
@@ -33,7 +43,7 @@ describe("a security descriptor", () => {
 
   it("that is corrupt is rejected with an error of ours, or read as one that can be written", () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    const fuzz = fc.property(anyDescriptor, changes, fc.option(fc.nat(300)), (descriptor, bytes, length) => {
+    const fuzz = fc.property(withAnySacl, changes, fc.option(fc.nat(300)), (descriptor, bytes, length) => {
       const value = encodeNtacl(descriptor);
       for (const [at, byte] of bytes) value[at % value.length] = byte;
       let read: Descriptor;

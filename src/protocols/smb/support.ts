@@ -241,6 +241,8 @@ export const CODES = {
     others: [],
     rest: STATUS_INVALID_INFO_CLASS,
   },
+  // Of a read or a write. The others are those of RDMA.
+  channel: { honoured: { SMB2_CHANNEL_NONE: 0 }, others: [], rest: STATUS_INVALID_PARAMETER },
   // Quotas are neither queried nor set, and nothing of a file system is set.
   queryInfoType: {
     honoured: pick(messages, "SMB2_0_INFO_FILE", "SMB2_0_INFO_FILESYSTEM", "SMB2_0_INFO_SECURITY"),

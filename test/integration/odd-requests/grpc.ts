@@ -190,7 +190,7 @@ export class GrpcFuzzer implements Fuzzer {
       return /data|content/.test(name) ? odd.bytes() : odd.mostly(odd.guid(), () => odd.bytes());
     if (name === "desiredAccess") return odd.mostly(0x1f01ff, () => odd.word());
     if (!type.endsWith("64")) return odd.word();
-    return String(/^(offset|size|endOfFile)$/.test(name) ? odd.position() : odd.number());
+    return String(/^(offset|size|endOfFile|allocation)$/.test(name) ? odd.position() : odd.number());
   }
 }
 

@@ -28,7 +28,7 @@ import { type Fuzzer, type Odd, Recent } from "./odd.js";
 import type { Rig } from "./rig.js";
 
 const ALL_ACCESS = 0x1f01ff;
-const CONTROLS = [0x900c0, 0x11c017, 0x140078, 0x1401d4, 0x1401fc, 0x144064, 0x1440f2, 0x1480f2];
+const CONTROLS = [0x900c0, 0x11c017, 0x140078, 0x1401d4, 0x1401fc, 0x144064, 0x1440f2, 0x1480f2, 0x98208];
 
 type Maker = (odd: Odd, file: Buffer) => Asked;
 
@@ -70,7 +70,7 @@ const setInfo: Maker = (odd, file) => {
     [4, raw(40, times)],
     [random.pick([10, 11]), naming],
     [13, Buffer.of(random.below(2))],
-    [random.pick([14, 19, 20]), raw(8, { u64_2: odd.position() })],
+    [random.pick([14, 19, 20, 39]), raw(8, { u64_2: odd.position() })],
     [random.pick([0, 4, 10, 11, 15, 16, 40, 64, 255]), odd.bytes()],
   ]);
   const head = { u8_2: odd.mostly(1, () => random.below(5)), u8_3: infoClass, u32_4: data.length, u16_8: 96 };

@@ -172,6 +172,17 @@ describe("SMB: resiliency", () => {
     assert.equal(await syncedContent(world, "disk"), "text");
   });
 
+  it("gives the handle a deadline from its disconnect", async () => {
+    const { world, anna } = await cluster();
+    await must(anna, resiliency((await anna.create("disk")).file, 20_000));
+    anna.connection.end();
+    await quiet();
+    const { id = null, connection = 0, deadlineMs = 0 } = await recordOf(world, "disk");
+    const { sessions } = await world.coordinator.client().query({ handleId: id });
+    const since = sessions?.[0]?.disconnects?.find((note) => note.connection === connection)?.atMs ?? 0;
+    assert.deepEqual([deadlineMs, sessions?.[0]?.handleTimeoutMaxMs], [since + 20_000, 20_000]);
+  });
+
   it("leaves a persistent handle persistent, and only lengthens its timeout", async () => {
     const { world, anna } = await cluster();
     const { file } = await anna.create("disk", { contexts: PERSISTENT });

@@ -72,6 +72,7 @@ const CODE_REQUESTS: Record<keyof typeof CODES, readonly [readonly number[], Mak
   setFile: [CLASSES, (code, file) => setInfoRequest(file, code, Buffer.alloc(40))],
   queryFileSystem: [upTo(16), (code, file) => withField(queryInfoRequest(file, code), 2, 1, 2)],
   queryDirectory: [CLASSES, (code, _, directory) => withField(listRequest(directory, "*"), 2, 1, code)],
+  channel: [upTo(4), (channel, file) => withField(writeRequest(file, "x"), 32, 4, channel)],
   queryInfoType: [upTo(6), (type, file) => withField(queryInfoRequest(file, 4), 2, 1, type)],
   setInfoType: [upTo(6), (type, file) => withField(setInfoRequest(file, 4, Buffer.alloc(40)), 2, 1, type)],
 };

@@ -10,13 +10,14 @@ import {
   STATUS_INVALID_DEVICE_REQUEST,
   STATUS_INVALID_PARAMETER,
 } from "../wire/status.js";
-import { admitFlags, FLAGS } from "../support.js";
+import { admit, admitFlags, CODES, FLAGS } from "../support.js";
 
 /** SMB2_READ (MS-SMB2 3.3.5.12). */
 export async function read(request: Request): Promise<Body> {
-  const { Length, Offset, FileId, MinimumCount, Flags } = ReadRequest.read(request.body);
+  const { Length, Offset, FileId, MinimumCount, Channel, Flags } = ReadRequest.read(request.body);
   admitFlags(FLAGS.read, Flags);
   request.verifyCreditCharge(Length);
+  if (Channel !== 0 && request.isSmb3) admit<number>(CODES.channel, Channel);
   const open = request.open(FileId);
   if (open.pipe !== null) return response(readPipe(request, open.pipe, Length));
   if (open.directory) throw new SmbError(STATUS_INVALID_DEVICE_REQUEST);

@@ -13,12 +13,13 @@ import {
   WriteResponse,
 } from "../wire/messages.js";
 import { STATUS_INVALID_PARAMETER } from "../wire/status.js";
-import { admitFlags, FLAGS } from "../support.js";
+import { admit, admitFlags, CODES, FLAGS } from "../support.js";
 
 /** SMB2_WRITE (MS-SMB2 3.3.5.13). */
 export async function write(request: Request): Promise<Body> {
-  const { DataOffset, Length, Offset, FileId, Flags } = WriteRequest.read(request.body);
+  const { DataOffset, Length, Offset, FileId, Channel, Flags } = WriteRequest.read(request.body);
   request.verifyCreditCharge(Length);
+  if (Channel !== 0 && request.isSmb3) admit<number>(CODES.channel, Channel);
   const syncs =
     admitFlags(FLAGS.write, Flags) & (SMB2_WRITEFLAG_WRITE_THROUGH | SMB2_WRITEFLAG_WRITE_UNBUFFERED);
   const data = part(request.message, DataOffset, Length);

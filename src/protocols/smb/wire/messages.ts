@@ -110,6 +110,7 @@ export const ReadRequest = body(49, {
   Offset: u64(8),
   FileId: bytes(16, 16),
   MinimumCount: u32(32),
+  Channel: u32(36),
 });
 /** The object store takes offsets as signed numbers. */
 export const MAXLONGLONG = 2n ** 63n - 1n;
@@ -123,6 +124,7 @@ export const WriteRequest = body(49, {
   Length: u32(4),
   Offset: u64(8),
   FileId: bytes(16, 16),
+  Channel: u32(32),
   Flags: u32(44),
 });
 export const SMB2_WRITEFLAG_WRITE_THROUGH = 0x1;
