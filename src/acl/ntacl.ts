@@ -35,3 +35,9 @@ function startOfVersion4(value: Uint8Array): number {
   const end = value.indexOf(0, DESCRIPTION_AT);
   return end < 0 ? value.length : Math.ceil((end + 1) / 4) * 4 + TIME_AND_HASH_BYTES;
 }
+
+/** Version 4 has a SHA-256 of the POSIX permissions that the file had when Samba wrote it. Null for other versions. */
+export function posixHashOf(value: Uint8Array): Uint8Array | null {
+  const at = startOfVersion4(value) - 64;
+  return value[0] === 4 && value[1] === 0 && at + 64 < value.length ? value.subarray(at, at + 32) : null;
+}

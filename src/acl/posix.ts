@@ -19,17 +19,26 @@ export interface PosixPermissions {
   readonly other: number;
 }
 
-/** In a sticky directory, only its owner may remove other users' files. */
-export type PosixKind = "file" | "directory" | "sticky";
+export interface PosixKind {
+  readonly directory: boolean;
+  /** As with Samba's `acl_xattr`: the write bit alone allows to delete, through any entry that names the user. */
+  readonly writersDelete?: boolean;
+}
 
 /** POSIX lets everybody see these who can reach the file. */
 const NEVER_DENIED = access.readControl | access.synchronize | access.readAttributes;
 
-function maskOf(bits: number, kind: PosixKind): number {
-  const writes = FileRights.write | (kind === "directory" ? DirectoryRight.deleteChild : 0);
-  // Adding to a directory takes the right to search it too.
-  const mayWrite = kind === "file" ? (bits & 2) !== 0 : (bits & 3) === 3;
-  return (bits & 4 ? FileRights.read : 0) | (mayWrite ? writes : 0) | (bits & 1 ? FileRights.execute : 0);
+function maskOf(bits: number, { directory, writersDelete }: PosixKind): number {
+  const has = (wanted: number) => (bits & wanted) === wanted;
+  const deleteChild = directory ? DirectoryRight.deleteChild : 0;
+  return (
+    (has(4) ? FileRights.read : 0) |
+    // Adding to a directory takes the right to search it too.
+    (has(directory ? 3 : 2) ? FileRights.write | deleteChild : 0) |
+    // The right to execute a file lets a client read it.
+    (has(directory ? 1 : 5) ? FileRights.execute : 0) |
+    (has(2) && writersDelete ? access.delete | deleteChild : 0)
+  );
 }
 
 /** In POSIX the first class that matches decides, while Windows adds entries up: deny entries make up the difference. */
@@ -37,14 +46,24 @@ export function acesOf({ owner, users, groups, other }: PosixPermissions, kind: 
   const aces: Ace[] = [];
   const add = (allow: boolean, sid: string, mask: number) =>
     mask !== 0 && aces.push({ allow, flags, mask, sid });
-  const limit = (sid: string, own: number, later: number) => add(false, sid, later & ~own & ~NEVER_DENIED);
+  const kept = NEVER_DENIED | (kind.writersDelete ? access.delete | DirectoryRight.deleteChild : 0);
+  const limit = (sid: string, own: number, later: number) => add(false, sid, later & ~own & ~kept);
+  const sum = (entries: readonly PosixEntry[], start: number) =>
+    entries.reduce((mask, { bits }) => mask | maskOf(bits, kind), start);
   const everyone = maskOf(other, kind);
-  const ofGroups = groups.reduce((mask, { bits }) => mask | maskOf(bits, kind), everyone);
-  const owners = maskOf(owner.bits, kind === "file" ? kind : "directory");
+  const ofGroups = sum(groups, everyone);
+  const owners = maskOf(owner.bits, kind);
   // The owner may chmod, and so is given the right to change the ACL.
   add(true, owner.sid, owners | (owner.bits & 2 ? access.writeDac | access.writeOwner : 0));
-  limit(owner.sid, owners, ofGroups);
-  for (const { sid, bits } of users.filter((user) => user.sid !== owner.sid)) {
+  limit(
+    owner.sid,
+    owners,
+    sum(
+      users.filter(({ sid }) => sid === owner.sid || owner.sid === WellKnownSid.CREATOR_OWNER),
+      ofGroups,
+    ),
+  );
+  for (const { sid, bits } of users) {
     add(true, sid, maskOf(bits, kind));
     limit(sid, maskOf(bits, kind), ofGroups);
   }
@@ -60,7 +79,7 @@ export type Reach = ReadonlySet<string> | null;
 /** The SIDs of each user whose groups are known, the user's own first. */
 export type Tokens = readonly (readonly string[])[];
 
-const EVERYBODY: readonly string[] = [
+export const EVERYBODY: readonly string[] = [
   WellKnownSid.EVERYONE,
   WellKnownSid.AUTHENTICATED_USERS,
   WellKnownSid.NETWORK,
@@ -68,6 +87,7 @@ const EVERYBODY: readonly string[] = [
 ];
 const UNAFFECTED: readonly string[] = [
   WellKnownSid.CREATOR_OWNER,
+  WellKnownSid.CREATOR_GROUP,
   WellKnownSid.OWNER_RIGHTS,
   WellKnownSid.LOCAL_SYSTEM,
   WellKnownSid.BUILTIN_ADMINISTRATORS,
@@ -81,7 +101,7 @@ export function narrow(aces: readonly Ace[], reach: Reach, tokens: Tokens): Ace[
   const holders = (sid: string): Iterable<string> => {
     if (reach === null || reach.has(sid) || UNAFFECTED.includes(sid)) return [sid];
     if (EVERYBODY.includes(sid)) return reach;
-    const reaching = tokens.filter((sids) => sids.includes(sid) && sids.some((each) => reach.has(each)));
+    const reaching = tokens.filter((sids) => sids.includes(sid) && reaches(sids, reach));
     return reaching.flatMap((sids) => sids.slice(0, 1));
   };
   const narrowed = aces.flatMap((ace) =>
@@ -95,35 +115,52 @@ export function narrow(aces: readonly Ace[], reach: Reach, tokens: Tokens): Ace[
   return narrowed.filter((ace, i) => !repeats(ace, i));
 }
 
-/** Who reaches the content of a directory that `reach` leads to. */
-export function reachInside(directory: PosixPermissions, reach: Reach, tokens: Tokens): Reach {
-  const dacl = narrow(acesOf(directory, "directory"), reach, tokens);
-  const searching = dacl.filter(({ mask }) => mask & access.execute);
-  if (searching.every(({ allow }) => allow)) {
-    const sids = new Set(searching.map(({ sid }) => sid));
-    return sids.has(WellKnownSid.EVERYONE) ? null : sids;
-  }
-  // A set of SIDs cannot say "all but", so the users are named.
-  const descriptor = { control: 0, owner: null, group: null, dacl };
-  const passing = tokens.filter(
-    (sids) => grantedBy(descriptor, new Set([...sids, ...EVERYBODY])) & access.execute,
-  );
-  return new Set(passing.flatMap((sids) => sids.slice(0, 1)));
+/** What these entries grant to the holder of these SIDs, apart from an owner's own rights. */
+export function rightsIn(dacl: readonly Ace[], sids: readonly string[], owner: string | null = null): number {
+  return grantedBy({ control: 0, owner, group: null, dacl }, new Set([...sids, ...EVERYBODY]));
 }
 
-/** In a sticky directory, users may remove what they own. */
-export function ownerDeletes(sid: string, flags = 0): Ace {
-  return { allow: true, flags, mask: access.delete, sid };
+/** Who reaches the content of a directory with these entries, if `reach` leads to it. */
+export function reachInside(directory: readonly Ace[], reach: Reach, tokens: Tokens): Reach {
+  const searching = narrow(directory, reach, tokens).filter(({ mask }) => mask & access.execute);
+  // A set of SIDs cannot say "all but", so behind a deny entry the users are named.
+  const denyAt = searching.findIndex(({ allow }) => !allow);
+  const sids = new Set(searching.slice(0, denyAt < 0 ? undefined : denyAt).map(({ sid }) => sid));
+  if (sids.has(WellKnownSid.EVERYONE)) return null;
+  const others = tokens.filter(
+    (token) => !reaches(token, sids) && rightsIn(searching, token) & access.execute,
+  );
+  return new Set([...sids, ...others.flatMap((token) => token.slice(0, 1))]);
+}
+
+export function reaches(sids: readonly string[], reach: Reach): boolean {
+  return reach === null || sids.some((sid) => reach.has(sid));
 }
 
 /** Entries that give new files and directories the permissions that they would have got. */
-export function inheritableAces(file: PosixPermissions, directory: PosixPermissions): Ace[] {
-  const byCreator = (permissions: PosixPermissions) => ({
-    ...permissions,
-    owner: { ...permissions.owner, sid: WellKnownSid.CREATOR_OWNER },
-  });
+export function inheritableAces(
+  file: PosixPermissions,
+  directory: PosixPermissions,
+  writersDelete: boolean,
+): Ace[] {
+  const { OBJECT_INHERIT, CONTAINER_INHERIT, INHERIT_ONLY, NO_PROPAGATE_INHERIT } = AceFlag;
+  const ofFiles = (permissions: PosixPermissions, flags = 0) =>
+    acesOf(permissions, { directory: false, writersDelete }, OBJECT_INHERIT | INHERIT_ONLY | flags);
+  // Further down, those who cannot search the new directories do not reach the files in them, nor list the directories.
+  const behind = ({ owner, users, groups, other }: PosixPermissions): PosixPermissions => {
+    const searched = (own: readonly PosixEntry[]) => (entry: PosixEntry) =>
+      (own.find(({ sid }) => sid === entry.sid)?.bits ?? directory.other) & 1 ? entry : { ...entry, bits: 0 };
+    return {
+      owner,
+      users: users.map(searched(directory.users)),
+      groups: groups.map(searched(directory.groups)),
+      other: directory.other & 1 ? other : 0,
+    };
+  };
+  const isAlike = JSON.stringify(ofFiles(behind(file))) === JSON.stringify(ofFiles(file));
   return [
-    ...acesOf(byCreator(file), "file", AceFlag.OBJECT_INHERIT | AceFlag.INHERIT_ONLY),
-    ...acesOf(byCreator(directory), "directory", AceFlag.CONTAINER_INHERIT | AceFlag.INHERIT_ONLY),
+    ...(isAlike ? [] : ofFiles(file, NO_PROPAGATE_INHERIT)),
+    ...ofFiles(behind(file)),
+    ...acesOf(behind(directory), { directory: true, writersDelete }, CONTAINER_INHERIT | INHERIT_ONLY),
   ];
 }

@@ -21,8 +21,8 @@ export interface ExtendedAttributes {
   getOwn(path: string, name: string, bytesMax?: number): Promise<Buffer | null>;
   /** The same again, for a worker thread. */
   getOwnSync(path: string, name: string, bytesMax: number): Buffer | null;
-  /** False where the storage of `path` has no `user.` attributes at all. */
-  areKept(path: string): Promise<boolean>;
+  /** False where the storage of `path` has no `user.` attributes at all, or none like `name`. */
+  areKept(path: string, name?: string): Promise<boolean>;
   list(path: string): Promise<string[]>;
   /** `onlyNew`: fails with EEXIST if the file has one of that name. */
   set(path: string, name: string, value: Buffer, onlyNew?: boolean): Promise<void>;
@@ -88,8 +88,8 @@ async function systemCalls(): Promise<ExtendedAttributes> {
       const length = Number(getOwnNow(path, bytesOf(name), value, bytesMax));
       return filled(value, length < 0 ? -koffi.errno() : length, "getxattr");
     },
-    async areKept(path) {
-      const errno = -(await get(path, bytesOf(NTACL), null, 0));
+    async areKept(path, name = NTACL) {
+      const errno = -(await get(path, bytesOf(name), null, 0));
       return errno !== constants.errno.ENOTSUP && errno !== constants.errno.ENOSYS;
     },
     async list(path) {

@@ -43,7 +43,7 @@ export interface DosInfo {
 
 const NO_DOS_INFO: DosInfo = { marks: 0, created: null, archived: null };
 
-const NAME = "user.holdfast.marks";
+export const NAME = "user.holdfast.marks";
 const BYTES = 4;
 const BYTES_WITH_TIME = 12;
 const BYTES_MAX = 20;
@@ -169,7 +169,7 @@ function decoded(value: Buffer | null): DosInfo {
   };
 }
 
-const SAMBA_NAME = "user.DOSATTRIB";
+export const SAMBA_NAME = "user.DOSATTRIB";
 const SAMBA_BYTES_MAX = 256;
 /** From 1601 to 1970, in units of 100 ns. */
 const FILETIME_EPOCH = 116_444_736_000_000_000n;
@@ -178,7 +178,7 @@ const VALID_CREATE_TIME = 0x10;
 const SAMBA_CREATE_TIME_AT: Readonly<Record<number, number>> = { 3: 28, 4: 16, 5: 8 };
 
 /** Samba's xattr_DOSATTRIB: the attributes as hexadecimal text, which is empty from version 4 on, then an NDR union. */
-export function decodeSambaDosInfo(value: Buffer | null): DosInfo {
+export function decodeSambaDosInfo(value: Buffer | null, kept: number = KEPT_ATTRIBUTES): DosInfo {
   if (value === null) return NO_DOS_INFO;
   const textEnd = value.includes(0) ? value.indexOf(0) : value.length;
   const text = /^0x([0-9a-f]{1,8})$/i.exec(value.toString("latin1", 0, textEnd))?.[1] ?? "0";
@@ -186,10 +186,10 @@ export function decodeSambaDosInfo(value: Buffer | null): DosInfo {
   const start = (versionAt + 4 + 3) & ~3;
   const timeAt = start <= value.length ? SAMBA_CREATE_TIME_AT[value.readUInt16LE(versionAt)] : undefined;
   if (timeAt === undefined || value.length < start + timeAt + 8)
-    return { ...NO_DOS_INFO, marks: Number.parseInt(text, 16) & KEPT_ATTRIBUTES };
+    return { ...NO_DOS_INFO, marks: Number.parseInt(text, 16) & kept };
   const time =
     (value.readUInt32LE(start) & VALID_CREATE_TIME) === 0 ? 0n : value.readBigInt64LE(start + timeAt);
-  const marks = value.readUInt32LE(start + 4) & KEPT_ATTRIBUTES;
+  const marks = value.readUInt32LE(start + 4) & kept;
   return { marks, created: time > 0n ? time - FILETIME_EPOCH : null, archived: null };
 }
 

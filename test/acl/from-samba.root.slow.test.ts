@@ -1,15 +1,14 @@
 // A real Samba server on loopback, and Holdfast after it. Their Unix accounts and /etc/samba exist only in mount namespaces.
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { chmodSync, chownSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { hostname } from "node:os";
+import { execFileSync } from "node:child_process";
+import { chmodSync, chownSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { bin, type Ended, ended, freePorts, until } from "../integration/cluster.js";
-import { giveToService, isRoot, SERVICE_ID, serviceDirectory } from "../service-user.js";
+import { giveToService, isRoot, SERVICE_ID } from "../service-user.js";
 import { type AclNode, outputOf, PASSWORD, runProgram, startAclNode } from "./acl-node.js";
 import { commandsOf } from "./manual.js";
 import { runAtPort445 } from "./port-445.js";
+import { SambaHost } from "./samba-host.js";
 
 const UIDS = { anna: 2001, ben: 2002, carl: 2003 };
 const [USERS, SALES] = [100, 3001];
@@ -54,99 +53,44 @@ const PATHS =
 
 describe("moving from Samba", function () {
   this.timeout(240_000);
+  let host: SambaHost;
   let folder: string;
   let share: string;
   let port: number;
-  let smbd: { child: ChildProcess; ended: Promise<Ended> } | undefined;
   let node: AclNode | undefined;
 
-  const inside = (...command: string[]) => {
-    const mounts = ["passwd", "group", "hosts", "samba"]
-      .map((name) => `mount --bind ${name} /etc/${name}`)
-      .join(" && ");
-    return [
-      "unshare",
-      "--mount",
-      "--pid",
-      "--fork",
-      "--mount-proc",
-      "--kill-child",
-      "sh",
-      "-c",
-      `cd "$0" && ${mounts} && exec "$@"`,
-      folder,
-      ...command,
-    ];
-  };
-  const holdfast = (...args: string[]) => runProgram(inside(process.execPath, bin, ...args));
-  const as = (user: string, commands: string) =>
-    outputOf(
-      runProgram(
-        inside(
-          "smbclient",
-          "//127.0.0.1/office",
-          "-p",
-          `${port}`,
-          "-U",
-          `${user}%${PASSWORD}`,
-          "-c",
-          commands,
-        ),
-      ),
-    );
+  const inside = (...command: string[]) => host.inside(...command);
+  const holdfast = (...args: string[]) => host.holdfast(...args);
+  const as = (user: string, commands: string) => outputOf(host.smbclient(port, "office", user, commands));
   const probe = async (at: number) =>
     JSON.parse(
       await outputOf(runProgram(["/usr/bin/python3", "-c", PROBE, `${at}`, PASSWORD, ...PATHS])),
     ) as Record<string, unknown>;
-  const global = () => {
-    const places = [
-      "private dir",
-      "lock directory",
-      "state directory",
-      "cache directory",
-      "pid directory",
-      "ncalrpc dir",
-    ];
-    return `[global]\n${places.map((place) => `${place} = ${folder}/state/${place.replace(" ", "-")}\n`).join("")}netbios name = FILES\n`;
-  };
-
-  async function stopSamba(): Promise<void> {
-    smbd?.child.kill("SIGKILL");
-    await smbd?.ended;
-  }
+  const global = () => host.global;
 
   before(async function () {
     if (!isRoot) this.skip();
-    folder = serviceDirectory("holdfast-samba-");
+    host = await SambaHost.create(
+      Object.entries(UIDS).map(([name, uid]) => ({ name, uid, gid: USERS })),
+      [
+        { name: "users", gid: USERS, members: [] },
+        { name: "sales", gid: SALES, members: ["anna", "ben"] },
+        { name: "administrators", gid: 3002, members: ["carl"] },
+      ],
+    );
+    ({ directory: folder, port } = host);
     share = join(folder, "office");
-    [port = 0] = await freePorts(1);
-    for (const directory of ["samba", "office", "state/private-dir"])
-      mkdirSync(join(folder, directory), { recursive: true });
-    const accounts = Object.entries({ ...UIDS, nobody: 65534, holdfast: SERVICE_ID }).map(
-      ([name, uid]) => `${name}:x:${uid}:${name === "holdfast" ? uid : USERS}::/:/bin/false\n`,
-    );
-    writeFileSync(join(folder, "passwd"), `root:x:0:0::/:/bin/sh\n${accounts.join("")}`);
-    writeFileSync(
-      join(folder, "group"),
-      `root:x:0:\nusers:x:${USERS}:\nsales:x:${SALES}:anna,ben\nadministrators:x:3002:carl\n`,
-    );
-    writeFileSync(join(folder, "hosts"), `127.0.0.1 localhost files ${hostname()}\n`);
+    mkdirSync(share);
     writeFileSync(join(folder, "text"), "text");
-    writeFileSync(
-      join(folder, "samba/smb.conf"),
-      `${global()}interfaces = 127.0.0.1/8\nbind interfaces only = yes\nsmb ports = ${port}\ndisable netbios = yes\nload printers = no\n` +
-        `printcap name = /dev/null\ndisable spoolss = yes\nlog file = ${folder}/log\n` +
-        `[office]\npath = ${share}\nwriteable = yes\nvalid users = @users\nvfs objects = acl_xattr\n`,
+    host.configure(
+      `[office]\npath = ${share}\nwriteable = yes\nvalid users = @users\nvfs objects = acl_xattr\n`,
     );
     chownSync(share, UIDS.anna, USERS);
     chmodSync(share, 0o775);
-    for (const user of Object.keys(UIDS))
-      await outputOf(runProgram(inside("smbpasswd", "-s", "-a", user), `${PASSWORD}\n${PASSWORD}\n`));
   });
   after(async () => {
-    await stopSamba();
     await node?.cluster.destroy();
-    if (isRoot) rmSync(folder, { recursive: true, force: true });
+    await host?.destroy();
   });
 
   /** Directories and files as Unix users leave them: no Windows ACL. */
@@ -158,14 +102,7 @@ describe("moving from Samba", function () {
   }
 
   it("grants, lists and reads the same after the commands of the manual", async () => {
-    const [program = "", ...args] = inside("smbd", "--foreground", "--no-process-group");
-    const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
-    smbd = { child, ended: ended(child) };
-    await until("Samba listens", 60_000, async () =>
-      readFileSync("/proc/net/tcp", "utf8").includes(
-        `:${port.toString(16).toUpperCase().padStart(4, "0")} 00000000:0000 0A`,
-      ),
-    );
+    await host.startSamba();
     const smbcacls = (at: number, user: string, ...more: string[]) =>
       outputOf(
         runAtPort445(
@@ -198,7 +135,7 @@ describe("moving from Samba", function () {
     makeLocal("closed/", UIDS.ben, SALES, 0o750);
     makeLocal("closed/inside", UIDS.ben, USERS, 0o644);
     const bySamba = await probe(port);
-    await stopSamba();
+    await host.stopSamba();
     for (const denied of [
       "ben read anna/diary",
       "carl read closed/inside",
@@ -212,7 +149,7 @@ describe("moving from Samba", function () {
       execFileSync("getfacl", ["-Rnp", ...PATHS.map((path) => join(share, path))], { encoding: "utf8" });
     const before = posix();
     let printed = "";
-    for (const [, ...words] of commandsOf("moving-from-samba.md", /^holdfast /)) {
+    for (const [, ...words] of commandsOf("moving-from-samba.md", /^holdfast (?!.*--mount)/)) {
       assert.equal(posix(), before, "only the last command changes files");
       const output = await outputOf(holdfast(...words));
       if (words[1] === "samba") printed = output;
@@ -244,18 +181,17 @@ describe("moving from Samba", function () {
       "Plans 2026":
         "Directory = /tmp\nWRITABLE = true\n; valid users = nobody\nvalid users = anna, \\\n +sales\nread list = ben\nhide unreadable = 1",
       archive: "path = /tmp\nwrite list = @sales\ninvalid users = root",
-      forced: "copy = archive\nforce user = anna",
-      lan: "path = /tmp\nallow hosts = 127.0.0.0/8",
+      forced: "copy = archive\npath = /tmp\nforce user = anna",
+      lan: "path = /tmp\nallow hosts = 192.0.2. EXCEPT 192.0.2.128/25\nbrowsable = no\nsmb encrypt = required",
       veto: "path = /tmp\nveto files = /*.key/",
       banned: "path = /tmp\ninvalid users = @sales",
       worm: "path = /tmp\nvfs object = worm",
-      secret: "path = /tmp\nsmb encrypt = required",
       own: "path = /home/%U",
       homes: "browsable = no",
       listed: "path = /tmp",
     };
     const text = Object.entries(sections)
-      .map(([name, lines]) => `# ${name}\n[${name}]\n${lines}\n`)
+      .map(([name, lines]) => `# ${name}\n[${name}]\n${lines.replace("/tmp", `"${host.mkdir(name)}"`)}\n`)
       .join("");
     writeFileSync(join(folder, "shares.conf"), text.replaceAll("\n", "\r\n"));
     writeFileSync(
@@ -275,22 +211,34 @@ describe("moving from Samba", function () {
     );
     assert.equal(code, 3, stderr);
     const { shares, leftOut } = JSON.parse(stdout) as { shares: unknown; leftOut: { name: string }[] };
-    const [users, writers] = [
-      ["user:anna", "group:sales"],
-      ["user:anna", "user:carl"],
+    const expected = [
+      {
+        name: "Plans 2026",
+        users: ["user:anna", "group:sales"],
+        writers: ["user:anna"],
+        accessBasedEnumeration: true,
+      },
+      { name: "archive", writers: ["group:sales"] },
+      { name: "forced", writers: ["group:sales"] },
+      {
+        name: "lan",
+        writers: [],
+        networks: ["127.0.0.1", "192.0.2.0/25", "::1"],
+        encrypt: true,
+        hidden: true,
+      },
     ];
-    assert.deepEqual(shares, [
-      { name: "Plans 2026", path: "/tmp", users, writers, acls: true, accessBasedEnumeration: true },
-      { name: "archive", path: "/tmp", writers: ["group:sales"], acls: true },
-      { name: "forced", path: "/tmp", writers: ["group:sales"] },
-    ]);
+    assert.deepEqual(
+      shares,
+      expected.map((each) => ({ ...each, path: join(folder, each.name), acls: true })),
+    );
     assert.deepEqual(
       leftOut.map(({ name }) => name),
-      Object.keys(sections).slice(3),
+      Object.keys(sections).slice(4),
     );
     for (const cause of [
-      /line 9: .*gone.conf does not exist/,
-      /lan is left out: "hosts allow/,
+      /line 10: .*gone.conf does not exist/,
+      /veto is left out: "veto files/,
       /listed is left out: its share ACL/,
     ])
       assert.match(stderr, cause);
@@ -298,7 +246,7 @@ describe("moving from Samba", function () {
 
   it("names the cause where it cannot read a configuration", async () => {
     const causes = [
-      [`${global()}include = ${folder}/%m.conf\n`, /line 9: .*%m.conf/],
+      [`${global()}include = ${folder}/%m.conf\n`, /line 10: .*%m.conf/],
       [`${global()}[a]\npath = /tmp\nread only = perhaps\n`, /perhaps/],
       [null, /cannot read .*bad.conf/],
     ] as const;

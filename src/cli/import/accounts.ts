@@ -1,7 +1,9 @@
 /** Samba's own users, with the SIDs that its ACLs know them by. */
-import { parseUsers, plainName } from "../../auth/users/users-file.js";
+import { checkGroup, groupKey, parseUsers, plainName } from "../../auth/users/users-file.js";
 import { HoldfastError } from "../../wire/errors.js";
+import { limits } from "../../wire/limits.js";
 import { parseSid } from "../../wire/sid.js";
+import { loginRules } from "./logins.js";
 import { lookUp, run } from "./programs.js";
 import { isDomainMember, type SmbConf } from "./smb-conf.js";
 
@@ -16,68 +18,133 @@ export interface SambaUser {
   readonly sid: string;
   /** Null: the account is disabled, locked or has no password. */
   readonly ntHash: Buffer | null;
+  /** False: Samba rejects the right password, always or under conditions that Holdfast cannot check. */
+  readonly mayLogIn: boolean;
   /** The primary Unix group comes first. */
   readonly groups: readonly SambaGroup[];
+  /** Samba puts a user whose primary group has no mapping into its group "None", which has no gid. */
+  readonly primaryGroupSid: string;
 }
 
 /** Who is who on the Samba server. */
 export interface SambaAccounts {
   readonly users: readonly SambaUser[];
+  /** True: there are further users, whose groups are not known. */
+  readonly hasDomain: boolean;
   readonly warnings: readonly string[];
   sidOfUid(uid: number): string;
   sidOfGid(gid: number): string;
-  /** Of a user or group of the domain; null on a standalone server, or if winbind does not know the name. */
-  domainSid(name: string): string | null;
+  /** By its name in `net groupmap`, in any case, or else by its exact Unix name. */
+  localGroup(name: string): SambaGroup | null;
+  /** The SIDs of any Unix user: its own, then its groups with the primary one first. */
+  unixUser(name: string): { readonly uid: number; readonly sids: readonly string[] } | null;
+  /** Null on a standalone server, or if winbind does not know the name. */
+  domainAccount(name: string): { readonly sid: string; readonly isGroup: boolean } | null;
 }
 
-/** Members of a group named "administrators" bypass all ACLs in Holdfast. A Unix group of that name gives no such right. */
-export function groupName(unixName: string): string {
-  return unixName.toLowerCase() === "administrators" ? "unix-administrators" : unixName;
+/** The user's own SID first, then that of the primary group. */
+export function sidsOf({ sid, groups }: SambaUser): string[] {
+  return [sid, ...groups.map((group) => group.sid)];
 }
 
 export function readAccounts(conf: SmbConf): SambaAccounts {
+  const hasDomain = isDomainMember(conf);
   const winbind = (option: string, value: string | number) =>
-    isDomainMember(conf) ? parseSid(lookUp("wbinfo", `${option}=${value}`)?.split(" ")[0] ?? "") : null;
+    (hasDomain ? lookUp("wbinfo", `${option}=${value}`) : null)?.split(" ") ?? [];
+  const winbindSid = (option: string, id: number) => parseSid(winbind(option, id)[0] ?? "");
   const mapped = mappedGroups(conf);
-  const sidOfGid = cached((gid) => mapped.get(gid) ?? winbind("--gid-to-sid", gid) ?? `S-1-22-2-${gid}`);
-  const groupOf = cached((gid) => ({
-    name: groupName(lookUp("getent", "group", String(gid))?.split(":")[0] ?? `gid-${gid}`),
-    sid: sidOfGid(gid),
-  }));
+  const sidOfGid = cached(
+    (gid) =>
+      mapped.find((group) => group.gid === gid)?.sid ?? winbindSid("--gid-to-sid", gid) ?? `S-1-22-2-${gid}`,
+  );
+  // Members of a group named "administrators" bypass all ACLs in Holdfast. A Unix group of that name gives no such right.
+  const taken = new Set(["administrators"]);
+  const groupOf = cached((gid): SambaGroup => {
+    const unixName = lookUp("getent", "group", String(gid))?.split(":")[0] ?? "";
+    // Holdfast's names are case-insensitive, and two groups must not become one.
+    const isFree = (name: string) => isGroupName(name) && !taken.has(groupKey(name));
+    const name = (unixName === "" ? undefined : [unixName, `unix-${unixName}`].find(isFree)) ?? `gid-${gid}`;
+    taken.add(groupKey(name));
+    return { name, sid: sidOfGid(gid) };
+  });
   const warnings: string[] = [];
   const users = readUsers(conf, groupOf, warnings);
+  const sidOfUid = cached(
+    (uid) =>
+      users.find((user) => user.uid === uid)?.sid ?? winbindSid("--uid-to-sid", uid) ?? `S-1-22-1-${uid}`,
+  );
   return {
     users,
+    hasDomain,
     warnings,
-    sidOfUid: cached(
-      (uid) =>
-        users.find((user) => user.uid === uid)?.sid ?? winbind("--uid-to-sid", uid) ?? `S-1-22-1-${uid}`,
-    ),
+    sidOfUid,
     sidOfGid,
-    domainSid: (name) => winbind("--name-to-sid", name),
+    localGroup(name) {
+      const named = mapped.find((group) => groupKey(group.name) === groupKey(name));
+      if (named !== undefined) return groupOf(named.gid);
+      const gid = idOf("group", name);
+      if (gid === null) return null;
+      // Through NSS, winbind shows the domain's groups as Unix groups too.
+      const isLocal = sidOfGid(gid).startsWith("S-1-22-") || mapped.some((group) => group.gid === gid);
+      return isLocal ? groupOf(gid) : null;
+    },
+    unixUser(given) {
+      const name = users.find((user) => groupKey(user.name) === groupKey(given))?.name ?? given;
+      const uid = idOf("passwd", name);
+      return uid === null ? null : { uid, sids: [sidOfUid(uid), ...(gidsOf(name) ?? []).map(sidOfGid)] };
+    },
+    domainAccount(name) {
+      const [text = "", type] = winbind("--name-to-sid", name);
+      const sid = parseSid(text);
+      return sid === null ? null : { sid, isGroup: type !== "SID_USER" };
+    },
   };
 }
 
 function readUsers(conf: SmbConf, groupOf: (gid: number) => SambaGroup, warnings: string[]): SambaUser[] {
   const list = (format: string) => run("pdbedit", "--configfile", conf.file, "--list", format).output;
-  const details = list("--verbose").split(/^-{10,}$/m);
-  const field = (record: string, name: string) => new RegExp(`^${name}: *(.*)$`, "m").exec(record)?.[1] ?? "";
-  const sids = new Map(details.map((record) => [field(record, "Unix username"), field(record, "User SID")]));
+  const records = new Map(
+    list("--verbose")
+      .split(/^-{10,}$/m)
+      .map(
+        (text) =>
+          new Map(
+            [...text.matchAll(/^(\w[^:\n]*?) *: *(.*)$/gm)].map(([, key = "", value = ""]) => [key, value]),
+          ),
+      )
+      .map((record) => [record.get("Unix username"), record]),
+  );
+  const rejectionOf = loginRules(conf, warnings);
   const users = new Map<string, SambaUser>();
   for (const line of list("--smbpasswd-style").split("\n")) {
     const [name = "", uid] = line.split(":");
     // The accounts of computers end in a dollar sign.
     if (uid === undefined || name.endsWith("$")) continue;
     const skip = (why: string) => warnings.push(`user ${name} is left out: ${why}`);
-    const sid = parseSid(sids.get(name) ?? "");
-    const gids = lookUp("id", "-G", "--", name)?.split(" ").map(Number);
-    if (sid === null || gids === undefined)
+    const record = records.get(name) ?? new Map<string, string>();
+    const sid = parseSid(record.get("User SID") ?? "");
+    const gids = gidsOf(name);
+    if (name.includes("\ufffd")) skip("its name is not UTF-8");
+    else if (sid === null || gids === null)
       skip("it has no Unix account, so Samba does not let it in either");
     else if (users.has(plainName(name))) skip("another user has the same name in another case");
+    else if (gids.length > limits.groupsPerUserMax)
+      skip(`it is in more than ${limits.groupsPerUserMax} groups`);
     else
       try {
         const ntHash = parseUsers(line).get(plainName(name))?.ntHash ?? null;
-        users.set(plainName(name), { name, uid: Number(uid), sid, ntHash, groups: gids.map(groupOf) });
+        const rejection =
+          ntHash === null ? "it is disabled or locked, or has none in Samba" : rejectionOf(name, record);
+        if (rejection !== null) warnings.push(`user ${name} gets no password: ${rejection}`);
+        users.set(plainName(name), {
+          name,
+          uid: Number(uid),
+          sid,
+          ntHash,
+          mayLogIn: rejection === null,
+          groups: gids.map(groupOf),
+          primaryGroupSid: record.get("Primary Group SID") ?? "",
+        });
       } catch (error) {
         skip(HoldfastError.from(error).message.replace(/^line 1: /, ""));
       }
@@ -85,11 +152,32 @@ function readUsers(conf: SmbConf, groupOf: (gid: number) => SambaGroup, warnings
   return [...users.values()];
 }
 
-/** The SIDs that `net groupmap` has given to Unix groups, by gid. */
-function mappedGroups({ file }: SmbConf): Map<number, string> {
+/** The primary group comes first. */
+export function gidsOf(user: string): number[] | null {
+  const gids = lookUp("id", "-G", "--", user)?.split(" ").map(Number);
+  return gids === undefined ? null : [...new Set(gids)];
+}
+
+function idOf(database: "passwd" | "group", name: string): number | null {
+  // getent takes a number for an id, and Samba does not.
+  const id = /^\d*$/.test(name) ? undefined : lookUp("getent", database, "--", name)?.split(":")[2];
+  return id === undefined ? null : Number(id);
+}
+
+function isGroupName(name: string): boolean {
+  try {
+    checkGroup({ name });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The names and SIDs that `net groupmap` has given to Unix groups. */
+function mappedGroups({ file }: SmbConf): { name: string; sid: string; gid: number }[] {
   const { output } = run("net", "--configfile", file, "groupmap", "list", "verbose");
-  const found = output.matchAll(/SID\s*: (S-[\d-]+)\n\s*Unix gid\s*: (\d+)/g);
-  return new Map([...found].map(([, sid = "", gid]) => [Number(gid), sid]));
+  const found = output.matchAll(/^(.*)\n\s*SID\s*: (S-[\d-]+)\n\s*Unix gid\s*: (\d+)/gm);
+  return [...found].map(([, name = "", sid = "", gid]) => ({ name, sid, gid: Number(gid) }));
 }
 
 function cached<T>(find: (id: number) => T): (id: number) => T {

@@ -1,97 +1,239 @@
 /** The descriptor that gives a file's users what Samba and the kernel together gave them. */
-import { AceFlag, type Descriptor } from "../../acl/descriptor.js";
+import { type Ace, AceFlag, type Descriptor } from "../../acl/descriptor.js";
 import { INHERITABLE, OPEN_TO_ALL } from "../../acl/inheritance.js";
 import {
   acesOf,
-  inheritableAces,
+  EVERYBODY,
   narrow,
-  ownerDeletes,
   type Reach,
   reachInside,
+  rightsIn,
   type Tokens,
 } from "../../acl/posix.js";
+import { DirectoryRight, FileRights } from "../../acl/rights.js";
+import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
-import type { SambaAccounts } from "./accounts.js";
+import { type SambaAccounts, sidsOf } from "./accounts.js";
+import { FOR_NEW_ENTRIES, NewFiles } from "./new-files.js";
 import { aclOfMode, type Ownership, permissionsOf } from "./posix-acl.js";
-import { isYes, type Parameters } from "./smb-conf.js";
+import type { TakenShare } from "./shares.js";
+import { hasModule } from "./smb-conf.js";
+import { defaultAclStyle } from "./stored-acl.js";
 
+const { BUILTIN_USERS, EVERYONE, CREATOR_OWNER, CREATOR_GROUP, OWNER_RIGHTS } = WellKnownSid;
 const STICKY = 0o1000;
-const READ_WRITE = 6;
 
 /** What the directories above a file mean for it. */
 export interface Place {
   readonly reach: Reach;
-  readonly sticky: boolean;
+  /** In a sticky directory, its entries before the sticky bit applies: they say who may delete files of their own. */
+  readonly sticky: readonly Ace[] | null;
 }
+
+export const OPEN_PLACE: Place = { reach: null, sticky: null };
+
+export interface Converted {
+  readonly descriptor: Descriptor;
+  /** Of a directory. */
+  readonly inside: Place;
+  /** What no descriptor can grant without opening the file to others. */
+  readonly losses: readonly string[];
+}
+
+const allow = (sid: string, mask: number, flags = 0): Ace => ({ allow: true, flags, mask, sid });
+const isEffective = ({ flags }: Ace) => (flags & AceFlag.INHERIT_ONLY) === 0;
 
 export class Converter {
   private readonly tokens: Tokens;
+  private readonly newFiles: NewFiles;
+  /** In Holdfast every user is in BUILTIN\Users. A standalone Samba has that group only once winbind has made it. */
+  private readonly hasBuiltinUsers: boolean;
+  /** The SIDs that every client has on this share, by `force user` and `force group`. */
+  private readonly forced: ReadonlySet<string>;
 
   constructor(
-    private readonly parameters: Parameters,
+    private readonly share: Pick<TakenShare, "parameters" | "clients">,
     private readonly accounts: SambaAccounts,
   ) {
-    this.tokens = accounts.users.map(({ sid, groups }) => [sid, ...groups.map((group) => group.sid)]);
+    const { forcedUser, forcedGroup } = share.clients;
+    this.tokens = forcedUser === null ? accounts.users.map(sidsOf) : [[EVERYONE]];
+    this.hasBuiltinUsers = accounts.hasDomain || accounts.localGroup("Users")?.sid === BUILTIN_USERS;
+    this.newFiles = new NewFiles(share, accounts);
+    this.forced = new Set([
+      ...(forcedUser === null ? [] : [...forcedUser, ...EVERYBODY]),
+      ...(forcedGroup === null || forcedGroup.onlyMembers ? [] : [forcedGroup.sid]),
+    ]);
   }
 
-  inside(directory: Ownership, reach: Reach): Place {
-    const permissions = permissionsOf(directory.acl, directory, this.accounts);
-    return { reach: reachInside(permissions, reach, this.tokens), sticky: (directory.mode & STICKY) !== 0 };
+  /** Who may pass through a directory. The kernel alone decides that. */
+  through(directory: Ownership, reach: Reach): Reach {
+    return reachInside(this.forClients(this.posixAces(directory, true), null), reach, this.tokens);
   }
 
-  /** Of a file that has a descriptor from Samba. */
-  fromStored(stored: Descriptor, reach: Reach): Descriptor {
-    // Samba names a user by the uid in ACLs that are older than the user's account.
+  /** `stored`: the file's Windows ACL, if Samba goes by one. */
+  convert(file: Ownership, directory: boolean, stored: Descriptor | null, place: Place): Converted {
+    const losses: string[] = [];
+    const windows = stored === null ? this.defaultAcl(file) : this.withKnownSids(stored);
+    const { owner, group } = windows ?? this.ownersOf(file);
+    // Of a directory, the rights are of use only to those who may search it.
+    const reach = directory ? this.through(file, place.reach) : place.reach;
+    const isWindows = hasModule(this.share.parameters, "acl_xattr");
+    let aces: readonly Ace[] =
+      windows === null ? this.posixAces(file, directory, isWindows) : (windows.dacl ?? []);
+    if (directory) {
+      const denied = this.deniedByDefaultAcl(aces, file, reach);
+      if (denied.length > 0)
+        losses.push(
+          "new files in it are closed to the users whom its default POSIX ACL keeps out, even their own",
+        );
+      aces = [...denied, ...this.newFiles.addTo(aces, file, reach, losses)];
+    }
+    aces = this.forClients(aces, owner);
+    if (this.accounts.hasDomain && aces.some((ace) => this.dropsUnknownUsers(ace, reach)))
+      losses.push(
+        "users of the domain may lose access: their groups are not known, and a directory keeps some users out",
+      );
+    aces = narrow(aces, reach, this.tokens);
+    if (windows !== null) aces = [...this.deniedByKernel(aces, owner, file, directory), ...aces];
+    const sticky = directory && file.mode & STICKY ? aces : null;
+    const dacl = [
+      ...this.share.clients.administrators.map((sid) => allow(sid, access.all, directory ? INHERITABLE : 0)),
+      ...this.ownerMay(access.delete, file, place.sticky),
+      ...this.withinOwnersReach(sticky === null ? aces : this.withStickyBit(aces, file), owner, place.reach),
+    ];
+    return {
+      descriptor: { control: windows?.control ?? 0, owner, group, dacl },
+      inside: { reach, sticky },
+      losses,
+    };
+  }
+
+  private ownersOf({ uid, gid }: Ownership) {
+    return { owner: this.accounts.sidOfUid(uid), group: this.accounts.sidOfGid(gid) };
+  }
+
+  private posixAces(file: Ownership, directory: boolean, writersDelete = false): Ace[] {
+    return acesOf(permissionsOf(file.acl, this.ownersOf(file), this.accounts), { directory, writersDelete });
+  }
+
+  private defaultAcl(file: Ownership): Descriptor | null {
+    const style = defaultAclStyle(this.share.parameters);
+    if (style === null) return null;
+    const { owner, group } = this.ownersOf(file);
+    const maskOf = (bits: number) =>
+      (bits & 4 ? FileRights.read | FileRights.execute : 0) | (bits & 2 ? FileRights.write : 0);
+    const [own = 0, ofGroup = 0, other = 0] = aclOfMode(file.mode).map(({ bits }) => bits);
+    const owners = allow(owner, (own & 6) === 6 ? access.all : maskOf(own) | (own & 2 ? access.delete : 0));
+    const others = style === "posix" ? [allow(group, maskOf(ofGroup)), allow(EVERYONE, maskOf(other))] : [];
+    const dacl = style === "everyone" ? [allow(EVERYONE, access.all)] : [owners, ...others];
+    return { control: 0, owner, group, dacl: dacl.filter(({ mask }) => mask !== 0) };
+  }
+
+  /** Samba names a user by the uid in ACLs that are older than the user's account. */
+  private withKnownSids({ control, owner, group, dacl }: Descriptor): Descriptor {
     const known = (sid: string) => {
       const [, kind, id] = /^S-1-22-([12])-(\d+)$/.exec(sid) ?? [];
       if (kind === undefined) return sid;
       return kind === "1" ? this.accounts.sidOfUid(Number(id)) : this.accounts.sidOfGid(Number(id));
     };
-    const dacl = stored.dacl === null && reach !== null ? OPEN_TO_ALL.dacl : stored.dacl;
-    return {
-      control: stored.control,
-      owner: stored.owner && known(stored.owner),
-      group: stored.group && known(stored.group),
-      dacl:
-        dacl &&
-        narrow(
-          dacl.map((ace) => ({ ...ace, sid: known(ace.sid) })),
-          reach,
-          this.tokens,
-        ),
-    };
-  }
-
-  fromPosix(file: Ownership, directory: boolean, { reach, sticky }: Place): Descriptor {
-    const kind = directory ? (file.mode & STICKY ? "sticky" : "directory") : "file";
-    const owner = this.accounts.sidOfUid(file.uid);
-    const aces = acesOf(permissionsOf(file.acl, file, this.accounts), kind);
-    const own = narrow(sticky ? [ownerDeletes(owner), ...aces] : aces, reach, this.tokens);
-    return {
-      control: 0,
-      owner,
-      group: this.accounts.sidOfGid(file.gid),
-      dacl: directory
-        ? [...own, ...narrow(this.inheritable(file), this.inside(file, reach).reach, this.tokens)]
-        : own,
-    };
-  }
-
-  /** From the directory's default ACL, or else from the modes that Samba gives to what it creates. */
-  private inheritable(directory: Ownership) {
-    const octal = (name: string, otherwise: string) =>
-      Number.parseInt(this.parameters.get(name) ?? otherwise, 8);
-    const aclOf = (mask: number, forced: number) => {
-      if (directory.defaultAcl.length > 0) return directory.defaultAcl;
-      return aclOfMode((isYes(this.parameters, "inherit permissions") ? directory.mode : mask) | forced);
-    };
-    const forFiles = aclOf(octal("create mask", "744"), octal("force create mode", "0"));
-    const forDirectories = aclOf(octal("directory mask", "755"), octal("force directory mode", "0"));
-    const aces = inheritableAces(
-      permissionsOf(forFiles, directory, this.accounts, READ_WRITE),
-      permissionsOf(forDirectories, directory, this.accounts),
+    const entries = ((dacl === null ? OPEN_TO_ALL.dacl : dacl) ?? []).filter(
+      ({ sid }) => sid !== BUILTIN_USERS || this.hasBuiltinUsers,
     );
-    const deletes = ownerDeletes(WellKnownSid.CREATOR_OWNER, INHERITABLE | AceFlag.INHERIT_ONLY);
-    return directory.mode & STICKY ? [deletes, ...aces] : aces;
+    return {
+      control,
+      owner: owner && known(owner),
+      group: group && known(group),
+      dacl: entries.flatMap((ace) =>
+        (this.membersOfNone(ace.sid) ?? [known(ace.sid)]).map((sid) => ({ ...ace, sid })),
+      ),
+    };
+  }
+
+  /** Samba's group "None" stands in for each primary group without a mapping, unless a user or group is forced. Null for other SIDs. */
+  private membersOfNone(sid: string): string[] | null {
+    const { users, hasDomain } = this.accounts;
+    const { forcedUser, forcedGroup } = this.share.clients;
+    const all = users.filter((user) => user.primaryGroupSid === sid && !sidsOf(user).includes(sid));
+    if (all.length === 0) return null;
+    if (forcedUser !== null) return [];
+    const members = all.filter(
+      (user) => forcedGroup === null || (forcedGroup.onlyMembers && !sidsOf(user).includes(forcedGroup.sid)),
+    );
+    const isAll = members.length === users.length && !hasDomain;
+    return isAll ? [WellKnownSid.AUTHENTICATED_USERS] : members.map((user) => user.sid);
+  }
+
+  /** An entry for a forced user or group is one for all clients. With a forced user, no other entry is for any. */
+  private forClients(aces: readonly Ace[], owner: string | null): Ace[] {
+    const isForced = (sid: string | null) => sid !== null && this.forced.has(sid);
+    return aces.flatMap((ace) => {
+      if (isForced(ace.sid)) return [{ ...ace, sid: EVERYONE }];
+      if (this.share.clients.forcedUser === null) return [ace];
+      if (ace.sid === OWNER_RIGHTS && isForced(owner)) return [{ ...ace, sid: EVERYONE }];
+      const isCreator = ace.sid === CREATOR_OWNER || ace.sid === CREATOR_GROUP;
+      return isCreator ? [{ ...ace, sid: EVERYONE, flags: ace.flags | AceFlag.INHERIT_ONLY }] : [];
+    });
+  }
+
+  private dropsUnknownUsers(ace: Ace, reach: Reach): boolean {
+    const isKnown = ace.sid.startsWith("S-1-22-1-") || this.tokens.some(([sid]) => sid === ace.sid);
+    return !isKnown && !EVERYBODY.includes(ace.sid) && narrow([ace], reach, []).length === 0;
+  }
+
+  /** Samba opens a file as its user, so the POSIX permissions count besides the Windows ACL. It deletes as root. */
+  private deniedByKernel(
+    aces: readonly Ace[],
+    owner: string | null,
+    file: Ownership,
+    directory: boolean,
+  ): Ace[] {
+    const posix = this.forClients(this.posixAces(file, directory), null);
+    const reads = access.readData | (directory ? 0 : access.execute);
+    const writes = access.writeData | access.appendData;
+    return this.tokens.flatMap((sids) => {
+      const allowed = rightsIn(posix, sids);
+      const denied = (allowed & access.readData ? 0 : reads) | (allowed & access.writeData ? 0 : writes);
+      const mask = rightsIn(aces, sids, owner) & denied;
+      return mask === 0 ? [] : sids.slice(0, 1).map((sid) => ({ allow: false, flags: 0, mask, sid }));
+    });
+  }
+
+  /** The same for the files that will inherit from a directory's Windows ACL. */
+  private deniedByDefaultAcl(aces: readonly Ace[], directory: Ownership, reach: Reach): Ace[] {
+    const inheritable = aces.filter(({ flags }) => flags & INHERITABLE).map((ace) => ({ ...ace, flags: 0 }));
+    if (directory.defaultAcl.length === 0 || this.share.clients.forcedUser !== null) return [];
+    const others = inheritable.filter(({ sid }) => sid !== CREATOR_OWNER && sid !== CREATOR_GROUP);
+    const granted = narrow(this.forClients(others, null), reach, this.tokens);
+    // Its owner and group are not known yet. Root stands for them, who is denied nothing.
+    const file = { ...directory, uid: 0, gid: 0, acl: directory.defaultAcl };
+    return this.deniedByKernel(granted, null, file, false).map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
+  }
+
+  /** An entry with this right for the file's Unix owner, if the entries of a sticky directory would let that user delete. */
+  private ownerMay(mask: number, file: Ownership, sticky: readonly Ace[] | null): Ace[] {
+    return this.forClients([allow(this.ownersOf(file).owner, mask)], null).filter(({ sid }) => {
+      const sids = this.tokens.find(([own]) => own === sid) ?? [sid];
+      return sticky !== null && rightsIn(sticky, sids) & DirectoryRight.deleteChild;
+    });
+  }
+
+  /** Only the directory's owner deletes other users' files. */
+  private withStickyBit(aces: readonly Ace[], directory: Ownership): Ace[] {
+    return [
+      ...this.ownerMay(DirectoryRight.deleteChild, directory, aces),
+      ...this.forClients([allow(CREATOR_OWNER, access.delete, FOR_NEW_ENTRIES)], null),
+      ...aces.map((ace) =>
+        isEffective(ace) ? { ...ace, mask: ace.mask & ~DirectoryRight.deleteChild } : ace,
+      ),
+    ];
+  }
+
+  /** An owner may always change the ACL, unless it has an entry for OWNER RIGHTS. One who could not reach the file must not. */
+  private withinOwnersReach(aces: readonly Ace[], owner: string | null, reach: Reach): readonly Ace[] {
+    if (owner === null || owner.startsWith("S-1-22-1-")) return aces;
+    const holders = narrow(this.forClients([allow(owner, access.writeDac)], null), reach, this.tokens);
+    if (holders.some(({ sid }) => sid === owner || sid === EVERYONE)) return aces;
+    const others = aces.filter((ace) => !ace.allow || ace.sid !== OWNER_RIGHTS);
+    return [...others, ...holders, allow(OWNER_RIGHTS, access.synchronize)];
   }
 }

@@ -1,11 +1,13 @@
 /** POSIX ACLs as Linux keeps them in extended attributes, and as getfacl prints them. */
+import type { BigIntStats } from "node:fs";
 import type { PosixPermissions } from "../../acl/posix.js";
+import type { ExtendedAttributes } from "../../vfs/extended-attributes.js";
 import type { SambaAccounts } from "./accounts.js";
 
 export const ACCESS_ACL = "system.posix_acl_access";
 export const DEFAULT_ACL = "system.posix_acl_default";
 
-const Tag = { OWNER: 0x1, USER: 0x2, OWNING_GROUP: 0x4, GROUP: 0x8, MASK: 0x10, OTHER: 0x20 } as const;
+export const Tag = { OWNER: 0x1, USER: 0x2, OWNING_GROUP: 0x4, GROUP: 0x8, MASK: 0x10, OTHER: 0x20 } as const;
 const HEADER_BYTES = 4;
 const ENTRY_BYTES = 8;
 
@@ -21,7 +23,24 @@ export interface Ownership {
   readonly defaultAcl: PosixAcl;
 }
 
-export function decodeAcl(value: Buffer): PosixAcl {
+export async function readOwnership(
+  system: ExtendedAttributes,
+  name: string,
+  stats: BigIntStats,
+): Promise<Ownership> {
+  const mode = Number(stats.mode);
+  const acl = await system.get(name, ACCESS_ACL);
+  const defaultAcl = stats.isDirectory() ? await system.get(name, DEFAULT_ACL) : null;
+  return {
+    uid: Number(stats.uid),
+    gid: Number(stats.gid),
+    mode,
+    acl: acl === null ? aclOfMode(mode) : decodeAcl(acl),
+    defaultAcl: defaultAcl === null ? [] : decodeAcl(defaultAcl),
+  };
+}
+
+function decodeAcl(value: Buffer): PosixAcl {
   return Array.from({ length: Math.floor((value.length - HEADER_BYTES) / ENTRY_BYTES) }, (_, i) => {
     const at = HEADER_BYTES + ENTRY_BYTES * i;
     return { tag: value.readUInt16LE(at), bits: value.readUInt16LE(at + 2), id: value.readUInt32LE(at + 4) };
@@ -36,29 +55,78 @@ export function aclOfMode(mode: number): PosixAcl {
   }));
 }
 
-/** `most`: the bits that any entry may have. */
+/** The ACL after a chmod: the mode's group bits are those of the mask, where there is one. */
+export function withMode(acl: PosixAcl, mode: number): PosixAcl {
+  const group = acl.some(({ tag }) => tag === Tag.MASK) ? Tag.MASK : Tag.OWNING_GROUP;
+  return acl.map((entry) => {
+    const at = ([Tag.OTHER, group, Tag.OWNER] as number[]).indexOf(entry.tag);
+    return at < 0 ? entry : { ...entry, bits: (mode >> (3 * at)) & 7 };
+  });
+}
+
+export function modeOf(acl: PosixAcl): number {
+  const bits = (wanted: number) => acl.find(({ tag }) => tag === wanted)?.bits;
+  return (
+    ((bits(Tag.OWNER) ?? 0) << 6) |
+    ((bits(Tag.MASK) ?? bits(Tag.OWNING_GROUP) ?? 0) << 3) |
+    (bits(Tag.OTHER) ?? 0)
+  );
+}
+
+/** The same permissions, with the mask applied to the entries. */
+export function unmasked(acl: PosixAcl): PosixAcl {
+  const mask = acl.find(({ tag }) => tag === Tag.MASK)?.bits ?? 7;
+  return acl.map((entry) => {
+    if (entry.tag === Tag.OWNER || entry.tag === Tag.OTHER) return entry;
+    return { ...entry, bits: entry.tag === Tag.MASK ? 7 : entry.bits & mask };
+  });
+}
+
+type Sids = Pick<SambaAccounts, "sidOfUid" | "sidOfGid">;
+
+/** `owner` and `group` are SIDs. `most`: the bits that any entry may have. */
 export function permissionsOf(
   acl: PosixAcl,
-  { uid, gid }: Ownership,
-  accounts: Pick<SambaAccounts, "sidOfUid" | "sidOfGid">,
+  { owner, group }: { readonly owner: string; readonly group: string },
+  accounts: Sids,
   most = 7,
 ): PosixPermissions {
-  const bitsOf = (wanted: number, otherwise = 0) =>
-    (acl.find(({ tag }) => tag === wanted)?.bits ?? otherwise) & most;
-  const mask = bitsOf(Tag.MASK, 7);
+  const entries = unmasked(acl).map((entry) => ({ ...entry, bits: entry.bits & most }));
+  const bitsOf = (wanted: number) => entries.find(({ tag }) => tag === wanted)?.bits ?? 0;
   return {
-    owner: { sid: accounts.sidOfUid(uid), bits: bitsOf(Tag.OWNER) },
-    users: acl
+    owner: { sid: owner, bits: bitsOf(Tag.OWNER) },
+    users: entries
       .filter(({ tag }) => tag === Tag.USER)
-      .map(({ id, bits }) => ({ sid: accounts.sidOfUid(id), bits: bits & mask })),
-    groups: acl
+      .map(({ id, bits }) => ({ sid: accounts.sidOfUid(id), bits })),
+    groups: entries
       .filter(({ tag }) => tag === Tag.OWNING_GROUP || tag === Tag.GROUP)
-      .map(({ tag, id, bits }) => ({
-        sid: accounts.sidOfGid(tag === Tag.GROUP ? id : gid),
-        bits: bits & mask,
-      })),
+      .map(({ tag, id, bits }) => ({ sid: tag === Tag.GROUP ? accounts.sidOfGid(id) : group, bits })),
     other: bitsOf(Tag.OTHER),
   };
+}
+
+export interface UnixUser {
+  readonly name: string;
+  readonly uid: number;
+  /** The primary group comes first. */
+  readonly gids: readonly number[];
+}
+
+/** What the kernel lets a user do with a file. */
+export function bitsFor(user: UnixUser, { uid, gid, acl }: Ownership): number {
+  const entries = unmasked(acl);
+  const classes = [
+    entries.filter(({ tag }) => tag === Tag.OWNER && uid === user.uid),
+    entries.filter(({ tag, id }) => tag === Tag.USER && id === user.uid),
+    entries.filter(
+      ({ tag, id }) =>
+        (tag === Tag.GROUP || tag === Tag.OWNING_GROUP) && user.gids.includes(tag === Tag.GROUP ? id : gid),
+    ),
+    entries.filter(({ tag }) => tag === Tag.OTHER),
+  ];
+  return user.uid === 0
+    ? 7
+    : (classes.find((each) => each.length > 0) ?? []).reduce((all, { bits }) => all | bits, 0);
 }
 
 const TAG_NAMES = new Map<number, string>([

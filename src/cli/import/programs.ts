@@ -9,7 +9,7 @@ const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const CHATTER = /^(Load smb config|Loaded services|Weak crypto|Server role|Ignoring unknown|\s*$)/;
 
 function spawn(program: string, args: readonly string[]) {
-  const env = { ...process.env, LC_ALL: "C.UTF-8" };
+  const env = { ...process.env, LC_ALL: "C.UTF-8", TZ: "UTC" };
   return spawnSync(program, args, {
     encoding: "utf8",
     env,

@@ -1,41 +1,50 @@
 import { stringify } from "yaml";
 import { parseUsers, plainName, withAccount, withGroup, withSid } from "../../auth/users/users-file.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { printable } from "../../wire/format.js";
 import { editUsersFile } from "../commands/users-edit.js";
 import { type CliContext, usageError } from "../context.js";
 import { printAnswer } from "../document.js";
 import { EXIT } from "../exit-codes.js";
-import { readAccounts, type SambaAccounts, type SambaUser } from "./accounts.js";
-import { type ShareEntry, TRANSLATED, translateShare, Untranslatable } from "./shares.js";
+import { readAccounts, type SambaUser } from "./accounts.js";
+import { parseMounts } from "./share-directory.js";
 import {
-  isDomainMember,
-  listOf,
-  parametersOf,
-  readSmbConf,
-  sharesWithAcl,
-  type SmbConf,
-} from "./smb-conf.js";
+  ignoredAmong,
+  type LeftOutShare,
+  servesNoFiles,
+  type ShareEntry,
+  translateShares,
+} from "./shares.js";
+import { isDomainMember, isYes, parametersOf, readSmbConf, type SmbConf, userShares } from "./smb-conf.js";
 
 export interface ImportSambaOptions {
   readonly smbConf: string;
+  readonly mount?: readonly string[];
   readonly users?: string;
   readonly apply?: boolean;
 }
 
 /** `holdfast import samba`: prints the shares as configuration. Only with `apply` does it write the users file. */
-export function importSamba(context: CliContext, options: ImportSambaOptions): number {
+export async function importSamba(context: CliContext, options: ImportSambaOptions): Promise<number> {
   if (options.apply && options.users === undefined)
     throw usageError("--apply writes the users file, but none is named", "add --users FILE");
+  const mounts = parseMounts(options.mount);
   const conf = readSmbConf(options.smbConf);
-  if (/domain controller|^dc$/i.test(conf.global.get("server role") ?? ""))
-    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "this Samba server is a domain controller", {
-      next: "keep it running as that, and join Holdfast to its domain",
-    });
   const accounts = readAccounts(conf);
-  const { shares, leftOut } = translateShares(conf, accounts);
+  const notes = [...conf.warnings, ...accounts.warnings, ...notesOnServer(conf)];
+  const shares: ShareEntry[] = [];
+  const leftOut: LeftOutShare[] = [];
+  for await (const share of translateShares(conf, accounts, mounts))
+    if ("reason" in share) leftOut.push(share);
+    else {
+      shares.push(share.entry);
+      notes.push(...share.notes.map((note) => `[${share.name}] ${note}`));
+    }
+  for (const name of userShares(conf))
+    leftOut.push({
+      name,
+      reason: "it was made with net usershare; import a copy of smb.conf that has it as a section",
+    });
   const users = accounts.users.map(({ name }) => name);
-  const notes = [...conf.warnings, ...accounts.warnings, ...notesOn(conf, shares)];
   if (options.apply && options.users !== undefined)
     editUsersFile(options.users, (text) => accounts.users.reduce(withUser, text), { mayMake: true });
   const applied = options.apply === true;
@@ -52,62 +61,33 @@ export function importSamba(context: CliContext, options: ImportSambaOptions): n
       : `Dry run. Users found: ${users.length}. To write them, add --users FILE --apply.`,
   ];
   for (const line of lines) context.say(printable(line));
-  return leftOut.length === 0 ? EXIT.ok : EXIT.degraded;
+  const isLoss = ({ name }: LeftOutShare) => servesNoFiles(name, parametersOf(conf, name)) === null;
+  return leftOut.some(isLoss) ? EXIT.degraded : EXIT.ok;
 }
 
-function translateShares(conf: SmbConf, accounts: SambaAccounts) {
-  const restricted = sharesWithAcl(conf);
-  const shares: ShareEntry[] = [];
-  const leftOut: { name: string; reason: string }[] = [];
-  for (const name of conf.shares.keys())
-    try {
-      const entry = translateShare(name, parametersOf(conf, name), accounts);
-      if (restricted.has(name.toLowerCase()))
-        throw new Untranslatable("its share ACL (see sharesec) has no equivalent");
-      if (needsEncryption(conf, name)) throw new Untranslatable(ENCRYPTION);
-      shares.push(entry);
-    } catch (error) {
-      if (!(error instanceof Untranslatable)) throw error;
-      leftOut.push({ name, reason: error.message });
-    }
-  return { shares, leftOut };
-}
-
-const ENCRYPTION =
-  'it requires encryption, which Holdfast sets for all shares at once: set smb.encrypt, and import a copy without "smb encrypt"';
-
-function needsEncryption(conf: SmbConf, share: string): boolean {
-  return /^(required|mandatory|force)/i.test(parametersOf(conf, share).get("server smb encrypt") ?? "");
-}
-
-function notesOn(conf: SmbConf, shares: readonly ShareEntry[]): string[] {
-  const ignored = (section: string, names: Iterable<string>) => {
-    const list = [...names].filter((name) => !TRANSLATED.has(name));
-    return list.length === 0 ? [] : [`[${section}] ignored: ${list.join(", ")}`];
-  };
-  const notes = ignored("global", conf.global.keys());
+function notesOnServer(conf: SmbConf): string[] {
+  const notes = ignoredAmong(conf.setInGlobal).map((note) => `[global] ${note}`);
+  const charset = conf.global.get("unix charset") ?? "UTF-8";
+  if (!/^utf-?8$/i.test(charset))
+    notes.push(
+      `file names are in ${charset}, and Holdfast serves only those that are UTF-8: convert them with convmv`,
+    );
+  if (isYes(conf.global, "bind interfaces only"))
+    notes.push(
+      `Samba listens only on ${conf.global.get("interfaces")}: choose the nodes' addresses accordingly`,
+    );
   if (isDomainMember(conf))
     notes.push(
       "Samba is a member of a domain: add the section `domain` below `settings` in cluster.yaml, as in docs/domain.md",
     );
-  for (const { name } of shares) {
-    const parameters = parametersOf(conf, name);
-    const modules = listOf(parameters, "vfs objects").filter(
-      (module) => !/^(acl|streams)_xattr$/.test(module),
-    );
-    const forced = parameters.get("force user");
-    notes.push(
-      ...ignored(name, [...(conf.shares.get(name)?.keys() ?? []), ...modules.map((each) => `vfs ${each}`)]),
-    );
-    if (forced)
-      notes.push(`[${name}] has no ACLs; the nodes need the Unix permissions of its forced user ${forced}`);
-  }
   return notes;
 }
 
-/** A user who is in the file already keeps the password there: it may be newer. */
-function withUser(text: string, { name, ntHash, sid, groups }: SambaUser): string {
-  const known = parseUsers(text).has(plainName(name));
-  const listed = withSid(known ? text : withAccount(text, { name, ntHash, password: null }), name, sid);
+/** A user who is in the file already keeps the password there: it may be newer. But not one that Samba rejects by now. */
+function withUser(text: string, { name, ntHash, mayLogIn, sid, groups }: SambaUser): string {
+  const known = parseUsers(text).get(plainName(name));
+  const keeps = known !== undefined && (mayLogIn || ntHash === null || !known.ntHash?.equals(ntHash));
+  const account = { name, ntHash: mayLogIn ? ntHash : null, password: known?.password ?? null };
+  const listed = withSid(keeps ? text : withAccount(text, account), name, sid);
   return groups.reduce((result, group) => withGroup(result, name, group), listed);
 }

@@ -1,16 +1,19 @@
 /** Samba's configuration, read through testparm, which resolves includes, synonyms, `copy` and the registry. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
 import { run } from "./programs.js";
 
-/** The parameters that differ from Samba's defaults, by their canonical names. */
+/** By their canonical names. Those of modules, such as `fruit:time machine`, are read with `optionOf`. */
 export type Parameters = ReadonlyMap<string, string>;
 
 export interface SmbConf {
   readonly file: string;
+  /** All parameters, with Samba's defaults. */
   readonly global: Parameters;
+  /** The names of those that [global] sets. */
+  readonly setInGlobal: readonly string[];
   /** Each share's own section. `parametersOf` adds what it takes from [global]. */
   readonly shares: ReadonlyMap<string, Parameters>;
   readonly warnings: readonly string[];
@@ -20,10 +23,16 @@ export function readSmbConf(given: string): SmbConf {
   const file = resolve(given);
   const missing = checkIncludes(file, new Set());
   const { output, warnings } = run("testparm", "--suppress-prompt", file);
-  const sections = parseSections(output);
+  const setInGlobal = [...(parseSections(output).get("global")?.keys() ?? [])];
+  // The short dump lacks what [global] sets by some synonyms, such as `smb encrypt` and `writeable`.
+  const sections = parseSections(run("testparm", "--suppress-prompt", "--verbose", file).output);
   const global = sections.get("global") ?? new Map<string, string>();
   sections.delete("global");
-  return { file, global, shares: sections, warnings: [...missing, ...warnings] };
+  if (/domain controller|^dc$/i.test(global.get("server role") ?? ""))
+    throw new HoldfastError(ErrorCode.NOT_SUPPORTED, "this Samba server is a domain controller", {
+      next: "keep it running as that, and join Holdfast to its domain",
+    });
+  return { file, global, setInGlobal, shares: sections, warnings: [...missing, ...warnings] };
 }
 
 function parseSections(text: string): Map<string, Map<string, string>> {
@@ -70,14 +79,39 @@ export function parametersOf(conf: SmbConf, share: string): Parameters {
   return new Map([...conf.global, ...(conf.shares.get(share) ?? [])]);
 }
 
-export function isYes(parameters: Parameters, name: string, otherwise = false): boolean {
-  const value = parameters.get(name);
-  return value === undefined ? otherwise : /^(yes|true|on|1)$/i.test(value);
+/** Why a share is left out. */
+export class Untranslatable extends Error {}
+
+/** Samba compares the names of a module's options without their spaces. */
+export function optionOf(parameters: Parameters, name: string): string | undefined {
+  return [...parameters].findLast(([each]) => optionKey(each) === optionKey(name))?.[1];
+}
+
+export function optionKey(name: string): string {
+  return name.replaceAll(/\s/g, "").toLowerCase();
+}
+
+export function isYes(parameters: Parameters, name: string): boolean {
+  return /^(yes|true|on|1)$/i.test(parameters.get(name) ?? optionOf(parameters, name) ?? "");
+}
+
+/** A path or a name. Samba drops quotes at its ends, unless it has more. */
+export function textOf(parameters: Parameters, name: string): string {
+  const value = parameters.get(name) ?? "";
+  return /^"*([^"]*)"*$/.exec(value)?.[1] ?? value;
+}
+
+export function hasModule(parameters: Parameters, module: string): boolean {
+  return listOf(parameters, "vfs objects").includes(module);
 }
 
 /** The items of a list. Those with spaces are quoted. */
 export function listOf(parameters: Parameters, name: string): string[] {
-  const items = parameters.get(name)?.match(/(?:"[^"]*"|[^\s,"])+/g) ?? [];
+  return splitList(parameters.get(name) ?? "");
+}
+
+export function splitList(text: string): string[] {
+  const items = text.match(/(?:"[^"]*"|[^\s,"])+/g) ?? [];
   return items.map((item) => item.replaceAll('"', ""));
 }
 
@@ -94,4 +128,12 @@ export function sharesWithAcl({ file }: SmbConf): Set<string> {
   return new Set(
     blocks.filter((block) => !isOpen(block)).map((block) => block.replace(/\]\n.*/s, "").toLowerCase()),
   );
+}
+
+/** The shares that users have made with `net usershare`. They are kept outside smb.conf, a file for each. */
+export function userShares({ global }: SmbConf): string[] {
+  const directory = textOf(global, "usershare path");
+  if (!(Number(global.get("usershare max shares")) > 0) || !existsSync(directory)) return [];
+  // A colon begins the name of a temporary file.
+  return readdirSync(directory).filter((name) => !name.startsWith(":"));
 }

@@ -1,10 +1,15 @@
 import { type Command, Option } from "commander";
 import type { ImportFilesOptions } from "../import/files.js";
 import type { ImportSambaOptions } from "../import/samba.js";
-import { action } from "./action.js";
+import { action, collect } from "./action.js";
 import { addCommand } from "./help.js";
 
 const smbConf = () => new Option("--smb-conf <file>", "Samba's configuration").default("/etc/samba/smb.conf");
+const mount = () =>
+  new Option(
+    "--mount <[volume=]directory>",
+    "where the CephFS or GlusterFS volume of a share is mounted; repeat for each",
+  ).argParser(collect);
 
 /** `import`: taking over from Samba. */
 export function addImport(program: Command): void {
@@ -20,6 +25,7 @@ export function addImport(program: Command): void {
     notes: "A share with a restriction that Holdfast lacks is left out: exit code 3.",
   })
     .addOption(smbConf())
+    .addOption(mount())
     .option("--users <file>", "the users file to add Samba's users to")
     .option("--apply", "write the users file")
     .action(
@@ -33,6 +39,7 @@ export function addImport(program: Command): void {
     notes: "Stop Samba before --apply.",
   })
     .addOption(smbConf())
+    .addOption(mount())
     .option("--node-user <name>", "the Unix user that runs the nodes", "holdfast")
     .option("--undo <file>", "where to record the old owners and modes")
     .option("--apply", "change the files")

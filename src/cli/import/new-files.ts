@@ -1,0 +1,131 @@
+/** The entries by which a directory gives new files what Samba gave them. */
+import { type Ace, AceFlag } from "../../acl/descriptor.js";
+import { INHERITABLE } from "../../acl/inheritance.js";
+import { inheritableAces, type Reach, reaches } from "../../acl/posix.js";
+import { access } from "../../wire/access.js";
+import { WellKnownSid } from "../../wire/sid.js";
+import { type SambaAccounts, sidsOf } from "./accounts.js";
+import {
+  aclOfMode,
+  modeOf,
+  type Ownership,
+  permissionsOf,
+  type PosixAcl,
+  Tag,
+  withMode,
+} from "./posix-acl.js";
+import type { TakenShare } from "./shares.js";
+import { hasModule, isYes } from "./smb-conf.js";
+import { defaultAclStyle } from "./stored-acl.js";
+
+const { CREATOR_OWNER, CREATOR_GROUP } = WellKnownSid;
+const SETGID = 0o2000;
+const READ_WRITE = 6;
+
+export const FOR_NEW_ENTRIES = INHERITABLE | AceFlag.INHERIT_ONLY;
+
+export class NewFiles {
+  constructor(
+    private readonly share: Pick<TakenShare, "parameters" | "clients">,
+    private readonly accounts: SambaAccounts,
+  ) {}
+
+  /** A directory's entries, with inheritable ones if it has none. `reach` leads into it. What they cannot say goes to `losses`. */
+  addTo(aces: readonly Ace[], directory: Ownership, reach: Reach, losses: string[]): readonly Ace[] {
+    const { parameters } = this.share;
+    const style = defaultAclStyle(parameters);
+    const hasDefaultAcl = directory.defaultAcl.length > 0;
+    if (aces.some(({ flags }) => flags & INHERITABLE))
+      return this.withGroup(aces, reach, style === null, losses);
+    // There the mode limits what a new file's POSIX ACL grants, in a way that no entries can say.
+    const copiesAcl =
+      isYes(parameters, "inherit permissions") && directory.acl.some(({ tag }) => tag === Tag.MASK);
+    if (style === "windows" || (style !== null && (hasDefaultAcl || copiesAcl))) {
+      if (style !== "windows") losses.push("new files in it are open to their creator alone");
+      return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
+    }
+    const isMapped =
+      style === null &&
+      (hasModule(parameters, "acl_xattr") || (hasDefaultAcl && isYes(parameters, "inherit acls")));
+    const [forFiles, forDirectories] = this.posixAcls(directory, isMapped);
+    const keepsGroup = directory.mode & SETGID && !isMapped;
+    const owners = {
+      owner: CREATOR_OWNER,
+      group: keepsGroup ? this.accounts.sidOfGid(directory.gid) : CREATOR_GROUP,
+    };
+    const inheritable = inheritableAces(
+      permissionsOf(forFiles, owners, this.accounts, READ_WRITE),
+      permissionsOf(forDirectories, owners, this.accounts),
+      style === null && hasModule(parameters, "acl_xattr"),
+    );
+    return [...aces, ...this.withGroup(inheritable, reach, isMapped, losses)];
+  }
+
+  /** `isMapped`: Samba lets a new file inherit a Windows ACL, and writes that over its POSIX permissions and its group. */
+  private posixAcls(
+    { mode, acl, defaultAcl }: Ownership,
+    isMapped: boolean,
+  ): [file: PosixAcl, directory: PosixAcl] {
+    const { parameters } = this.share;
+    const octal = (name: string) => Number.parseInt(parameters.get(name) ?? "0", 8);
+    const ignoresMasks = defaultAclStyle(parameters) !== null;
+    const fileMode = ignoresMasks ? 0o666 : octal("create mask") | octal("force create mode");
+    const directoryMode = ignoresMasks ? 0o777 : octal("directory mask") | octal("force directory mode");
+    if (isMapped) {
+      const both = defaultAcl.length > 0 ? defaultAcl : aclOfMode(fileMode | directoryMode);
+      return [both, both];
+    }
+    const copiesMode = isYes(parameters, "inherit permissions");
+    const created = (given: number): PosixAcl => {
+      if (defaultAcl.length > 0) return withMode(defaultAcl, modeOf(defaultAcl) & given);
+      if (!copiesMode) return aclOfMode(given);
+      // Samba copies the directory's ACL, with the mode's bits for the owning group and an open mask.
+      const plain = aclOfMode(given);
+      return acl.map((entry) =>
+        entry.tag === Tag.MASK
+          ? { ...entry, bits: 7 }
+          : (plain.find(({ tag }) => tag === entry.tag) ?? entry),
+      );
+    };
+    return copiesMode ? [created(mode), created(mode | 0o200)] : [created(fileMode), created(directoryMode)];
+  }
+
+  /** Settles whom CREATOR GROUP means: the forced group, or else the creator's own, of which only those count who reach the file. */
+  private withGroup(aces: readonly Ace[], reach: Reach, isMapped: boolean, losses: string[]): readonly Ace[] {
+    const { users, forcedUser, forcedGroup, administrators } = this.share.clients;
+    const { hasDomain } = this.accounts;
+    if (forcedUser !== null || !aces.some(({ sid }) => sid === CREATOR_GROUP)) return aces;
+    const replaced = (by: (ace: Ace) => readonly string[]) =>
+      aces.flatMap((ace) =>
+        ace.sid === CREATOR_GROUP
+          ? by(ace).map((sid) => ({ ...ace, sid, flags: ace.flags | AceFlag.INHERIT_ONLY }))
+          : ace,
+      );
+    const unknown = () => {
+      losses.push("new files in it give their group no access");
+      return replaced(({ allow }) =>
+        allow ? [] : [CREATOR_GROUP, ...(forcedGroup === null ? [] : [forcedGroup.sid])],
+      );
+    };
+    const creators = users.filter(
+      (user) => reaches(sidsOf(user), reach) || sidsOf(user).some((sid) => administrators.includes(sid)),
+    );
+    if (forcedGroup !== null) {
+      const isOfAll = !hasDomain && creators.every((user) => sidsOf(user).includes(forcedGroup.sid));
+      return !forcedGroup.onlyMembers || isOfAll ? replaced(() => [forcedGroup.sid]) : unknown();
+    }
+    if (hasDomain) return reach === null ? aces : unknown();
+    // Samba cannot map an entry for its group "None", so the file's Unix group is given nothing.
+    const inNone = creators.filter((user) => isMapped && user.primaryGroupSid !== user.groups[0]?.sid);
+    if (inNone.length > 0) return inNone.length === creators.length ? replaced(() => []) : unknown();
+    const groups = [...new Set(creators.flatMap((user) => sidsOf(user).slice(1, 2)))];
+    const outsiders = this.accounts.users.filter(
+      (user) => !reaches(sidsOf(user), reach) && user.groups.some(({ sid }) => groups.includes(sid)),
+    );
+    if (outsiders.length > 0 && groups.length === 1) return replaced(() => groups);
+    return [
+      ...outsiders.map(({ sid }) => ({ allow: false, flags: FOR_NEW_ENTRIES, mask: access.all, sid })),
+      ...aces,
+    ];
+  }
+}
