@@ -87,7 +87,10 @@ export class NewFiles {
           : (plain.find(({ tag }) => tag === entry.tag) ?? entry),
       );
     };
-    return copiesMode ? [created(mode), created(mode | 0o200)] : [created(fileMode), created(directoryMode)];
+    const [ofFile, ofDirectory] = copiesMode ? [mode, mode | 0o200] : [fileMode, directoryMode];
+    // Where the owner may not write, Samba fails to store the DOS attributes, and then sets the whole mode.
+    const setsMode = defaultAcl.length > 0 && (modeOf(defaultAcl) & ofFile & 0o200) === 0;
+    return [setsMode ? withMode(defaultAcl, ofFile) : created(ofFile), created(ofDirectory)];
   }
 
   /** Settles whom CREATOR GROUP means: the forced group, or else the creator's own, of which only those count who reach the file. */
