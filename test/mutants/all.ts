@@ -9,7 +9,7 @@ import { RECLAIM_BUGS } from "./bugs/reclaims.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
 import { SMB_BUGS } from "./bugs/smb.js";
 import { LEGACY_STATE_BUGS, STATE_BUGS } from "./bugs/state.js";
-import { STORAGE_BUGS } from "./bugs/storage.js";
+import { ROCKSDB_BUGS, STORAGE_BUGS } from "./bugs/storage.js";
 
 /** Those of the simulated disk, which is for others too, have a switch: the patch turns it on. */
 const DISK_BUGS: Bugs = Object.fromEntries(
@@ -24,7 +24,15 @@ const DISK_BUGS: Bugs = Object.fromEntries(
 );
 
 /** Where a bug is looked for: in a world of the simulator (`test/simulation/worlds.ts`), or by etcd's test files. */
-export type Finder = "core" | "etcd" | "cluster" | "damaged" | "scenes" | "fences";
+export type Finder =
+  | "core"
+  | "etcd"
+  | "cluster"
+  | "damaged"
+  | "scenes"
+  | "fences"
+  | "damagedRocksdb"
+  | "rocksdbScenes";
 
 /** The name of a known bug. */
 export type BugName =
@@ -37,6 +45,7 @@ export type BugName =
   | keyof typeof RAFT_BUGS
   | keyof typeof RECLAIM_BUGS
   | keyof typeof REPLICA_BUGS
+  | keyof typeof ROCKSDB_BUGS
   | keyof typeof SMB_BUGS
   | keyof typeof STATE_BUGS
   | keyof typeof STORAGE_BUGS;
@@ -60,7 +69,8 @@ export const BUGS: readonly KnownBug[] = [
   ...known(COORDINATOR_BUGS, "cluster"),
   ...known(FENCE_BUGS, "fences"),
   ...known(REPLICA_BUGS, "cluster"),
-  ...known(STORAGE_BUGS, "damaged", "scenes"),
+  ...known(STORAGE_BUGS, "damaged"),
+  ...known(ROCKSDB_BUGS, "damagedRocksdb", "rocksdbScenes"),
   ...known(FILENODE_BUGS, "cluster", "scenes"),
   // solo-scenes.slow.test.ts finds these.
   ...known(LATE_MEMBER_BUGS),

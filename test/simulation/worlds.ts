@@ -5,6 +5,7 @@ import {
   damagesDisks,
   FENCE_SITUATIONS,
   JOURNAL_SITUATIONS,
+  ROCKSDB_SITUATIONS,
   runCluster,
   SCENE_SITUATIONS,
 } from "../../src/testing/cluster-world/index.js";
@@ -31,36 +32,39 @@ export const coreWorld: World = {
   run: (seed, sink = null) => runCore(seed, sink),
 };
 
-/** The whole product but gRPC and RocksDB: slower, and with files, leases, takeovers and the client library. */
+/**
+ * The whole product but gRPC: slower, and with files, leases, takeovers and the client library. Each node has the journal, on a
+ * file system that loses what was not synced.
+ */
 export const clusterWorld: World = {
   name: "cluster",
-  situations: CLUSTER_SITUATIONS,
+  situations: [...new Set([...CLUSTER_SITUATIONS, ...JOURNAL_SITUATIONS])],
   seedsForSituations: 100,
   situationSeeds: CLUSTER_SITUATION_SEEDS,
   run: (seed, sink = null) => runCluster(seed, sink),
 };
 
-/** The same with the journal as every node's store, on a file system that loses what was not synced. */
-export const journalWorld: World = {
-  name: "journal",
-  situations: JOURNAL_SITUATIONS,
+/** The same with the wrapper of RocksDB as every node's store, on a stand-in for the database. */
+export const rocksdbWorld: World = {
+  name: "rocksdb",
+  situations: ROCKSDB_SITUATIONS,
   seedsForSituations: 100,
   // Short runs whose settings have those faults; more than are needed, because a change moves what a seed does.
   situationSeeds: [2144, 2502, 1345, 5445, 4242, 5424, 3086, 4619, 6001, 4788, 1093, 1370, 4858, 2187],
-  run: (seed, sink = null) => runCluster(seed, sink, false, false, "journal"),
+  run: (seed, sink = null) => runCluster(seed, sink, false, false, "rocksdb"),
 };
 
-/** Of the seeds of the cluster world those in which disks are damaged: the first, the second, and so on. */
-export const damagedWorld: World = {
-  ...clusterWorld,
-  run: (nth, sink = null) => {
+/** Of the seeds of a world those in which disks are damaged: the first, the second, and so on. */
+function damaged(world: World): World {
+  const run: World["run"] = (nth, sink = null) => {
     let seed = 0;
     for (let left = nth; left > 0; left--)
       do seed++;
       while (!damagesDisks(seed));
-    return runCluster(seed, sink);
-  },
-};
+    return world.run(seed, sink);
+  };
+  return { ...world, run };
+}
 
 /** The whole product in situations that are played on purpose, without any other fault. */
 export const sceneWorld: World = {
@@ -80,13 +84,15 @@ export const fenceWorld: World = {
   run: (seed, sink = null) => runCluster(seed, sink, false, true),
 };
 
-export const WORLDS: readonly World[] = [coreWorld, clusterWorld, journalWorld, sceneWorld, fenceWorld];
+export const WORLDS: readonly World[] = [coreWorld, clusterWorld, rocksdbWorld, sceneWorld, fenceWorld];
 
 /** Those in which planted bugs are looked for. */
 export const HUNTS = {
   core: coreWorld,
   cluster: clusterWorld,
-  damaged: damagedWorld,
+  damaged: damaged(clusterWorld),
   scenes: sceneWorld,
   fences: fenceWorld,
+  damagedRocksdb: damaged(rocksdbWorld),
+  rocksdbScenes: { ...sceneWorld, run: (seed: number) => runCluster(seed, null, true, false, "rocksdb") },
 };

@@ -45,8 +45,8 @@ describe(`flight recorder: its phases add up to what a client saw (SEED=${SEED})
         const appending = (async () => {
           for (let last = world.nowMs; after < 3; last = world.nowMs) {
             await handle.append(new Uint8Array(1));
-            if (handle.owner !== owner.name) after++;
-            gapMs = Math.max(gapMs, world.nowMs - last);
+            // Not the longest append: one that waits for a disk can outlast a planned move.
+            if (handle.owner !== owner.name && after++ === 0) gapMs = world.nowMs - last;
           }
         })();
         await world.pass(30);

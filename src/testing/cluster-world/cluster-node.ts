@@ -40,7 +40,7 @@ import type { SimStreams } from "./stream-network.js";
 /** What the nodes of one cluster share. */
 export interface ClusterParts {
   readonly sim: Simulation;
-  /** What the nodes store their data in; the stand-in for RocksDB unless it says otherwise. */
+  /** What the nodes store their data in; the journal unless it says otherwise. */
   readonly store?: StoreKind;
   readonly network: SimNetwork<() => void>;
   readonly peers: SimPeerNetwork;
@@ -128,7 +128,7 @@ export class ClusterNode {
 
   private newDisk(stream: string): SimDisk {
     const { sim, store } = this.parts;
-    return new (store === "journal" ? JournalDisk : SimDisk)(sim, sim.seeds.stream(stream));
+    return new (store === "rocksdb" ? SimDisk : JournalDisk)(sim, sim.seeds.stream(stream));
   }
 
   /** Leaves an empty disk in the place of this one; answers what mounts it again. The process has to be gone. */

@@ -86,7 +86,7 @@ export class ClusterWorld implements ClusterParts {
     seed: number,
     readonly scenes = false,
     fenced = false,
-    readonly store: StoreKind = "rocksdb",
+    readonly store: StoreKind = "journal",
   ) {
     this.sim = new Simulation(seed);
     const { seeds } = this.sim;

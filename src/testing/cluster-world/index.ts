@@ -5,6 +5,7 @@ export {
   CLUSTER_SITUATIONS,
   FENCE_SITUATIONS,
   JOURNAL_SITUATIONS,
+  ROCKSDB_SITUATIONS,
   SCENE_SITUATIONS,
 } from "./situations.js";
 export { damagesDisks } from "./disk-damage.js";

@@ -13,7 +13,7 @@ export async function runCluster(
   sink: ((line: string) => void) | null = null,
   scenes = false,
   fenced = false,
-  store: StoreKind = "rocksdb",
+  store: StoreKind = "journal",
 ): Promise<RunReport> {
   const world = new ClusterWorld(seed, scenes, fenced, store);
   world.sim.trace.sink = sink;
@@ -33,7 +33,7 @@ export async function runCluster(
     world.population.end();
   }
   return {
-    world: scenes ? "scenes" : fenced ? "fences" : store === "journal" ? "journal" : "cluster",
+    world: scenes ? "scenes" : fenced ? "fences" : store === "rocksdb" ? "rocksdb" : "cluster",
     seed,
     virtualUs: world.sim.nowUs,
     events: world.sim.events,

@@ -8,7 +8,6 @@ export const CLUSTER_SITUATIONS: readonly string[] = [
   "cluster of 5",
   "damaged log refused at start",
   "damaged record refused at start",
-  "database opened anew on a full disk",
   "delegation lost",
   "delegation recalled",
   "delegation used",
@@ -53,7 +52,6 @@ export const CLUSTER_SITUATIONS: readonly string[] = [
   "resumed on a full disk",
   "session changed its owner",
   "small file made",
-  "torn tail cut at start",
   "wiped disk refused by its peers",
   "witness ended a registration",
   "witness told of a dead node",
@@ -78,6 +76,15 @@ export const JOURNAL_SITUATIONS: readonly string[] = [
   "journal: crash with tables",
   "journal: power failure",
   "journal: start over the pages of a failed sync",
+];
+
+/** What runs on the stand-in for RocksDB have to reach. */
+export const ROCKSDB_SITUATIONS: readonly string[] = [
+  "damaged log refused at start",
+  "damaged record refused at start",
+  "database opened anew on a full disk",
+  "node stopped because its disk failed",
+  "torn tail cut at start",
 ];
 
 /** What the scenes have to reach. */

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { Campaign, printFailure } from "./campaign.js";
-import { journalWorld } from "./worlds.js";
+import { rocksdbWorld } from "./worlds.js";
 
-describe("simulation of the whole product on the journal", function () {
+describe("simulation of the whole product on RocksDB", function () {
   this.timeout(900_000);
 
   it("passes through kills, power failures, failed syncs, full disks and damage, the same way twice", async () => {
-    const campaign = new Campaign(journalWorld);
+    const campaign = new Campaign(rocksdbWorld);
     await campaign.run(1179, true);
     await campaign.reachSituations();
     for (const report of campaign.failures) printFailure(report);
