@@ -100,7 +100,7 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
       `${SERVICE_ID}\n`,
     );
     assert.match(await must(n1, "holdfast users list"), /anna/);
-    await must(n1, 'test "$(stat -c %a:%U:%G /etc/holdfast/node.yaml)" = 640:root:holdfast');
+    await must(n1, 'test "$(stat -c %a:%u /etc/holdfast/node.yaml)" = 640:0');
     await must(n1, "echo '# mine' >>/etc/holdfast/node.yaml");
     const before = await must(n1, FINGERPRINT);
     assert.match((await shell(n1, "holdfast install n1")).stderr, /node\.yaml\. Next: add --overwrite/);

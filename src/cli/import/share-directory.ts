@@ -4,6 +4,7 @@ import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { isWithin } from "../../runtime/is-within.js";
 import { O_PATH } from "../../vfs/posix-calls.js";
 import { usageError } from "../usage-error.js";
+import { quoted } from "../../wire/shell.js";
 import { lookUp } from "./programs.js";
 import { hasModule, optionOf, type Parameters, textOf, Untranslatable } from "./smb-conf.js";
 
@@ -63,7 +64,7 @@ export function topOf(
   const mount = mountOf(volume) ?? (isOnly ? mountOf(null) : undefined);
   if (mount !== undefined) return mount.directory;
   throw new Untranslatable(
-    `its path is one in the volume ${volume}: mount the root of that, and add --mount ${volume}=DIRECTORY`,
+    `its path is one in the volume ${volume}: mount the root of that, and add --mount ${quoted(volume)}=DIRECTORY`,
   );
 }
 
