@@ -270,6 +270,7 @@ describe("the import's guards", function () {
         users: [],
         warnings: [],
         hasDomain: false,
+        allocatesIds: false,
         localGroup: nothing,
         unixUser: nothing,
         domainAccount: nothing,

@@ -5,7 +5,7 @@ import { limits } from "../../wire/limits.js";
 import { parseSid } from "../../wire/sid.js";
 import { loginRules } from "./logins.js";
 import { lookUp, run } from "./programs.js";
-import { isDomainMember, type SmbConf } from "./smb-conf.js";
+import { isDomainMember, optionOf, type SmbConf } from "./smb-conf.js";
 
 export interface SambaGroup {
   readonly name: string;
@@ -31,6 +31,8 @@ export interface SambaAccounts {
   readonly users: readonly SambaUser[];
   /** True: there are further users, whose groups are not known. */
   readonly hasDomain: boolean;
+  /** True: winbind gives a gid to each group that an ACL names, such as Authenticated Users. */
+  readonly allocatesIds: boolean;
   readonly warnings: readonly string[];
   sidOfUid(uid: number): string;
   sidOfGid(gid: number): string;
@@ -49,8 +51,9 @@ export function sidsOf({ sid, groups }: SambaUser): string[] {
 
 export function readAccounts(conf: SmbConf): SambaAccounts {
   const hasDomain = isDomainMember(conf);
+  const allocatesIds = hasDomain || optionOf(conf.global, "idmap config * : range") !== undefined;
   const winbind = (option: string, value: string | number) =>
-    (hasDomain ? lookUp("wbinfo", `${option}=${value}`) : null)?.split(" ") ?? [];
+    (allocatesIds ? lookUp("wbinfo", `${option}=${value}`) : null)?.split(" ") ?? [];
   const winbindSid = (option: string, id: number) => parseSid(winbind(option, id)[0] ?? "");
   const mapped = mappedGroups(conf);
   const sidOfGid = cached(
@@ -76,6 +79,7 @@ export function readAccounts(conf: SmbConf): SambaAccounts {
   return {
     users,
     hasDomain,
+    allocatesIds,
     warnings,
     sidOfUid,
     sidOfGid,
@@ -94,7 +98,7 @@ export function readAccounts(conf: SmbConf): SambaAccounts {
       return uid === null ? null : { uid, sids: [sidOfUid(uid), ...(gidsOf(name) ?? []).map(sidOfGid)] };
     },
     domainAccount(name) {
-      const [text = "", type] = winbind("--name-to-sid", name);
+      const [text = "", type] = hasDomain ? winbind("--name-to-sid", name) : [];
       const sid = parseSid(text);
       return sid === null ? null : { sid, isGroup: type !== "SID_USER" };
     },

@@ -15,7 +15,7 @@ import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
 import { type SambaAccounts, sidsOf } from "./accounts.js";
 import { FOR_NEW_ENTRIES, NewFiles } from "./new-files.js";
-import { aclOfMode, type Ownership, permissionsOf } from "./posix-acl.js";
+import { aclOfMode, type Ownership, permissionsOf, unmasked } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
 import { hasModule } from "./smb-conf.js";
 import { defaultAclStyle } from "./stored-acl.js";
@@ -67,7 +67,7 @@ export class Converter {
 
   /** Who may pass through a directory. The kernel alone decides that. */
   through(directory: Ownership, reach: Reach): Reach {
-    return reachInside(this.forClients(this.posixAces(directory, true), null), reach, this.tokens);
+    return reachInside(this.kernelAces(directory, true), reach, this.tokens);
   }
 
   /** `stored`: the file's Windows ACL, if Samba goes by one. */
@@ -81,10 +81,10 @@ export class Converter {
     let aces: readonly Ace[] =
       windows === null ? this.posixAces(file, directory, isWindows) : (windows.dacl ?? []);
     if (directory) {
-      const denied = this.deniedByDefaultAcl(aces, file, reach);
+      const denied = stored?.dacl ? this.deniedLater(stored, file, reach) : [];
       if (denied.length > 0)
         losses.push(
-          "new files in it are closed to the users whom its default POSIX ACL keeps out, even their own",
+          "new files in it are closed to the users whom their POSIX permissions would have kept out, even their own",
         );
       aces = [...denied, ...this.newFiles.addTo(aces, file, reach, losses)];
     }
@@ -94,7 +94,8 @@ export class Converter {
         "users of the domain may lose access: their groups are not known, and a directory keeps some users out",
       );
     aces = narrow(aces, reach, this.tokens);
-    if (windows !== null) aces = [...this.deniedByKernel(aces, owner, file, directory), ...aces];
+    if (windows !== null)
+      aces = [...this.deniedBeyond(this.kernelAces(file, directory), aces, owner, directory), ...aces];
     const sticky = directory && file.mode & STICKY ? aces : null;
     const dacl = [
       ...this.share.clients.administrators.map((sid) => allow(sid, access.all, directory ? INHERITABLE : 0)),
@@ -180,14 +181,17 @@ export class Converter {
     return !isKnown && !EVERYBODY.includes(ace.sid) && narrow([ace], reach, []).length === 0;
   }
 
+  private kernelAces(file: Ownership, directory: boolean): Ace[] {
+    return this.forClients(this.posixAces(file, directory), null);
+  }
+
   /** Samba opens a file as its user, so the POSIX permissions count besides the Windows ACL. It deletes as root. */
-  private deniedByKernel(
+  private deniedBeyond(
+    posix: readonly Ace[],
     aces: readonly Ace[],
     owner: string | null,
-    file: Ownership,
     directory: boolean,
   ): Ace[] {
-    const posix = this.forClients(this.posixAces(file, directory), null);
     const reads = access.readData | (directory ? 0 : access.execute);
     const writes = access.writeData | access.appendData;
     return this.tokens.flatMap((sids) => {
@@ -199,14 +203,36 @@ export class Converter {
   }
 
   /** The same for the files that will inherit from a directory's Windows ACL. */
-  private deniedByDefaultAcl(aces: readonly Ace[], directory: Ownership, reach: Reach): Ace[] {
-    const inheritable = aces.filter(({ flags }) => flags & INHERITABLE).map((ace) => ({ ...ace, flags: 0 }));
-    if (directory.defaultAcl.length === 0 || this.share.clients.forcedUser !== null) return [];
-    const others = inheritable.filter(({ sid }) => sid !== CREATOR_OWNER && sid !== CREATOR_GROUP);
-    const granted = narrow(this.forClients(others, null), reach, this.tokens);
-    // Its owner and group are not known yet. Root stands for them, who is denied nothing.
-    const file = { ...directory, uid: 0, gid: 0, acl: directory.defaultAcl };
-    return this.deniedByKernel(granted, null, file, false).map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
+  private deniedLater(stored: Descriptor, directory: Ownership, reach: Reach): Ace[] {
+    if (this.share.clients.forcedUser !== null) return [];
+    const inherited = (dacl: Descriptor["dacl"]) => {
+      const aces = this.withKnownSids({ ...stored, dacl }).dacl ?? [];
+      const inheritable = aces
+        .filter(({ flags }) => flags & INHERITABLE)
+        .map((ace) => ({ ...ace, flags: 0 }));
+      return narrow(this.forClients(inheritable, null), reach, this.tokens);
+    };
+    // Without the right to search new directories, a user reaches nothing in them.
+    const acl = unmasked(directory.defaultAcl).map((entry) =>
+      entry.bits & 1 ? entry : { ...entry, bits: 0 },
+    );
+    // The file's owner and group are not known yet. Root stands for them.
+    const byDefaultAcl = () => [this.kernelAces({ ...directory, uid: 0, gid: 0, acl }, false)];
+    // Samba writes a POSIX ACL from the entries whose SIDs have a uid or gid.
+    const hasId = ({ sid }: Ace) => sid === EVERYONE || !(EVERYBODY.includes(sid) || this.membersOfNone(sid));
+    const isMapped = defaultAclStyle(this.share.parameters) === null && !this.accounts.allocatesIds;
+    const limits = [
+      ...(directory.defaultAcl.length > 0 ? byDefaultAcl() : []),
+      ...(isMapped ? [inherited(stored.dacl?.filter(hasId))] : []),
+    ];
+    const denied = limits.reduce<Ace[]>(
+      (aces, limit) => [
+        ...aces,
+        ...this.deniedBeyond(limit, [...aces, ...inherited(stored.dacl)], null, false),
+      ],
+      [],
+    );
+    return denied.map((ace) => ({ ...ace, flags: FOR_NEW_ENTRIES }));
   }
 
   /** An entry with this right for the file's Unix owner, if the entries of a sticky directory would let that user delete. */
