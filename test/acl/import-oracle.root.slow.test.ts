@@ -288,7 +288,7 @@ describe("the import, judged against Samba", function () {
       const after = await ask(node.ports.smb);
 
       // At Samba too, users may give themselves any access to what they have just created.
-      const isOwnFile = (key: string) => /\|(\w+)\|later (read|write)\|.*new-(directory-)?\1\b/.test(key);
+      const isOwnFile = (key: string) => /\|(\w+)\|later (read|write|add)\|.*new-(directory-)?\1\b/.test(key);
       const gained = [...after].filter((key) => !before.has(key) && !isOwnFile(key));
       const lost = [...before].filter((key) => !after.has(key));
       const unreported = lost.filter((key) => !isReported(key, shares, samba, files));

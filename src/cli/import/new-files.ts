@@ -12,6 +12,7 @@ import {
   permissionsOf,
   type PosixAcl,
   Tag,
+  unmasked,
   withMode,
 } from "./posix-acl.js";
 import type { TakenShare } from "./shares.js";
@@ -72,7 +73,7 @@ export class NewFiles {
     const fileMode = ignoresMasks ? 0o666 : octal("create mask") | octal("force create mode");
     const directoryMode = ignoresMasks ? 0o777 : octal("directory mask") | octal("force directory mode");
     if (isMapped) {
-      const both = defaultAcl.length > 0 ? defaultAcl : aclOfMode(fileMode | directoryMode);
+      const both = defaultAcl.length > 0 ? unmasked(defaultAcl) : aclOfMode(fileMode | directoryMode);
       return [both, both];
     }
     const copiesMode = isYes(parameters, "inherit permissions");

@@ -82,6 +82,12 @@ export function unmasked(acl: PosixAcl): PosixAcl {
   });
 }
 
+/** The entries that Linux goes by. With an empty mask it reads no ACL, so the users and groups named there count as others. */
+function effective(acl: PosixAcl): PosixAcl {
+  const isRead = (modeOf(acl) & 0o070) !== 0;
+  return unmasked(acl).filter(({ tag }) => isRead || (tag !== Tag.USER && tag !== Tag.GROUP));
+}
+
 type Sids = Pick<SambaAccounts, "sidOfUid" | "sidOfGid">;
 
 /** `owner` and `group` are SIDs. `most`: the bits that any entry may have. */
@@ -91,7 +97,7 @@ export function permissionsOf(
   accounts: Sids,
   most = 7,
 ): PosixPermissions {
-  const entries = unmasked(acl).map((entry) => ({ ...entry, bits: entry.bits & most }));
+  const entries = effective(acl).map((entry) => ({ ...entry, bits: entry.bits & most }));
   const bitsOf = (wanted: number) => entries.find(({ tag }) => tag === wanted)?.bits ?? 0;
   return {
     owner: { sid: owner, bits: bitsOf(Tag.OWNER) },
@@ -114,7 +120,7 @@ export interface UnixUser {
 
 /** What the kernel lets a user do with a file. */
 export function bitsFor(user: UnixUser, { uid, gid, acl }: Ownership): number {
-  const entries = unmasked(acl);
+  const entries = effective(acl);
   const classes = [
     entries.filter(({ tag }) => tag === Tag.OWNER && uid === user.uid),
     entries.filter(({ tag, id }) => tag === Tag.USER && id === user.uid),
