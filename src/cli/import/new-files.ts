@@ -4,7 +4,7 @@ import { INHERITABLE } from "../../acl/inheritance.js";
 import { inheritableAces, type Reach, reaches } from "../../acl/posix.js";
 import { access } from "../../wire/access.js";
 import { WellKnownSid } from "../../wire/sid.js";
-import { type SambaAccounts, sidsOf } from "./accounts.js";
+import { type SambaAccounts, type SambaUser, sidsOf } from "./accounts.js";
 import {
   aclOfMode,
   modeOf,
@@ -24,6 +24,8 @@ const SETGID = 0o2000;
 const READ_WRITE = 6;
 
 export const FOR_NEW_ENTRIES = INHERITABLE | AceFlag.INHERIT_ONLY;
+
+const isInNone = ({ primaryGroupSid, groups }: SambaUser) => primaryGroupSid !== groups[0]?.sid;
 
 export class NewFiles {
   constructor(
@@ -45,9 +47,11 @@ export class NewFiles {
       if (style !== "windows") losses.push("new files in it are open to their creator alone");
       return [...aces, { allow: true, flags: FOR_NEW_ENTRIES, mask: access.all, sid: CREATOR_OWNER }];
     }
-    const isMapped =
-      style === null &&
-      (hasModule(parameters, "acl_xattr") || (hasDefaultAcl && isYes(parameters, "inherit acls")));
+    // Only `acl_xattr` gets past a group without a gid, such as Samba's "None".
+    const { users, forcedUser, forcedGroup } = this.share.clients;
+    const hasGids = forcedUser !== null || forcedGroup?.onlyMembers === false || !users.some(isInNone);
+    const inheritsAcl = hasDefaultAcl && isYes(parameters, "inherit acls") && hasGids;
+    const isMapped = style === null && (hasModule(parameters, "acl_xattr") || inheritsAcl);
     const [forFiles, forDirectories] = this.posixAcls(directory, isMapped);
     const keepsGroup = directory.mode & SETGID && !isMapped;
     const owners = {
@@ -89,6 +93,8 @@ export class NewFiles {
       );
     };
     const [ofFile, ofDirectory] = copiesMode ? [mode, mode | 0o200] : [fileMode, directoryMode];
+    if (defaultAcl.length > 0 && isYes(parameters, "inherit acls"))
+      return [created(octal("create mask")), created(ofDirectory)];
     // Where the owner may not write, Samba fails to store the DOS attributes, and then sets the whole mode.
     const setsMode = defaultAcl.length > 0 && (modeOf(defaultAcl) & ofFile & 0o200) === 0;
     return [setsMode ? withMode(defaultAcl, ofFile) : created(ofFile), created(ofDirectory)];
@@ -120,7 +126,7 @@ export class NewFiles {
     }
     if (hasDomain) return reach === null ? aces : unknown();
     // Samba cannot map an entry for its group "None", so the file's Unix group is given nothing.
-    const inNone = creators.filter((user) => isMapped && user.primaryGroupSid !== user.groups[0]?.sid);
+    const inNone = creators.filter((user) => isMapped && isInNone(user));
     if (inNone.length > 0) return inNone.length === creators.length ? replaced(() => []) : unknown();
     const groups = [...new Set(creators.flatMap((user) => sidsOf(user).slice(1, 2)))];
     const outsiders = this.accounts.users.filter(
