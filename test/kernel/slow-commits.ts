@@ -1,9 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Lab } from "../lab/lab.js";
+import type { LabNode } from "../lab/node.js";
 
 /** Holds up every commit for longer than a CREATE may take without an interim response, and for less than an election. */
-export async function withSlowCommits(lab: Lab, work: () => Promise<unknown>): Promise<void> {
-  const served = await lab.virtualIpOwner();
+export async function withSlowCommits(
+  lab: Lab,
+  work: () => Promise<unknown>,
+  spared?: LabNode,
+): Promise<void> {
+  const served = spared ?? (await lab.virtualIpOwner());
   const others = lab.nodes.filter((node) => node !== served);
   let isOver = false;
   const working = work().finally(() => (isOver = true));

@@ -2,7 +2,7 @@
 
 import { SmbError } from "./errors.js";
 import { fileTimes } from "./fscc.js";
-import { body, bytes, chained, part, struct, u16, u32, u64, u8 } from "./layout.js";
+import { body, bytes, chained, gap, part, struct, u16, u32, u64, u8 } from "./layout.js";
 import { STATUS_INVALID_PARAMETER } from "./status.js";
 
 /** 2.2.13 */
@@ -167,17 +167,16 @@ export function readContexts(list: Buffer): Map<string, Buffer> {
   return contexts;
 }
 
-/** For names of four characters. */
 export function writeContexts(contexts: readonly CreateContext[]): Buffer {
   return chained(
     contexts.map(([name, data]) => {
       const head = SMB2_CREATE_CONTEXT.write({
         NameOffset: 16,
-        NameLength: 4,
-        DataOffset: 24,
+        NameLength: name.length,
+        DataOffset: 16 + name.length + gap(name.length),
         DataLength: data.length,
       });
-      return Buffer.concat([head, Buffer.from(name, "latin1"), Buffer.alloc(4), data]);
+      return Buffer.concat([head, Buffer.from(name, "latin1"), Buffer.alloc(gap(name.length)), data]);
     }),
   );
 }
