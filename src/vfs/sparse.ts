@@ -33,8 +33,9 @@ export async function punchHole(fd: number, { offset, length }: ByteRange): Prom
 /** `allocated`: what the file takes already. */
 export async function reserve(fd: number, length: number, allocated: number): Promise<void> {
   // A fallocate that fails may keep what it got, which is all the free space.
-  const { bavail, bsize } = await statfs(`/proc/self/fd/${fd}`);
-  if (length - allocated > bavail * bsize) checked(-ENOSPC, "fallocate");
+  const { blocks, bavail, bsize } = await statfs(`/proc/self/fd/${fd}`);
+  // Storage that reports no size is not full.
+  if (blocks > 0 && length - allocated > bavail * bsize) checked(-ENOSPC, "fallocate");
   const result = (await (await systemCalls())?.fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, length)) ?? -EOPNOTSUPP;
   if (result !== -EOPNOTSUPP) checked(result, "fallocate");
 }

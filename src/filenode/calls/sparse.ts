@@ -99,8 +99,10 @@ export async function needSpace({ vfs, path, stat }: Resolved, request: v1.IOpen
   const isNew = stat === null ? request.disposition !== v1.Disposition.OPEN : replacesContent(request);
   if (!isNew || request.wantDirectory) return;
   const wanted = position(request.allocation, "allocation");
-  const available = (await vfs.space()).availableBytes + (stat?.size ?? 0);
-  if (wanted > available)
+  const { totalBytes, availableBytes } = await vfs.space();
+  const available = availableBytes + (stat?.size ?? 0);
+  // Storage that reports no size is not full.
+  if (totalBytes > 0 && wanted > available)
     throw new HoldfastError(
       ErrorCode.DISK_FULL,
       `${path}: ${wanted} bytes do not fit; ${available} are free`,
