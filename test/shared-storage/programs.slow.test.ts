@@ -153,4 +153,6 @@ describe("Windows programs and a Mac on CephFS, as scripts: nothing is lost or d
   });
 
   it("while their node, which leads, is killed", () => throughKill(lab(), "normal"));
+
+  it("the same with slow commits", () => throughKill(lab(), "slow"));
 });
