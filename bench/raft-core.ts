@@ -52,9 +52,9 @@ class Group {
 
   constructor(nodes: number, startIndex: number) {
     const voters = Array.from({ length: nodes }, (_, i) => i + 1);
-    const founding = foundingState({ ...EMPTY_CONF_STATE, voters });
-    const hardState = { ...founding.hardState, commit: startIndex };
-    const state = { ...founding, hardState, snapshotIndex: startIndex, appliedIndex: startIndex };
+    const bootstrap = foundingState({ ...EMPTY_CONF_STATE, voters });
+    const hardState = { ...bootstrap.hardState, commit: startIndex };
+    const state = { ...bootstrap, hardState, snapshotIndex: startIndex, appliedIndex: startIndex };
     for (const id of voters) {
       this.members.push(restoreRaft(options(id), state));
       this.inboxes.push([]);

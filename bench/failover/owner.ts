@@ -1,5 +1,5 @@
 import { connect } from "../../src/client/index.js";
-import { companionOf } from "./companion.js";
+import { watchdogOf } from "./companion.js";
 import { keepWriting, Pulse } from "./pulse.js";
 import { TestCluster, until } from "../../test/integration/cluster.js";
 
@@ -13,7 +13,7 @@ const WITHIN_MS = 60_000;
 /** How long nothing is answered when the owner of a busy session ends, again and again. Each node has its companion. */
 export async function ownerEnds(count: number, ending: Ending): Promise<number[]> {
   const cluster = await TestCluster.create(3);
-  const companions = await Promise.all(cluster.nodes.map(companionOf));
+  const watchdogs = await Promise.all(cluster.nodes.map(watchdogOf));
   const values: number[] = [];
   try {
     cluster.startAll();
@@ -46,7 +46,7 @@ export async function ownerEnds(count: number, ending: Ending): Promise<number[]
     await session.close();
   } finally {
     await cluster.destroy();
-    for (const companion of companions) companion.kill();
+    for (const watchdog of watchdogs) watchdog.kill();
   }
   return values;
 }

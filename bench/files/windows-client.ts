@@ -16,7 +16,7 @@ import {
   type Asked,
   context,
   createBody,
-  type CreateWish,
+  type CreateOptions,
   fixed,
   leaseOf,
   SmbTalker,
@@ -104,7 +104,7 @@ export class WindowsClient {
   }
 
   /** Throws unless the handle is granted as durable or persistent. */
-  async open(name: string, wish: CreateWish = {}): Promise<SmbFile> {
+  async open(name: string, options: CreateOptions = {}): Promise<SmbFile> {
     const createGuid = randomBytes(16);
     const durable = Buffer.alloc(32);
     durable.writeUInt32LE(this.durableFlags, 4);
@@ -121,7 +121,10 @@ export class WindowsClient {
       oplock: OPLOCK_LEVEL_LEASE,
       contexts,
     };
-    const { body, file } = succeeded(`open ${name}`, await this.talker.create(name, { ...usual, ...wish }));
+    const { body, file } = succeeded(
+      `open ${name}`,
+      await this.talker.create(name, { ...usual, ...options }),
+    );
     const granted = context.read(body.subarray(88)).get("DH2Q");
     if (granted?.readUInt32LE(4) !== this.durableFlags)
       throw new Error(`${name}: not the kind of handle that was asked for`);

@@ -205,11 +205,11 @@ export async function askInTurn<M extends keyof AdminCalls>(
     const endpoint = new AdminEndpoint(address);
     const leftMs = Math.max(1, deadline - Date.now());
     const shareMs = queue.length === 0 ? leftMs : leftMs / (queue.length + 1);
-    const patienceMs =
+    const timeoutMs =
       repeatAfterMs === undefined || queue.length === 0 ? leftMs : Math.min(repeatAfterMs, shareMs);
     const connectMs = queue.length === 0 ? leftMs : Math.min(CONNECT_MS, shareMs);
     try {
-      return await endpoint.call(method, request, patienceMs, connectMs);
+      return await endpoint.call(method, request, timeoutMs, connectMs);
     } catch (thrown) {
       const error = HoldfastError.from(thrown);
       if (!ELSEWHERE.has(error.code)) throw error;

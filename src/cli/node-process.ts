@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import type { Server } from "node:net";
 import { packagePath } from "../runtime/package-path.js";
 import { NODE_ENVIRONMENT, NODE_FLAGS } from "../node/process-settings.js";
-import { startCompanion } from "../watchdog/watchdog.js";
+import { startWatchdog } from "../watchdog/watchdog.js";
 import type { CliContext } from "./context.js";
 import { askHttp, type LocalNode } from "./local-cluster.js";
 
@@ -84,8 +84,8 @@ export class NodeProcess {
 }
 
 /** Makes this process the companion of a node. Null: its file system has no sockets, and the node does without. */
-export function accompany(context: CliContext, node: LocalNode): Promise<Server | null> {
-  return startCompanion(node.data, () => {}).catch((error: unknown) => {
+export function attachWatchdog(context: CliContext, node: LocalNode): Promise<Server | null> {
+  return startWatchdog(node.data, () => {}).catch((error: unknown) => {
     context.say(
       `${node.name} has no watchdog, so if it dies, failover waits for its lease to expire: ${String(error)}`,
     );

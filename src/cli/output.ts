@@ -80,9 +80,9 @@ export function renderTable<Row>(
         width,
       );
   const padded = (each: Cell, i: number) => {
-    const room = widths[i] ?? 0;
-    const { text, width: taken } = each.width > room ? cell(shortened(each.text, room)) : each;
-    const space = " ".repeat(Math.max(0, room - taken));
+    const columnWidth = widths[i] ?? 0;
+    const { text, width: taken } = each.width > columnWidth ? cell(shortened(each.text, columnWidth)) : each;
+    const space = " ".repeat(Math.max(0, columnWidth - taken));
     return cells[i]?.right === true ? space + text : text + space;
   };
   const table = lines.map((line) => line.map(padded).join("  "));

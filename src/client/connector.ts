@@ -158,11 +158,11 @@ export class Connector {
     signal: AbortSignal,
   ): Promise<Greeted> {
     const { staggerMs, fanout, attemptTimeoutMs } = this.#settings;
-    const patienceMs = Math.min(attemptTimeoutMs, staggerMs * (1 + this.#rounds++));
+    const timeoutMs = Math.min(attemptTimeoutMs, staggerMs * (1 + this.#rounds++));
     const isFinal = (error: HoldfastError) => isFatal(error.code) || sessionIsGone(error.code);
     const search = firstGood<Greeted>(
       this.#runtime,
-      { addresses, staggerMs, fanout, patienceMs, isFinal },
+      { addresses, staggerMs, fanout, timeoutMs, isFinal },
       async (address, stop) => {
         try {
           const to = this.#takePrepared(address) ?? address;

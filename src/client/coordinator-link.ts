@@ -128,7 +128,7 @@ export class CoordinatorLink {
         addresses: this.#endpoints.order(),
         staggerMs,
         fanout,
-        patienceMs: attemptTimeoutMs,
+        timeoutMs: attemptTimeoutMs,
         isFinal: () => false,
       },
       (address, signal) => this.#dial(address, signal),

@@ -16,7 +16,7 @@ export interface NewFile {
 }
 
 /** What a new folder is to be. Nodes of an earlier version take no notice of it. */
-export interface FolderWishes {
+export interface FolderOptions {
   /** Permission bits, less what its parent does not allow. The owner keeps all rights. */
   readonly mode?: number;
   readonly modifiedMs?: number;
@@ -37,7 +37,7 @@ export async function makeFilledFolder(
   { engine, runtime, chunkBytesMax }: FolderMaker,
   folder: string,
   files: Iterable<NewFile>,
-  options: CallOptions & FolderWishes & { readonly parentLeaseKey?: Uint8Array | null } = {},
+  options: CallOptions & FolderOptions & { readonly parentLeaseKey?: Uint8Array | null } = {},
 ): Promise<void> {
   const at = parsePath(folder);
   const staged = runtime.random.bytes(16);
@@ -49,25 +49,25 @@ export async function makeFilledFolder(
       bytes,
       options: callOptions(options),
     });
-  const wish = stagedFolder(options);
-  const underWay = new Set<Promise<unknown>>();
+  const attributes = stagedFolder(options);
+  const inFlight = new Set<Promise<unknown>>();
   const errors: unknown[] = [];
   let isStaged = false;
   try {
     for (const pack of packsOf(files, ({ content }) => content.length, chunkBytesMax)) {
-      while (underWay.size >= AHEAD) await Promise.race(underWay);
+      while (inFlight.size >= AHEAD) await Promise.race(inFlight);
       if (errors.length > 0) break;
       isStaged = true;
       const bytes = pack.reduce((sum, { content }) => sum + content.length, 0);
-      const sent: Promise<unknown> = stage({ files: pack.map(stagedFile), folder: wish }, bytes)
+      const sent: Promise<unknown> = stage({ files: pack.map(stagedFile), folder: attributes }, bytes)
         .catch((error: unknown) => errors.push(error))
-        .finally(() => underWay.delete(sent));
-      underWay.add(sent);
+        .finally(() => inFlight.delete(sent));
+      inFlight.add(sent);
     }
-    await Promise.all(underWay);
+    await Promise.all(inFlight);
     if (errors.length > 0) throw errors[0];
-    if (!isStaged && wish !== null) {
-      isStaged = Boolean((await stage({ folder: wish })).done);
+    if (!isStaged && attributes !== null) {
+      isStaged = Boolean((await stage({ folder: attributes })).done);
       // A node of an earlier version has staged an empty file.
       if (!isStaged) await stage({ discard: true });
     }
@@ -82,7 +82,7 @@ export async function makeFilledFolder(
   }
 }
 
-function stagedFolder({ mode, modifiedMs }: FolderWishes): v1.IStagedFolder | null {
+function stagedFolder({ mode, modifiedMs }: FolderOptions): v1.IStagedFolder | null {
   if (mode === undefined && modifiedMs === undefined) return null;
   const ms = Math.round(modifiedMs ?? 0);
   return {

@@ -11,7 +11,7 @@ export interface SearchPlan {
    * Once every other address has failed, the ones that are still silent get this long, counted from the start. A stopped
    * owner must not hold up the next look at the nodes that are about to take over from it.
    */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** True ends the search at once: no other node can answer differently. */
   readonly isFinal: (error: HoldfastError) => boolean;
 }
@@ -31,7 +31,7 @@ export interface Search<T> {
  */
 export function firstGood<T extends { close(): void }>(
   { scheduler, random }: { readonly scheduler: Scheduler; readonly random: Random },
-  { addresses, staggerMs, fanout, patienceMs, isFinal }: SearchPlan,
+  { addresses, staggerMs, fanout, timeoutMs, isFinal }: SearchPlan,
   attempt: (address: string, signal: AbortSignal) => Promise<T>,
   signal: AbortSignal,
 ): Search<T> {
@@ -40,7 +40,7 @@ export function firstGood<T extends { close(): void }>(
   const errors = new Map<string, HoldfastError>();
   const attempts = new AbortController();
   let stagger: Timer | null = null;
-  let patience: Timer | null = null;
+  let timer: Timer | null = null;
   let answer!: { resolve(found: { address: string; result: T }): void; reject(reason: unknown): void };
   const found = new Promise<{ address: string; result: T }>(
     (resolve, reject) => (answer = { resolve, reject }),
@@ -48,7 +48,7 @@ export function firstGood<T extends { close(): void }>(
 
   const end = (): void => {
     stagger?.cancel();
-    patience?.cancel();
+    timer?.cancel();
     signal.removeEventListener("abort", calledOff);
     attempts.abort();
   };
@@ -86,7 +86,7 @@ export function firstGood<T extends { close(): void }>(
     }
     // More than one: after a node has died, one of the others is about to take its sessions, and answers only once it has them.
     if (waiting.length > 0) waiting.splice(0, fanout).forEach(launch);
-    else if (running.size === 0 || patience === null) nobody();
+    else if (running.size === 0 || timer === null) nobody();
   };
   const widen = (): void => {
     for (let i = 0; i < fanout && waiting.length > 0; i++)
@@ -99,8 +99,8 @@ export function firstGood<T extends { close(): void }>(
   else if (first === undefined) nobody();
   else {
     signal.addEventListener("abort", calledOff);
-    patience = scheduler.after(patienceMs, () => {
-      patience = null;
+    timer = scheduler.after(timeoutMs, () => {
+      timer = null;
       if (waiting.length === 0 && errors.size > 0) nobody();
     });
     launch(first);

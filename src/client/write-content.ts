@@ -75,7 +75,7 @@ async function putWhole(
   const at = parsePath(file);
   const modifiedMs = Math.round(options.modifiedMs ?? 0);
   const put = async (size: number, content: v1.IPutRequest) => {
-    const wishes: v1.IPutRequest = {
+    const request: v1.IPutRequest = {
       ...at,
       ...content,
       size,
@@ -85,7 +85,7 @@ async function putWhole(
       onlyNew: options.disposition === "create",
     };
     const bytes = content.content?.length ?? 0;
-    await engine.call({ body: { put: wishes }, mutating: true, bytes, options });
+    await engine.call({ body: { put: request }, mutating: true, bytes, options });
     return size;
   };
   const staged = runtime.random.bytes(16);
@@ -218,20 +218,20 @@ async function* cut(source: Content, chunk: number, spare: Uint8Array[]): AsyncG
     for (let at = 0; at < whole.length || at === 0; at += chunk) yield whole.subarray(at, at + chunk);
     return;
   }
-  const room = () => {
+  const allocate = () => {
     const piece = spare.pop();
     return piece?.length === chunk ? piece : pieceOf(chunk);
   };
   yield* Symbol.asyncIterator in whole || Symbol.iterator in whole
-    ? gathered(whole, room)
-    : read(whole, room);
+    ? gathered(whole, allocate)
+    : read(whole, allocate);
 }
 
 async function* gathered(
   parts: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  room: () => Uint8Array,
+  allocate: () => Uint8Array,
 ): AsyncGenerator<Uint8Array> {
-  let piece = room();
+  let piece = allocate();
   let filled = 0;
   let any = false;
   for await (const part of parts)
@@ -243,15 +243,15 @@ async function* gathered(
       if (filled < piece.length) continue;
       yield piece;
       any = true;
-      piece = room();
+      piece = allocate();
       filled = 0;
     }
   if (filled > 0 || !any) yield piece.subarray(0, filled);
 }
 
-async function* read(file: ReadableFile, room: () => Uint8Array): AsyncGenerator<Uint8Array> {
+async function* read(file: ReadableFile, allocate: () => Uint8Array): AsyncGenerator<Uint8Array> {
   for (let any = false; ; any = true) {
-    const piece = room();
+    const piece = allocate();
     let filled = 0;
     for (let ended = false; !ended && filled < piece.length; ) {
       const { bytesRead } = await file.read(piece, filled, piece.length - filled, null);

@@ -20,7 +20,7 @@ const ANSWER_MS = 2_000;
 /** Between two readings of the events when nothing seems to have happened. */
 const EVENTS_EVERY_MS = 30_000;
 /** A move whose clients are not back after so long is over: they have gone for good. */
-const UNDER_WAY_MS = 15_000;
+const IN_FLIGHT_MS = 15_000;
 
 const NO_OPERATOR =
   "You may view the cluster, but not change it: your certificate is not among tls.operators. " +
@@ -58,9 +58,9 @@ export class Collector {
     const recent = records.filter(({ wallTime }) => nowMs - Date.parse(wallTime) < HOUR_MS);
     const moves = recent.slice(0, MOVES_SHOWN).map(moveView);
     const moving = recent.find(
-      (record) => awaited(record) > 0 && nowMs - Date.parse(record.wallTime) < UNDER_WAY_MS,
+      (record) => awaited(record) > 0 && nowMs - Date.parse(record.wallTime) < IN_FLIGHT_MS,
     );
-    const underWay =
+    const inFlight =
       moving === undefined
         ? null
         : {
@@ -78,7 +78,7 @@ export class Collector {
         quorum,
         waits: waits.length,
         moves,
-        underWay,
+        underWay: inFlight,
         silence: answers[0]?.error ?? "",
       }),
       nodes,

@@ -244,10 +244,10 @@ export function unguardedAddress({
 function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
   const forLocalUsers =
     config.domain === undefined ? (["smb", "dav", "console"] as const) : (["console"] as const);
-  const door = forLocalUsers.find((field) => config[field] !== undefined);
-  if (door === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
+  const section = forLocalUsers.find((field) => config[field] !== undefined);
+  if (section === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
   refuse(
-    `configuration: ${door} is set without users or tls: no user could log in, since beyond loopback only a cluster with tls stores users`,
+    `configuration: ${section} is set without users or tls: no user could log in, since beyond loopback only a cluster with tls stores users`,
     "set tls.cert, tls.key and tls.ca, or name a users file: users: FILE",
   );
 }

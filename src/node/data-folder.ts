@@ -40,9 +40,9 @@ export function lockDataFolder(folder: string): Promise<() => void> {
 }
 
 /** Why the store that a start would open cannot run here; null if it can. */
-export function storeProblem(folder: string, wished?: StoreKind): string | null {
+export function storeProblem(folder: string, preferred?: StoreKind): string | null {
   try {
-    const problem = storeOf(join(folder, "db"), wished) === "rocksdb" ? rocksProblem() : null;
+    const problem = storeOf(join(folder, "db"), preferred) === "rocksdb" ? rocksProblem() : null;
     return problem && `its store is RocksDB, and ${problem.why}; ${problem.next}`;
   } catch (error) {
     return (error as Error).message;

@@ -1,6 +1,6 @@
 import type { FileNode } from "../filenode/api.js";
 import type { Vfs } from "../vfs/api.js";
-import type { Door } from "../protocols/api.js";
+import type { Listener } from "../protocols/api.js";
 import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { Replica } from "../replica/api.js";
@@ -27,7 +27,7 @@ export interface ProtocolParts {
 }
 
 /** Where clients of a protocol connect, as the configuration says. */
-export function doorAt(address: string, protocol: string): Door {
+export function listenerAt(address: string, protocol: string): Listener {
   const listeners = new Listeners(protocol);
   return {
     async listen(onConnection) {

@@ -1,6 +1,6 @@
 import type { CoordinatorDeps } from "../coordinator/index.js";
 import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
-import { Standstill } from "../filenode/lease/standstill.js";
+import { SelfFence } from "../filenode/lease/standstill.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import type { NodeConfig } from "./config.js";
@@ -29,7 +29,7 @@ export class NodeFence {
   /** Null without the file node's role. */
   lease: LeaseKeeper | null = null;
   private readonly launcher = new Launcher();
-  private readonly standstill: Standstill;
+  private readonly selfFence: SelfFence;
   private readonly evictions: Evictions | null;
   private readonly mounts: OwnMounts | null;
 
@@ -39,10 +39,10 @@ export class NodeFence {
   ) {
     const { config, runtime, replica } = parts;
     const { run } = this.launcher;
-    const standstill = new Standstill(runtime.scheduler, () => this.lease);
+    const selfFence = new SelfFence(runtime.scheduler, () => this.lease);
     const storage = storageFenceOf(config, run);
-    const serving = () => standstill.serving;
-    this.standstill = standstill;
+    const serving = () => selfFence.serving;
+    this.selfFence = selfFence;
     this.evictions = storage && new Evictions(storage, () => replica.state);
     const [node, hosts] = [config.name, hostsOf(config)];
     this.mounts =
@@ -51,13 +51,13 @@ export class NodeFence {
     this.forCoordinator = {
       fence: this.evictions?.fence ?? fenceCommand({ command, timeoutMs, log: runtime.log, run }),
       unfence: this.evictions?.unfence,
-      stopOwn: (incarnation) => standstill.stop(incarnation),
+      stopOwn: (incarnation) => selfFence.stop(incarnation),
     };
   }
 
   /** For the gates of the shares to count in. */
-  get changes(): Standstill["changes"] {
-    return this.standstill.changes;
+  get changes(): SelfFence["changes"] {
+    return this.selfFence.changes;
   }
 
   async opened(share: string, path: string): Promise<void> {
@@ -65,7 +65,7 @@ export class NodeFence {
   }
 
   async beforeNextIncarnation(): Promise<void> {
-    await this.standstill.beforeNextIncarnation();
+    await this.selfFence.beforeNextIncarnation();
     this.mounts?.nextIncarnation();
   }
 
@@ -82,7 +82,7 @@ export class NodeFence {
   }
 
   close(): void {
-    this.standstill.close();
+    this.selfFence.close();
     this.launcher.close();
   }
 }

@@ -7,7 +7,7 @@ import type { Domain } from "../auth/domain/domain.js";
 import type { Users } from "../auth/users/users.js";
 import type { v1 } from "../wire/index.js";
 import type { Certificates } from "./certificates.js";
-import type { Companionship } from "./watchdog.js";
+import type { WatchdogClient } from "./watchdog.js";
 import type { NodeConfig } from "./config.js";
 import type { LoopDelay } from "./loop-delay.js";
 import { ignoredUsers } from "./open-users.js";
@@ -28,7 +28,7 @@ export interface NodeView
   readonly loopDelay: LoopDelay;
   /** Null without TLS. */
   readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
-  readonly companion: Pick<Companionship, "problem">;
+  readonly watchdog: Pick<WatchdogClient, "problem">;
   readonly users: Pick<Users, "digest" | "problem" | "inFile">;
   readonly domain?: Pick<Domain, "problems"> | undefined;
   readonly rights: Pick<Rights, "digest" | "problem">;
@@ -106,8 +106,8 @@ function ownProblems(view: NodeView): string[] {
   if (why !== "") problems.push(`not serving: ${why}`);
   const certificate = view.certificates?.problem() ?? "";
   if (certificate !== "") problems.push(certificate);
-  const companion = view.companion.problem();
-  if (companion !== "") problems.push(companion);
+  const watchdog = view.watchdog.problem();
+  if (watchdog !== "") problems.push(watchdog);
   problems.push(...view.shareDoubts());
   const ofAccess = [view.users.problem, view.rights.problem, ignoredUsers(config, view.replica.state)];
   problems.push(...ofAccess.filter((problem) => problem !== ""), ...(view.domain?.problems ?? []));

@@ -4,7 +4,7 @@ import { NodeNotes } from "../admin-server/node-notes.js";
 import { adminHandlers } from "../admin-server/service.js";
 import { EventRing } from "../admin-server/event-ring.js";
 import { openAuditLog } from "./audit-log.js";
-import { companionship } from "./watchdog.js";
+import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
@@ -206,13 +206,13 @@ async function assemble(
   const leaders = new LeaderLog(replica);
 
   grpc.add({ name: "Peer", definition: services.Peer, handlers: part.peerHandlers });
-  const companion = companionship(config, replica, realRandom);
+  const watchdog = watchdogClient(config, replica, realRandom);
   const roles = await startRoles(
     {
       config,
       runtime,
       replica,
-      companionship: companion,
+      watchdogClient: watchdog,
       users,
       domain,
       rights,
@@ -229,7 +229,7 @@ async function assemble(
     replica,
     loopDelay,
     certificates,
-    companion,
+    watchdog,
     users,
     domain,
     rights,

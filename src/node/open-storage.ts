@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Runtime } from "../runtime/index.js";
 import type { KvStore } from "../runtime/api.js";
-import { type ExpectedIdentity, FOUNDED_AT, NodeStorage, openStore, storeOf } from "../storage/index.js";
+import { type ExpectedIdentity, BOOTSTRAP_INDEX, NodeStorage, openStore, storeOf } from "../storage/index.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { storageExit } from "./storage-exits.js";
@@ -11,14 +11,14 @@ import { storageExit } from "./storage-exits.js";
 const FIRST_INCARNATION = 1;
 
 /**
- * Reads what a store says about itself. An empty one becomes this node's: a founder's beside `founders`, or, with null,
+ * Reads what a store says about itself. An empty one becomes this node's: a founder's beside `initialMembers`, or, with null,
  * that of a member which gets everything from the others. Rejects for one that is another node's, damaged, or newer.
  */
 export async function claimStorage(
   kv: KvStore,
   runtime: Runtime,
   expected: ExpectedIdentity,
-  founders: readonly number[] | null,
+  initialMembers: readonly number[] | null,
 ): Promise<NodeStorage> {
   const storage = await NodeStorage.open(kv, runtime);
   if (storage.identity !== null) {
@@ -27,9 +27,9 @@ export async function claimStorage(
   }
   const who = { ...expected, incarnation: FIRST_INCARNATION };
   const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
-  if (founders === null) await storage.initialise(who, nobody);
-  else await storage.initialise(who, { ...nobody, voters: founders }, FOUNDED_AT);
-  runtime.log.info({ ...expected, founders }, "empty data directory initialized");
+  if (initialMembers === null) await storage.initialise(who, nobody);
+  else await storage.initialise(who, { ...nobody, voters: initialMembers }, BOOTSTRAP_INDEX);
+  runtime.log.info({ ...expected, initialMembers }, "empty data directory initialized");
   return storage;
 }
 

@@ -6,7 +6,7 @@ import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
-import { doorAt, type ProtocolParts } from "./door.js";
+import { listenerAt, type ProtocolParts } from "./door.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
 
 /** The ways in that this node's configuration asks for. */
@@ -39,7 +39,7 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
     interfaces: () => networkInterfacesAt(listen),
     offlineFilesOf: (share: string) => config.shares.find(({ name }) => name === share)?.offlineFiles,
   };
-  return [smbProtocol(parts, doorAt(listen, "SMB"))];
+  return [smbProtocol(parts, listenerAt(listen, "SMB"))];
 }
 
 /** It listens with the node's other gRPC services, which start and end its connections. */

@@ -28,9 +28,9 @@ import { consoleLabels } from "./console.js";
 import { NodeExitError } from "../runtime/exit-codes.js";
 import { davLabels } from "./dav.js";
 import { type NodeFence, nodeFence } from "./node-fence.js";
-import type { Companionship } from "./watchdog.js";
+import type { WatchdogClient } from "./watchdog.js";
 import type { GrpcServer } from "../rpc/server/server.js";
-import { keeperMaker, startShares } from "./shares/open-shares.js";
+import { monitorFactory, startShares } from "./shares/open-shares.js";
 import { protocolsOf } from "./protocols.js";
 import { Revocation } from "./revocation.js";
 import type { Rights } from "./rights.js";
@@ -46,7 +46,7 @@ export interface RoleParts {
   readonly config: NodeConfig;
   readonly runtime: Runtime;
   readonly replica: Replica;
-  readonly companionship: Companionship;
+  readonly watchdogClient: WatchdogClient;
   readonly users: Users;
   readonly domain: Domain | undefined;
   readonly rights: Rights;
@@ -201,7 +201,7 @@ async function startFileNode(
       await fence?.beforeNextIncarnation();
       return parts.nextIncarnation(above);
     },
-    endDigest: parts.companionship.endDigest,
+    endDigest: parts.watchdogClient.endDigest,
     lease: {
       leaseMs: config.options.leaseMs,
       heartbeatMs: config.options.leaseHeartbeatMs,
@@ -211,7 +211,7 @@ async function startFileNode(
     inUse: () => fileNode.core.sessions.size > 0,
     onRegistered() {
       // It serves from here on, so its companion has to know whom to tell of its end.
-      parts.companionship.begin();
+      parts.watchdogClient.begin();
       served.follow();
       return fileNode.start();
     },
@@ -228,7 +228,7 @@ async function startFileNode(
     labels,
     forClients: shares,
     wanted: () => config.shares,
-    keeperOf: keeperMaker({
+    monitorOf: monitorFactory({
       ...parts,
       opened: async (share, path) => fence?.opened(share, path),
       located(share) {
@@ -236,9 +236,9 @@ async function startFileNode(
         return parts.rights.locate(share);
       },
     }),
-    vfsOf: (keeper) => keeper.forClients(lease, fence?.changes),
+    vfsOf: (monitor) => monitor.forClients(lease, fence?.changes),
     // The watchdog has to sync that share too, should this process crash.
-    added: () => lease.incarnation > 0 && parts.companionship.begin(),
+    added: () => lease.incarnation > 0 && parts.watchdogClient.begin(),
   });
   parts.rights.onChange(() => served.follow());
   if (config.fence.copyOnTakeover)
@@ -338,7 +338,7 @@ async function startFileNode(
       const leave = { node: config.name, incarnation: lease.incarnation, cause: LEAVING, sessionsMax };
       lease.stop();
       // One that never served has nothing to give away.
-      if (lease.incarnation === 0) parts.companionship.leave();
+      if (lease.incarnation === 0) parts.watchdogClient.leave();
       else if (quiet) {
         const leaving = coordinator.execute(
           { nodeDown: { ...leave, wallTime: new Date().toISOString() } },
@@ -349,7 +349,7 @@ async function startFileNode(
         if (left.error) log.warn({ error: left.error.message }, "sessions could not be handed over");
         else {
           given = sent;
-          parts.companionship.leave();
+          parts.watchdogClient.leave();
         }
       } else
         log.warn(

@@ -4,7 +4,7 @@ import { every } from "../runtime/wait.js";
 
 const LOOK_MS = 1_000;
 /** Founders that are started together are through with each other by then. */
-const PATIENCE_MS = 3_000;
+const BOOTSTRAP_GRACE_MS = 3_000;
 
 /** Tells why a node takes no part yet once that has lasted a while, and again whenever it changes. Answers what ends it. */
 export function tellWaiting(
@@ -20,7 +20,7 @@ export function tellWaiting(
     sinceMs = text === seen ? sinceMs + LOOK_MS : 0;
     seen = text;
     if (text === "") told = "";
-    else if (text !== told && sinceMs >= PATIENCE_MS) {
+    else if (text !== told && sinceMs >= BOOTSTRAP_GRACE_MS) {
       told = text;
       tell(text);
     }

@@ -4,11 +4,11 @@ import { LOCAL_TYPES } from "../vfs/local-storage.js";
 import type { Replica } from "../replica/api.js";
 import type { Random } from "../runtime/api.js";
 import type { NodeConfig } from "./config.js";
-import { CompanionLink } from "../watchdog/link.js";
+import { WatchdogLink } from "../watchdog/link.js";
 import type { NodeWord } from "../watchdog/protocol.js";
 
 /** What lets a companion report the end of this process. */
-export interface Companionship {
+export interface WatchdogClient {
   /** For the coordinators, with each heartbeat. */
   readonly endDigest: Uint8Array;
   /** The node is registered, and the coordinators are known: tells its companion. Again after each new registration. */
@@ -20,7 +20,7 @@ export interface Companionship {
 }
 
 /** Draws the secret of this process. */
-export function companionship(config: NodeConfig, replica: Replica, random: Random): Companionship {
+export function watchdogClient(config: NodeConfig, replica: Replica, random: Random): WatchdogClient {
   const secret = random.bytes(32);
   const paths = () => config.shares.map(({ path }) => path);
   /** Of the shares' present mounts. Until that is known, a share counts as one that writes back. */
@@ -37,13 +37,13 @@ export function companionship(config: NodeConfig, replica: Replica, random: Rand
       ? {}
       : { tls: { ca: config.tls.ca, cert: config.tls.cert, key: config.tls.key } }),
   });
-  let link: CompanionLink | null = null;
+  let link: WatchdogLink | null = null;
   return {
     endDigest: createHash("sha256").update(secret).digest(),
     begin() {
       // A node registers after its shares were mounted, and again after a remount.
       const found = (local = new Set());
-      if (link === null) link = new CompanionLink(config.data, word);
+      if (link === null) link = new WatchdogLink(config.data, word);
       else link.look();
       for (const path of paths())
         void isLocal(path).then((is) => {

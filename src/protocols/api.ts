@@ -20,7 +20,7 @@ export interface Protocol {
 }
 
 /** Where clients of a protocol connect. */
-export interface Door {
+export interface Listener {
   listen(onConnection: (socket: Socket) => void): Promise<void>;
   /** No new clients until the next `listen`; connections that stand stay. */
   close(): void;

@@ -33,7 +33,7 @@ export const SESSION_GONE: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Clients of other protocols give up a server after half a minute without an answer. */
-export const PATIENCE_MS = 25_000;
+export const RETRY_TIMEOUT_MS = 25_000;
 const PAUSE_FIRST_MS = 10;
 const PAUSE_MAX_MS = 250;
 
@@ -108,7 +108,7 @@ export class Caller {
       if (body.write?.data) neverReuse(body.write.data);
       const error = HoldfastError.fromDetail(answer.error);
       sinceMs ??= clock.monotonicMs();
-      const again = ASK_AGAIN.has(error.code) && clock.monotonicMs() - sinceMs < PATIENCE_MS;
+      const again = ASK_AGAIN.has(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
       if (!again) {
         if (ASK_AGAIN.has(error.code) || SESSION_GONE.has(error.code)) this.onLost(error);
         throw error;

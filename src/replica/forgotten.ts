@@ -1,5 +1,5 @@
 import { type Message, MessageKind } from "../raft/index.js";
-import { FOUNDED_AT } from "../storage/index.js";
+import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Member } from "./member.js";
 import { nameOf } from "./membership.js";
 
@@ -25,7 +25,7 @@ export function lookForLoss(member: Member, message: Message): void {
   answered.add(from);
   const reached = reject ? rejectHint : index;
   // An empty log is no older copy: its member begins, beside one that was restored from a snapshot.
-  if (reached > FOUNDED_AT && reached < known) lacking.push(from);
+  if (reached > BOOTSTRAP_INDEX && reached < known) lacking.push(from);
   if (answered.size === voters.length - 1) forgotten.known = 0;
   if ((voters.length - lacking.length) * 2 > voters.length) return;
   forgotten.known = 0;

@@ -21,7 +21,7 @@ export function doDuties(member: Member): void {
   const { duties, role } = member;
   if (duties.underWay || !role.ready || member.stopping || member.dead !== null) return;
   const command =
-    found(member) ??
+    bootstrap(member) ??
     raiseLevel(member) ??
     endPause(member) ??
     endWhatIsDue(member) ??
@@ -37,7 +37,7 @@ export function doDuties(member: Member): void {
   });
 }
 
-function found({ machine, config }: Member): v1.ICommand | null {
+function bootstrap({ machine, config }: Member): v1.ICommand | null {
   if (machine.cluster().clusterId !== "") return null;
   const { clusterId, initialMembers, shares } = config;
   return {

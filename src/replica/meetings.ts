@@ -1,6 +1,6 @@
 import type { RaftId } from "../raft/index.js";
 import { levelOf } from "../state/index.js";
-import { FOUNDED_AT } from "../storage/index.js";
+import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Introductions, PeerTarget, PeerWord } from "../transport/api.js";
 import { DISK_REFUSED } from "../transport/handshake.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
@@ -15,7 +15,7 @@ export function introductions(member: Member): Introductions {
       level: config.newestLevel,
       build: config.build,
       clusterUid: member.machine.cluster().uid,
-      empty: foundingPending(member),
+      empty: bootstrapPending(member),
       process: member.boot,
     }),
     hear: (peer, word) => {
@@ -97,12 +97,12 @@ export function muted({ met }: Member): boolean {
 
 /** At each tick: whether this member may stand for election. */
 export function lookWhetherToStand(member: Member): void {
-  member.raft.holdBack(member.comparison.wrong !== "" || muted(member) || waitsForFounders(member));
+  member.raft.holdBack(member.comparison.wrong !== "" || muted(member) || waitsForInitialMembers(member));
 }
 
 /** Why this member takes no part yet, in words; empty when it does. */
 export function waitsFor(member: Member): string {
-  return member.met.refusals.rival ?? foundingText(member);
+  return member.met.refusals.rival ?? bootstrapText(member);
 }
 
 /** What is wrong between this member and others, in words for an operator. */
@@ -114,8 +114,8 @@ export function meetingProblems(member: Member): string[] {
 // ---- the founding of a cluster ---------------------------------------------------------------------------------------
 
 /** True while the own log holds nothing. */
-function foundingPending({ met, raft }: Member): boolean {
-  if (!met.founded) met.founded = raft.status().lastIndex > FOUNDED_AT;
+function bootstrapPending({ met, raft }: Member): boolean {
+  if (!met.founded) met.founded = raft.status().lastIndex > BOOTSTRAP_INDEX;
   return !met.founded;
 }
 
@@ -124,34 +124,34 @@ function foundingPending({ met, raft }: Member): boolean {
  * not mounted: if a majority of such disks were enough, it would found a second cluster beside the data of the first. So
  * no member with an empty log stands for election before all others are linked and have said that theirs are empty, too.
  */
-function waitsForFounders(member: Member): boolean {
-  if (!foundingPending(member)) return false;
-  const founders = otherFounders(member) ?? [];
-  const missing = founders.filter(({ raftId }) => !readyToFound(member, raftId)).length;
+function waitsForInitialMembers(member: Member): boolean {
+  if (!bootstrapPending(member)) return false;
+  const initialMembers = otherInitialMembers(member) ?? [];
+  const missing = initialMembers.filter(({ raftId }) => !readyToBootstrap(member, raftId)).length;
   return missing > 0;
 }
 
 /** The other voters, as configured; null for a member that waits to be added to a cluster. */
-function otherFounders(member: Member): readonly PeerTarget[] | null {
+function otherInitialMembers(member: Member): readonly PeerTarget[] | null {
   const { voters } = member.position.confState;
   return voters.length === 0 ? null : others(member).filter(({ raftId }) => voters.includes(raftId));
 }
 
-function readyToFound({ connected, met }: Member, peer: RaftId): boolean {
+function readyToBootstrap({ connected, met }: Member, peer: RaftId): boolean {
   return connected.has(peer) && met.empty.get(peer) === true;
 }
 
 /** The members that this one waits for, and what may be wrong; empty when it waits for none. */
-function foundingText(member: Member): string {
-  if (!foundingPending(member)) return "";
+function bootstrapText(member: Member): string {
+  if (!bootstrapPending(member)) return "";
   const { met, connected } = member;
   const { name } = member.config;
-  const founders = otherFounders(member);
-  if (founders === null)
+  const initialMembers = otherInitialMembers(member);
+  if (initialMembers === null)
     return others(member).length > 0
       ? `${name} waits to be added to the cluster (holdfast members add)`
       : `${name} has no member to join: cluster.members in its configuration must also list the current members`;
-  const missing = founders.filter(({ raftId }) => !readyToFound(member, raftId));
+  const missing = initialMembers.filter(({ raftId }) => !readyToBootstrap(member, raftId));
   if (missing.length === 0) return "";
   const older = missing.filter(
     ({ raftId }) => met.refusals.knowsAnother(raftId) || (connected.has(raftId) && met.empty.has(raftId)),

@@ -78,13 +78,13 @@ function append(member: Member, nowMs: number): void {
     const result = raft.propose(encode(member, own, others, at, end, stamp));
     if (!result.ok) break;
     passed.lastIndex = result.index + (end - at) - 1;
-    const underWay = passed.lastIndex - position.index;
+    const inFlight = passed.lastIndex - position.index;
     for (let i = Math.max(at, own.length); i < end; i++) {
       const { from } = others[i - own.length] as Incoming;
       const index = result.index + i - at;
       passed.lastOf.set(from, index);
       // Under load the next append brings the commit index as soon, and a message for each round would cost more than it gives.
-      if (underWay <= TOLD_ENTRIES_MAX) raft.awaitedBy(from, index);
+      if (inFlight <= TOLD_ENTRIES_MAX) raft.awaitedBy(from, index);
     }
     book.markSent(own.slice(at, Math.min(end, own.length)), role.term, nowMs);
     at = end;

@@ -14,7 +14,7 @@ export const resolveHost: ResolveHost = async (host) =>
 /** A name is not looked up more often than this. */
 const LOOK_UP_EVERY_MS = 1_000;
 /** A look-up that takes longer is not waited for where there are addresses from an earlier one. */
-const PATIENCE_MS = 100;
+const TIMEOUT_MS = 100;
 
 /**
  * Where to dial "host:port". A name may have several addresses, which take turns while none answers, and may get others: it is
@@ -46,7 +46,7 @@ export class HostAddress {
     if (isIP(parts.host)) return this.address;
     if (!this.#lookedUp) {
       this.#lookup ??= this.#lookUp(parts.host);
-      await (this.#known.length === 0 ? this.#lookup : within(realScheduler, PATIENCE_MS, this.#lookup));
+      await (this.#known.length === 0 ? this.#lookup : within(realScheduler, TIMEOUT_MS, this.#lookup));
     }
     const ip = this.#known[this.#turn % this.#known.length];
     if (ip === undefined) throw this.#failure ?? new Error(`${parts.host} has no address`);

@@ -10,7 +10,7 @@ const ROUND_MS = 100;
 /** A timer may fire a little before its round time, and must not take that for the next. */
 const SLACK_MS = 5;
 /** By when they are due. */
-const routines = new Map<number, Set<{ readonly run: () => void }>>();
+const periodicTimers = new Map<number, Set<{ readonly run: () => void }>>();
 
 /** Timers of the process. None keeps it alive: what must finish before exit is awaited by its owner. */
 export const realScheduler: Scheduler = {
@@ -33,17 +33,17 @@ function atRoundTime(delayMs: number, run: () => void): Timer {
   const nowMs = performance.timeOrigin + performance.now();
   const periodMs = Math.floor((delayMs + SLACK_MS) / ROUND_MS) * ROUND_MS;
   const dueMs = (Math.floor((nowMs + SLACK_MS) / periodMs) + 1) * periodMs;
-  const due = routines.get(dueMs) ?? new Set();
-  if (!routines.has(dueMs)) {
-    routines.set(dueMs, due);
+  const due = periodicTimers.get(dueMs) ?? new Set();
+  if (!periodicTimers.has(dueMs)) {
+    periodicTimers.set(dueMs, due);
     realScheduler.after(Math.ceil(dueMs - nowMs), () => {
-      routines.delete(dueMs);
-      for (const routine of due) routine.run();
+      periodicTimers.delete(dueMs);
+      for (const periodic of due) periodic.run();
     });
   }
-  const routine = { run, cancel: (): void => void due.delete(routine) };
-  due.add(routine);
-  return routine;
+  const timer = { run, cancel: (): void => void due.delete(timer) };
+  due.add(timer);
+  return timer;
 }
 
 class RealTimer implements Timer {

@@ -2,7 +2,7 @@ import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { bytesOf } from "./ids.js";
 import type { Store, TimedRow } from "./store.js";
-import { doomOf } from "./steps/doomed.js";
+import { pendingCloseOf } from "./steps/doomed.js";
 import { takeoverCommands } from "./steps/takeover.js";
 import type { HandleRow } from "./tables/handle-row.js";
 import { LeaseRow } from "./tables/leases.js";
@@ -39,7 +39,7 @@ export function dueCommands(store: Store, nowMs: number, limit: number): v1.ICom
 function collect(store: Store, row: TimedRow, nowMs: number, limit: number, commands: v1.ICommand[]): number {
   if (row instanceof LeaseRow) return collectBreak(row, nowMs, commands);
   if (row instanceof KeyRow) return collectKey(row, nowMs, commands);
-  if (collectDoomed(store, row, limit, commands)) return nowMs;
+  if (collectPendingCloses(store, row, limit, commands)) return nowMs;
   if (!row.isOver || row.liveHandles <= limits.closesPerEntryMax)
     return collectSession(row, nowMs, limit, commands);
   // What is left of it waits for effects.
@@ -51,18 +51,23 @@ function collect(store: Store, row: TimedRow, nowMs: number, limit: number, comm
  * The next doomed handles. Goes on where the last call stopped, and round again until a whole round finds none: a proposal
  * may be lost. False when there is nothing more to look for.
  */
-function collectDoomed(store: Store, session: SessionRow, limit: number, commands: v1.ICommand[]): boolean {
+function collectPendingCloses(
+  store: Store,
+  session: SessionRow,
+  limit: number,
+  commands: v1.ICommand[],
+): boolean {
   if (session.r.ends.length === 0 || session.sweep === "done") return false;
   if (session.sweep === "wanted") session.sweep = { rest: session.handles.values(), found: false };
   const { sweep } = session;
   let locks = 0;
-  for (let looks = 0; looks < LOOKS_MAX && hasRoom(commands, limit, locks); looks++) {
+  for (let looks = 0; looks < LOOKS_MAX && hasCapacity(commands, limit, locks); looks++) {
     const next = sweep.rest.next();
     if (next.done) {
       session.sweep = sweep.found ? "wanted" : "done";
       return sweep.found;
     }
-    if (doomOf(store, next.value) === null) continue;
+    if (pendingCloseOf(store, next.value) === null) continue;
     sweep.found = true;
     commands.push(expiryOf(next.value));
     locks += next.value.locks.size;
@@ -71,7 +76,7 @@ function collectDoomed(store: Store, session: SessionRow, limit: number, command
 }
 
 /** `locks`: of the handles that one session has among the commands. */
-function hasRoom(commands: readonly v1.ICommand[], limit: number, locks: number): boolean {
+function hasCapacity(commands: readonly v1.ICommand[], limit: number, locks: number): boolean {
   return commands.length < limit && locks < limits.lockReleasesPerEntryMax;
 }
 
@@ -109,7 +114,7 @@ function collectSession(session: SessionRow, nowMs: number, limit: number, comma
     const deadlineMs = handle.deadlineMs();
     if (deadlineMs === 0) continue;
     nextMs = Math.min(nextMs, deadlineMs);
-    if (deadlineMs > nowMs || !hasRoom(commands, limit, locks)) continue;
+    if (deadlineMs > nowMs || !hasCapacity(commands, limit, locks)) continue;
     commands.push(expiryOf(handle));
     locks += handle.locks.size;
   }

@@ -48,10 +48,10 @@ export class Store {
   /** Notes a change of a row; nothing is durable without it. */
   touch(row: Row): void {
     this.journal.touch(row);
-    if (row instanceof HandleRow) this.handles.crowds.regroup(row);
-    else if (row instanceof LeaseRow) this.leases.crowds.regroup(row);
+    if (row instanceof HandleRow) this.handles.traitIndexes.regroup(row);
+    else if (row instanceof LeaseRow) this.leases.traitIndexes.regroup(row);
     else if (row instanceof SessionRow)
-      for (const handle of row.crowded ?? []) this.handles.crowds.regroup(handle);
+      for (const handle of row.indexed ?? []) this.handles.traitIndexes.regroup(handle);
   }
 
   /** Notes that a row is deleted. */

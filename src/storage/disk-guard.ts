@@ -136,13 +136,13 @@ export class DiskGuard {
       this.#freeBytes = await this.#space.freeBytes();
       this.#meter.gauge("disk_free_bytes", this.#freeBytes);
       if (this.#full) await this.#whileFull();
-      else await this.#whileRoom();
+      else await this.#whileHasSpace();
     } catch (error) {
       this.#log.warn({ error: String(error) }, "the free space of the data directory cannot be determined");
     }
   }
 
-  async #whileRoom(): Promise<void> {
+  async #whileHasSpace(): Promise<void> {
     const { fullBytes, reserveBytes } = this.#options;
     if (this.#freeBytes >= fullBytes && (await this.#space.reserve(reserveBytes))) return;
     this.#change(true);

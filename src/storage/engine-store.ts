@@ -6,7 +6,7 @@ import { isFull, isOutOfSpace } from "./folder-errors.js";
 import type { Witness } from "./sync-witness.js";
 
 /** Between two attempts to go on after the disk was full: time for an operator to make room. */
-const ROOM_RETRY_MS = 250;
+const SPACE_RETRY_MS = 250;
 /** A database that is not closed by then will never be: the node ends, and is itself again at its next start. */
 const CLOSE_MAX_MS = 10_000;
 /** Lowest key a caller may use; those below belong to the engine. */
@@ -176,7 +176,7 @@ export class EngineStore implements KvStore {
       this.#failure ??= writeError(error);
       return this.#finish(job, this.#failure);
     }
-    this.#openAnew(makeRoom, writeError(error)).then(
+    this.#reopen(makeRoom, writeError(error)).then(
       () => this.#perform(job),
       (failure: Error) => {
         this.#failure ??= failure;
@@ -190,11 +190,11 @@ export class EngineStore implements KvStore {
    * closed while it does so may never be done with closing.
    */
   #afterMending(): Promise<void> {
-    return sleep(this.#host.scheduler, ROOM_RETRY_MS);
+    return sleep(this.#host.scheduler, SPACE_RETRY_MS);
   }
 
   /** Resolves once the database is open again, however long there is no room for that. */
-  async #openAnew(makeRoom: () => Promise<unknown>, why: Error): Promise<void> {
+  async #reopen(makeRoom: () => Promise<unknown>, why: Error): Promise<void> {
     for (;;) {
       await this.#afterMending();
       if (this.#away === null) await this.#takeAway(why);

@@ -4,7 +4,7 @@ export { lockDirectory } from "./folder-lock.js";
 export { openStore, type StoreKind, storeOf } from "./open-store.js";
 export { rocksProblem } from "./rocksdb/rocks-binding.js";
 export { openRocks } from "./rocksdb/rocks-kv.js";
-export { FOUNDED_AT, NodeStorage, type StorageWorld } from "./node-storage.js";
+export { BOOTSTRAP_INDEX, NodeStorage, type StorageWorld } from "./node-storage.js";
 export { type StateChange } from "./ops.js";
 export { FORMAT_VERSION, type ExpectedIdentity } from "./identity.js";
 export { StateSnapshot, chunkCrc } from "./state-snapshot.js";

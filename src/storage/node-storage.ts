@@ -27,7 +27,7 @@ export type StorageWorld = Pick<Runtime, "clock" | "scheduler" | "random" | "met
  * later can get the configuration only by a snapshot. From a log that begins at 1 it would learn of the later members
  * alone, and elect among those.
  */
-export const FOUNDED_AT = 1;
+export const BOOTSTRAP_INDEX = 1;
 
 function positionOf(meta: SnapshotMeta): AppliedPosition {
   return { index: meta.index, term: meta.term, confState: meta.confState, confIndex: meta.confIndex ?? 0 };
@@ -96,7 +96,7 @@ export class NodeStorage {
 
   /**
    * Makes an empty disk this node's: identity, and the configuration that the cluster begins with. Durable. `at` is
-   * FOUNDED_AT for a founder, zero for a member that joins with an empty configuration.
+   * BOOTSTRAP_INDEX for a founder, zero for a member that joins with an empty configuration.
    */
   async initialise(
     expected: ExpectedIdentity & { readonly incarnation: number },
@@ -153,7 +153,7 @@ export class NodeStorage {
    * own log is empty no vote rests on it, and a founder may start again with another folder.
    */
   admitPeer(said: PeerDisk): string | null {
-    return this.#peers.admit(said, this.#lastIndex <= FOUNDED_AT);
+    return this.#peers.admit(said, this.#lastIndex <= BOOTSTRAP_INDEX);
   }
 
   /** The numbers of all members whose disks are remembered, also of those that are gone. */

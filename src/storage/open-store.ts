@@ -22,9 +22,9 @@ export interface StoreOptions {
 }
 
 /** The store that `openStore` opens: the one that lies in the folder, and only in an empty folder the one that is wished. */
-export function storeOf(folder: string, wished: StoreKind = "journal"): StoreKind {
+export function storeOf(folder: string, preferred: StoreKind = "journal"): StoreKind {
   try {
-    return (existsSync(folder) ? storeIn(realFiles, folder) : null) ?? wished;
+    return (existsSync(folder) ? storeIn(realFiles, folder) : null) ?? preferred;
   } catch (error) {
     throw openError(folder, error as Error);
   }

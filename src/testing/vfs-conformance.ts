@@ -185,11 +185,11 @@ export const vfsConformance: readonly EitherCase[] = [
       const { modifiedMs, modifiedTicks } = (await vfs.stat("f")) ?? {};
       assert.deepEqual({ modifiedMs, modifiedTicks }, { modifiedMs: -1_500, modifiedTicks: 9_999 });
       await vfs.makeDirectory("d");
-      for (const marks of [6, 2, 0])
+      for (const dosAttributes of [6, 2, 0])
         for (const path of ["f", "d"]) {
-          await vfs.setAttributes(path, { marks });
-          assert.equal((await vfs.stat(path))?.marks ?? 0, marks);
-          assert.equal((await vfs.statAll("", [path]))[0]?.marks ?? 0, marks);
+          await vfs.setAttributes(path, { marks: dosAttributes });
+          assert.equal((await vfs.stat(path))?.marks ?? 0, dosAttributes);
+          assert.equal((await vfs.statAll("", [path]))[0]?.marks ?? 0, dosAttributes);
         }
       assert.equal((await vfs.stat(""))?.marks ?? 0, 0);
       const created = { createdMs: 1_000_000_000_123, createdTicks: 4_567 };

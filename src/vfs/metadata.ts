@@ -189,8 +189,8 @@ export function decodeSambaDosInfo(value: Buffer | null, kept: number = KEPT_ATT
     return { ...NO_DOS_INFO, marks: Number.parseInt(text, 16) & kept };
   const time =
     (value.readUInt32LE(start) & VALID_CREATE_TIME) === 0 ? 0n : value.readBigInt64LE(start + timeAt);
-  const marks = value.readUInt32LE(start + 4) & kept;
-  return { marks, created: time > 0n ? time - FILETIME_EPOCH : null, archived: null };
+  const dosAttributes = value.readUInt32LE(start + 4) & kept;
+  return { marks: dosAttributes, created: time > 0n ? time - FILETIME_EPOCH : null, archived: null };
 }
 
 function encoded({ marks: value, created, archived }: DosInfo): Buffer {

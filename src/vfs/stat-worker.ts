@@ -13,10 +13,10 @@ import type { StatResponse, StatQuestion } from "./stat-thread.js";
 parentPort?.on("message", (question: StatQuestion) => void statAll(question));
 
 async function statAll({ directory, names, device, readsSamba }: StatQuestion): Promise<void> {
-  const marks = await inodeMetadata(readsSamba);
+  const metadata = await inodeMetadata(readsSamba);
   const stats = names.map((name) => {
     const stat = statOf(`${directory}/${name}`, device);
-    return stat && marks ? withDosInfo(stat, marks.read(`${directory}/${name}`)) : stat;
+    return stat && metadata ? withDosInfo(stat, metadata.read(`${directory}/${name}`)) : stat;
   });
   parentPort?.postMessage({ stats } satisfies StatResponse);
 }

@@ -41,9 +41,9 @@ function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
       ? result.catch((error: unknown) => (isAbsent(error) ? empty : Promise.reject(error)))
       : result;
   const removing = async (path: string, remove: () => Promise<void>) => {
-    const doomed = isRouted(path) ? null : await store.ownedBy(path);
+    const owned = isRouted(path) ? null : await store.ownedBy(path);
     await remove();
-    if (doomed !== null) await store.remove(doomed);
+    if (owned !== null) await store.remove(owned);
   };
   return {
     ...routed,

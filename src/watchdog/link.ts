@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { realScheduler } from "../runtime/scheduler.js";
 import { every } from "../runtime/wait.js";
-import { companionSocket, endedFile, type NodeWord } from "./protocol.js";
+import { watchdogSocket, endedFile, type NodeWord } from "./protocol.js";
 
 /** How often a node looks for a companion that is not there, and whether what it knows has changed. */
 const LOOK_MS = 2_000;
@@ -13,7 +13,7 @@ const MISSED_AFTER_MS = 3 * LOOK_MS;
  * The node's end of the connection with its companion. The kernel closes it when the last thread of this process is gone, however that
  * came, and so tells the companion. Nothing in the node waits for it.
  */
-export class CompanionLink {
+export class WatchdogLink {
   private readonly path: string;
   private readonly endLooks: () => void;
   private socket: Socket | null = null;
@@ -28,7 +28,7 @@ export class CompanionLink {
     private readonly word: () => NodeWord,
   ) {
     this.unmark();
-    this.path = companionSocket(folder);
+    this.path = watchdogSocket(folder);
     this.endLooks = every(realScheduler, LOOK_MS, () => this.look());
     this.look();
   }

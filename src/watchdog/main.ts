@@ -1,4 +1,4 @@
-import { startCompanion } from "./watchdog.js";
+import { startWatchdog } from "./watchdog.js";
 
 // `holdfast-companion FOLDER`, FOLDER being the data folder of a node of this host. It runs beside the node, not below it: what ends the
 // node must not end it.
@@ -10,7 +10,7 @@ if (folder === undefined || folder.startsWith("-")) {
   say("holdfast-companion: name the data directory of a node. Next: holdfast-companion /var/lib/holdfast");
   process.exitCode = 2;
 } else {
-  startCompanion(folder, say).then(
+  startWatchdog(folder, say).then(
     () => say(`waits for the end of the node in ${folder}`),
     (error: unknown) => {
       say(`holdfast-companion: ${String(error)}. Next: make ${folder} writable for this user`);

@@ -21,7 +21,7 @@ const SOCKET_PATH_MAX = 100;
 export const endedFile = (folder: string): string => join(folder, "ended");
 
 /** Where the companion of the node with this data folder listens. */
-export function companionSocket(folder: string): string {
+export function watchdogSocket(folder: string): string {
   const path = join(folder, "companion.sock");
   if (process.platform === "win32") return `\\\\?\\pipe\\${path}`;
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX || process.platform !== "linux") return path;

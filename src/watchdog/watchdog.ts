@@ -1,7 +1,7 @@
 import { chmodSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { rehearse, reportEnd } from "./report.js";
-import { companionSocket, endedFile, type NodeWord } from "./protocol.js";
+import { watchdogSocket, endedFile, type NodeWord } from "./protocol.js";
 
 /** A word is a few addresses; what is longer is none. */
 const WORD_BYTES_MAX = 64 * 1024;
@@ -10,8 +10,8 @@ const WORD_BYTES_MAX = 64 * 1024;
  * Waits beside a node for the end of its process, and tells the coordinators: they need not wait for the node's lease then. A companion that is not there, or
  * hangs, costs no more than that time.
  */
-export async function startCompanion(folder: string, say: (line: string) => void): Promise<Server> {
-  const path = companionSocket(folder);
+export async function startWatchdog(folder: string, say: (line: string) => void): Promise<Server> {
+  const path = watchdogSocket(folder);
   if (process.platform !== "win32") rmSync(path, { force: true });
   const server = createServer((socket) => {
     const here = (word: NodeWord): void => {

@@ -9,7 +9,7 @@ const SPARE_MAX = 24;
 
 const spare: ArrayBufferLike[] = [];
 const lent = new WeakSet<ArrayBufferLike>();
-const withRoom = new WeakSet<ArrayBufferLike>();
+const withSpace = new WeakSet<ArrayBufferLike>();
 
 /** Less than this is copied as quickly. */
 const LARGE = 16 * 1024;
@@ -19,14 +19,14 @@ export function pieceOf(length: number): Buffer {
   if (length < LARGE) return Buffer.allocUnsafe(length);
   const memory =
     length === limits.pieceBytesMax ? lend() : Buffer.allocUnsafeSlow(HEAD_BYTES + length).buffer;
-  withRoom.add(memory);
+  withSpace.add(memory);
   return Buffer.from(memory, HEAD_BYTES, length);
 }
 
 /** All parts in a row. The result of one piece holds until the next one for the same piece. */
 export function withHead(heads: readonly Uint8Array[], data: Uint8Array): Buffer {
   const length = heads.reduce((sum, head) => sum + head.length, 0);
-  if (!withRoom.has(data.buffer) || data.byteOffset !== HEAD_BYTES || length > HEAD_BYTES)
+  if (!withSpace.has(data.buffer) || data.byteOffset !== HEAD_BYTES || length > HEAD_BYTES)
     return Buffer.concat([...heads, data]);
   const whole = Buffer.from(data.buffer, HEAD_BYTES - length, length + data.length);
   let at = 0;
@@ -55,7 +55,7 @@ function lend(): ArrayBufferLike {
  */
 export function doneWith(piece: Uint8Array): void {
   if (piece.length < limits.pieceBytesMax || !lent.delete(piece.buffer)) return;
-  withRoom.delete(piece.buffer);
+  withSpace.delete(piece.buffer);
   if (spare.length < SPARE_MAX) spare.push(piece.buffer);
 }
 

@@ -109,8 +109,8 @@ export class ChaosCluster {
   }
 
   /** Ends the companion of a node: nobody reports the node's end then, until it is started again. */
-  endCompanion(node: ChaosNode): Promise<void> {
-    return end(node.inLab.companion, "SIGKILL");
+  endWatchdog(node: ChaosNode): Promise<void> {
+    return end(node.inLab.watchdog, "SIGKILL");
   }
 
   /** What the fence command and the harness know of each other by (kill-node.sh). */
@@ -185,7 +185,7 @@ export class ChaosCluster {
     await this.share.thaw();
     for (const node of this.nodes) {
       await node.disk.thaw();
-      await this.endCompanion(node);
+      await this.endWatchdog(node);
       await this.end(node, "SIGKILL");
     }
     await this.lab.close(keepFiles);

@@ -99,7 +99,7 @@ export const FAULTS: readonly Fault[] = [
     name: "kill-with-companion",
     aims: "any",
     async run(cluster, victim, pause, random) {
-      await cluster.endCompanion(victim);
+      await cluster.endWatchdog(victim);
       await killAndRestart(cluster, victim, pause, random);
     },
   },

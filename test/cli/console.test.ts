@@ -49,12 +49,16 @@ describe("the console's sentence", () => {
   });
 
   it("says that a takeover is under way", () => {
-    const underWay = { from: "n3", to: ["n1", "n2"], sessions: 38, failed: true };
-    const { headline, lead } = headlineOf({ ...calm, nodes: [up("n1"), up("n2"), down("n3")], underWay });
+    const inFlight = { from: "n3", to: ["n1", "n2"], sessions: 38, failed: true };
+    const { headline, lead } = headlineOf({
+      ...calm,
+      nodes: [up("n1"), up("n2"), down("n3")],
+      underWay: inFlight,
+    });
     assert.equal(headline, "n3 stopped responding.");
     assert.equal(lead, "n1 and n2 take over 38 sessions.");
-    assert.equal(headlineOf({ ...calm, underWay }).headline, "All three nodes are up.");
-    const drained = { ...underWay, failed: false };
+    assert.equal(headlineOf({ ...calm, underWay: inFlight }).headline, "All three nodes are up.");
+    const drained = { ...inFlight, failed: false };
     assert.equal(headlineOf({ ...calm, underWay: drained }).headline, "n3 is being drained.");
   });
 

@@ -27,7 +27,7 @@ import { nullLog, realClock, realScheduler, type Runtime } from "../../src/runti
 import { memoryMeter } from "../../src/testing/memory-runtime.js";
 import { Prng } from "../../src/testing/sim/prng.js";
 import { createStateMachine } from "../../src/state/index.js";
-import { FOUNDED_AT, NodeStorage, openStore } from "../../src/storage/index.js";
+import { BOOTSTRAP_INDEX, NodeStorage, openStore } from "../../src/storage/index.js";
 import type { Transport } from "../../src/transport/api.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
@@ -120,7 +120,11 @@ describe("coordinator over gRPC", () => {
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), "holdfast-coordinator-"));
     const storage = await NodeStorage.open(await openStore(folder), runtime);
-    await storage.initialise({ clusterId: "c", name: "n1", raftId: 1, incarnation: 1 }, conf(1), FOUNDED_AT);
+    await storage.initialise(
+      { clusterId: "c", name: "n1", raftId: 1, incarnation: 1 },
+      conf(1),
+      BOOTSTRAP_INDEX,
+    );
     replica = await createReplica({
       runtime,
       storage,

@@ -52,9 +52,9 @@ function start() {
     sessions.set(SESSION, { ...session, owner, epoch, previousOwner: session.owner ?? "" });
     emit({ kind: "session-moved", sessionId: SESSION, text: `to ${owner}` });
   };
-  const register = (request: v1.IWitnessRequest = {}, room = Infinity) => {
+  const register = (request: v1.IWitnessRequest = {}, space = Infinity) => {
     const notices: v1.IWitnessNotice[] = [];
-    const sinkState = { room, ended: false };
+    const sinkState = { room: space, ended: false };
     const registration = witness.register(
       { sessionId: SESSION, clientGuid: GUID, ...request },
       (notice) => {

@@ -1,4 +1,4 @@
-import { FOUNDING, type NodeState } from "./node-space.js";
+import { BOOTSTRAP, type NodeState } from "./node-space.js";
 import type { World } from "./world.js";
 
 /** A promise of Raft that a world breaks. */
@@ -21,7 +21,7 @@ export function checkLogMatching(world: World): void {
       const left = (world.nodes[i] as NodeState).core.log;
       const right = (world.nodes[j] as NodeState).core.log;
       let matched = false;
-      for (let index = Math.min(left.last, right.last); index > FOUNDING; index--) {
+      for (let index = Math.min(left.last, right.last); index > BOOTSTRAP; index--) {
         const same = left.term(index) === right.term(index);
         if (matched && !same)
           throw new SafetyViolation(`logs of ${i + 1} and ${j + 1} match above ${index} but not there`);
@@ -60,7 +60,7 @@ export function checkStateMachineSafety(world: World): void {
 /** Every committed entry is on the disks of more than half of the voters of some configuration in force. */
 export function checkDurableCommit(world: World): void {
   const { committed } = world.ghosts;
-  for (let index = FOUNDING + 1; index < committed.length; index++) {
+  for (let index = BOOTSTRAP + 1; index < committed.length; index++) {
     const term = committed[index];
     if (term === undefined) continue;
     // What was committed just before a joint configuration took effect rests on a majority of its outgoing half.
@@ -77,7 +77,7 @@ function heldByMajority(world: World, ids: readonly number[], index: number, ter
   let holders = 0;
   for (let i = 0; i < world.nodes.length; i++) {
     const { core, disk } = world.nodes[i] as NodeState;
-    if (disk.entries[index - FOUNDING - 1]?.term === term && ids.includes(core.id)) holders++;
+    if (disk.entries[index - BOOTSTRAP - 1]?.term === term && ids.includes(core.id)) holders++;
   }
   return holders * 2 > ids.length;
 }

@@ -53,7 +53,7 @@ export interface Outcome {
 }
 
 /** First index after the founding state. */
-export const FOUNDING = 1;
+export const BOOTSTRAP = 1;
 
 /** Numbers below this name messages, so that a pair of numbers fits a safe integer. */
 const NUMBERS = 2 ** 26;
@@ -77,7 +77,7 @@ export class NodeSpace {
     private readonly mirrored: boolean,
   ) {}
 
-  founder(options: RaftOptions, conf: ConfState): NodeState {
+  initialMember(options: RaftOptions, conf: ConfState): NodeState {
     const durable = foundingState(conf);
     const core = new Core(options, durable, PRODUCTION_MODE);
     return this.settle(core, { hardState: durable.hardState, entries: [] }, []).node;
@@ -202,7 +202,7 @@ function write(disk: Disk, batch: Batch): Disk {
   const entries =
     first === undefined
       ? disk.entries
-      : [...disk.entries.slice(0, first.index - FOUNDING - 1), ...batch.entries];
+      : [...disk.entries.slice(0, first.index - BOOTSTRAP - 1), ...batch.entries];
   return { hardState: batch.hardState ?? disk.hardState, entries };
 }
 

@@ -182,7 +182,7 @@ class Explorer {
 
   root(): World {
     return {
-      nodes: this.options.map((options) => this.space.founder(options, this.conf)),
+      nodes: this.options.map((options) => this.space.initialMember(options, this.conf)),
       network: [],
       budget: { timeouts: 0, proposals: 0, crashes: 0, duplicates: 0, heartbeats: 0, confChanges: 0 },
       ghosts: { leaders: [], committed: [] },

@@ -73,12 +73,12 @@ export function withinCapacity(
   const counts = new Map<number, number>();
   const link = ({ message }: Flight): number => message.from * 64 + message.to;
   for (const flight of network) counts.set(link(flight), (counts.get(link(flight)) ?? 0) + 1);
-  const crowded = (flight: Flight): boolean => (counts.get(link(flight)) ?? 0) > capacity;
+  const atLimit = (flight: Flight): boolean => (counts.get(link(flight)) ?? 0) > capacity;
   const lose = (flight: Flight): void => void counts.set(link(flight), (counts.get(link(flight)) ?? 0) - 1);
   const lost = new Set<Flight>();
   const candidates = [...network.filter((flight) => !sent.includes(flight)), ...sent];
   for (const flight of candidates) {
-    if (lost.has(flight) || !crowded(flight) || !network.includes(flight)) continue;
+    if (lost.has(flight) || !atLimit(flight) || !network.includes(flight)) continue;
     lost.add(flight);
     lose(flight);
   }

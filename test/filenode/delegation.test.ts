@@ -243,16 +243,16 @@ describe("directory delegation", () => {
   });
 
   it("a durable handle survives its connection", async () => {
-    const wish = durable("a");
-    const { handle } = await w.alice.openFile("d/old", wish);
+    const request = durable("a");
+    const { handle } = await w.alice.openFile("d/old", request);
     w.alice.hangUp();
     await quiet();
     assert.deepEqual(w.delegations(), []);
     await w.alice.resume(w.n1);
     const reconnect = {
       handleId: handle?.persistent ?? null,
-      createGuid: wish.createGuid,
-      lease: wish.lease ?? null,
+      createGuid: request.createGuid,
+      lease: request.lease ?? null,
     };
     assert.equal((await call(w.alice, { reconnect })).open?.lease?.state, 7);
   });

@@ -341,13 +341,13 @@ describe("a response before its last command is committed", () => {
   });
 
   it("deferred commands stay in order when their entry is lost or overtaken", async () => {
-    let fate: "lost" | "late" | "" = "";
+    let outcome: "lost" | "late" | "" = "";
     const late: (() => void)[] = [];
     const unreliable = (inner: CoordinatorClient): CoordinatorClient => ({
       ...inner,
       execute: async (command, deadlineMs, take) => {
-        if (fate === "lost") return { error: errorDetail(ErrorCode.NO_QUORUM, "no leader") };
-        if (fate === "late") await new Promise<void>((go) => late.push(go));
+        if (outcome === "lost") return { error: errorDetail(ErrorCode.NO_QUORUM, "no leader") };
+        if (outcome === "late") await new Promise<void>((go) => late.push(go));
         return inner.execute(command, deadlineMs, take);
       },
     });
@@ -356,9 +356,9 @@ describe("a response before its last command is committed", () => {
       const open = await alice.openFile("f", PLAIN);
       const handle = open.handle ?? null;
       await call(alice, { setInfo: { handle, deleteOnClose: true } });
-      fate = first;
+      outcome = first;
       await flush();
-      fate = "";
+      outcome = "";
       await call(alice, { setInfo: { handle, deleteOnClose: false } });
       for (const go of late.splice(0)) go();
       await quiet();

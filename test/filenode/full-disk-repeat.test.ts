@@ -129,26 +129,26 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
   // Its repeat resumes the handle, if the connection is another one; what is on record does not.
   it("of an open stays open until there is room", async () => {
     const request = alice.requestId();
-    const wish = alice.openRequest("second");
-    const first = await alice.must(wish, { request });
+    const options = alice.openRequest("second");
+    const first = await alice.must(options, { request });
     disk.full = true;
-    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, wish, { request, replay: true });
+    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, options, { request, replay: true });
     disk.full = false;
-    const again = await alice.must(wish, { request, replay: true });
+    const again = await alice.must(options, { request, replay: true });
     assert.deepEqual(again.open?.handle, first.open?.handle);
   });
 
   // Cluster seed 11090007: it was answered as done, with nothing in the answer.
   it("that was set back to run again stays open, too", async () => {
     const request = alice.requestId();
-    const wish = alice.openRequest("second");
+    const options = alice.openRequest("second");
     disk.effectsFail = true;
-    await alice.refused(ErrorCode.FILE_NOT_AVAILABLE, wish, { request });
+    await alice.refused(ErrorCode.FILE_NOT_AVAILABLE, options, { request });
     disk.effectsFail = false;
     disk.full = true;
-    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, wish, { request, replay: true });
+    await alice.refused(ErrorCode.OUTCOME_UNKNOWN, options, { request, replay: true });
     disk.full = false;
-    const done = await alice.must(wish, { request, replay: true });
+    const done = await alice.must(options, { request, replay: true });
     assert.ok(done.open?.handle);
   });
 });

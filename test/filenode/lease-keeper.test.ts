@@ -76,33 +76,33 @@ async function setup(faults?: MemoryFaults, inUse?: () => boolean) {
     }
   };
   await pass(400);
-  return { time, coordinators, keeper, pass, registrations: () => registrations };
+  return { time, coordinators, monitor: keeper, pass, registrations: () => registrations };
 }
 
 describe("the keeper of the node lease", () => {
   // Cluster seeds 20, 34 and 67: the largest group ever heard of counted, and its majority was not there any more.
   it("holds the lease when all coordinators but one have been removed", async () => {
-    const { coordinators, keeper, pass } = await setup();
+    const { coordinators, monitor, pass } = await setup();
     coordinators.names = ["c1"];
     for (const name of ["c2", "c3"]) coordinators.dead.add(name);
     await pass(4000);
-    assert.ok(keeper.leftMs() > 0, `${keeper.leftMs()} ms are left`);
+    assert.ok(monitor.leftMs() > 0, `${monitor.leftMs()} ms are left`);
   });
 
   it("registers a new incarnation and holds the lease while a majority answers", async () => {
-    const { coordinators, keeper, pass, registrations } = await setup();
+    const { coordinators, monitor, pass, registrations } = await setup();
     assert.deepEqual(coordinators.registered, [5]);
     assert.equal(registrations(), 1);
-    assert.equal(keeper.incarnation, 5);
+    assert.equal(monitor.incarnation, 5);
     coordinators.dead.add("c3");
     await pass(3000);
-    assert.ok(keeper.leftMs() > 500, `${keeper.leftMs()} ms left`);
-    keeper.stop();
+    assert.ok(monitor.leftMs() > 500, `${monitor.leftMs()} ms left`);
+    monitor.stop();
   });
 
   it("asks three times in a lease where nobody has a session, and bears that two of them are lost", async () => {
     let inUse = false;
-    const { coordinators, keeper, pass } = await setup(undefined, () => inUse);
+    const { coordinators, monitor, pass } = await setup(undefined, () => inUse);
     const asked = async (ms: number) => {
       const before = coordinators.heartbeats.length;
       await pass(ms);
@@ -111,32 +111,32 @@ describe("the keeper of the node lease", () => {
     assert.equal(await asked(3_000), 10);
     coordinators.dead.add("c2").add("c3");
     await asked(600);
-    assert.ok(keeper.leftMs() > 0, `${keeper.leftMs()} ms are left`);
+    assert.ok(monitor.leftMs() > 0, `${monitor.leftMs()} ms are left`);
     coordinators.dead.clear();
     inUse = true;
     await asked(300);
     assert.equal(await asked(3_000), 15);
-    keeper.stop();
+    monitor.stop();
   });
 
   it("loses it one lease less the margin after the majority went silent, and keeps its incarnation", async () => {
-    const { coordinators, keeper, pass } = await setup();
+    const { coordinators, monitor, pass } = await setup();
     coordinators.dead.add("c2").add("c3");
     await pass(650);
-    assert.ok(keeper.leftMs() > 0);
+    assert.ok(monitor.leftMs() > 0);
     await pass(250);
-    assert.ok(keeper.leftMs() <= 0);
+    assert.ok(monitor.leftMs() <= 0);
     coordinators.dead.clear();
     await pass(250);
-    assert.ok(keeper.leftMs() > 0);
+    assert.ok(monitor.leftMs() > 0);
     assert.deepEqual(coordinators.registered, [5]);
-    keeper.stop();
+    monitor.stop();
   });
 
   it("gives up an incarnation that a majority has revoked, tells who serves, and registers the next", async () => {
-    const { coordinators, keeper, pass, registrations } = await setup();
+    const { coordinators, monitor, pass, registrations } = await setup();
     let lost = 0;
-    keeper.onLost(() => {
+    monitor.onLost(() => {
       lost += 1;
     });
     coordinators.revoked.set("c1", 5);
@@ -144,78 +144,78 @@ describe("the keeper of the node lease", () => {
     assert.equal(lost, 0);
     coordinators.revoked.set("c3", 5);
     await pass(1000);
-    assert.deepEqual([lost, keeper.incarnation, registrations()], [1, 6, 2]);
+    assert.deepEqual([lost, monitor.incarnation, registrations()], [1, 6, 2]);
     assert.deepEqual(coordinators.registered, [5, 6]);
-    assert.ok(keeper.leftMs() > 0);
-    keeper.stop();
+    assert.ok(monitor.leftMs() > 0);
+    monitor.stop();
   });
 
   // One coordinator has revoked it in a stall, for good; then another dies. No majority is left that would promise, and none
   // that would declare it down: it owned its sessions and served none of them until the dead one came back.
   it("registers anew when its lease has lapsed and one coordinator has revoked it", async () => {
-    const { coordinators, keeper, pass } = await setup();
+    const { coordinators, monitor, pass } = await setup();
     coordinators.revoked.set("c3", 5);
     await pass(2000);
-    assert.deepEqual([keeper.incarnation, keeper.leftMs() > 0], [5, true], "two of three promise");
+    assert.deepEqual([monitor.incarnation, monitor.leftMs() > 0], [5, true], "two of three promise");
     coordinators.dead.add("c1");
     await pass(700);
-    assert.equal(keeper.incarnation, 5, "what is promised is used up first");
+    assert.equal(monitor.incarnation, 5, "what is promised is used up first");
     await pass(800);
     assert.deepEqual(coordinators.registered, [5, 6]);
-    assert.ok(keeper.leftMs() > 0, `${keeper.leftMs()} ms are left`);
-    keeper.stop();
+    assert.ok(monitor.leftMs() > 0, `${monitor.leftMs()} ms are left`);
+    monitor.stop();
   });
 
   it("stops beating while the share does not answer, and begins again when it does", async () => {
     let hung = false;
     const waiting: (() => void)[] = [];
-    const { coordinators, keeper, pass } = await setup((operation, _path, phase) => {
+    const { coordinators, monitor, pass } = await setup((operation, _path, phase) => {
       if (!hung || operation !== "sync" || phase !== "before") return;
       return new Promise<void>((resolve) => waiting.push(resolve));
     });
     hung = true;
     await pass(2500);
-    assert.equal(keeper.withheld, "a share does not answer");
-    assert.ok(keeper.leftMs() <= 0);
+    assert.equal(monitor.withheld, "a share does not answer");
+    assert.ok(monitor.leftMs() <= 0);
     const before = coordinators.heartbeats.length;
     await pass(1000);
     assert.equal(coordinators.heartbeats.length, before);
     hung = false;
     for (const go of waiting) go();
     await pass(1000);
-    assert.equal(keeper.withheld, "");
-    assert.ok(keeper.leftMs() > 0);
-    keeper.stop();
+    assert.equal(monitor.withheld, "");
+    assert.ok(monitor.leftMs() > 0);
+    monitor.stop();
   });
 
   it("keeps its lease while the share hangs at all nodes, and gives it up once it answers at another", async () => {
     let hung = false;
-    const { coordinators, keeper, pass } = await setup(() =>
+    const { coordinators, monitor, pass } = await setup(() =>
       hung ? new Promise<void>(() => {}) : undefined,
     );
     for (const name of coordinators.names) coordinators.stalled.add(name);
     hung = true;
     for (let second = 0; second < 30; second++) {
       await pass(1000);
-      assert.ok(keeper.leftMs() > 0);
+      assert.ok(monitor.leftMs() > 0);
     }
-    assert.match(keeper.doubts.join(), /^share demo: its storage hangs; no other node does better/);
+    assert.match(monitor.doubts.join(), /^share demo: its storage hangs; no other node does better/);
     coordinators.stalled.delete("c3");
     await pass(1200);
-    assert.equal(keeper.withheld, "a share does not answer");
-    assert.ok(keeper.leftMs() <= 0);
-    keeper.stop();
+    assert.equal(monitor.withheld, "a share does not answer");
+    assert.ok(monitor.leftMs() <= 0);
+    monitor.stop();
   });
 
   it("tells another node that the share answers here only after a second of timely writes", async () => {
     let stall: { promise: Promise<void> } | null = null;
-    const { keeper, pass } = await setup(
+    const { monitor, pass } = await setup(
       () => stall?.promise,
       () => false,
     );
     const askedUntilProven = async (mostMs: number) => {
       for (let ms = 0; ms < mostMs; ms += 100) {
-        if (!keeper.stalledToo(["demo"])) return ms;
+        if (!monitor.stalledToo(["demo"])) return ms;
         await pass(100);
       }
       return Infinity;
@@ -227,33 +227,33 @@ describe("the keeper of the node lease", () => {
     resolve();
     const ms = await askedUntilProven(5_000);
     assert.ok(ms >= 1_000 && ms <= 1_700, `${ms} ms`);
-    assert.ok(keeper.stalledToo(["other"]), "of a share that it does not have");
-    keeper.stop();
+    assert.ok(monitor.stalledToo(["other"]), "of a share that it does not have");
+    monitor.stop();
   });
 
   it("registers again when a share was mounted again", async () => {
-    const { coordinators, keeper, pass } = await setup();
-    keeper.remounted();
+    const { coordinators, monitor, pass } = await setup();
+    monitor.remounted();
     await pass(400);
     assert.deepEqual(coordinators.registered, [5, 6]);
-    keeper.stop();
+    monitor.stop();
   });
 
   it("has no lease from the moment at which it gives up an incarnation", async () => {
-    const { keeper, pass } = await setup();
+    const { monitor, pass } = await setup();
     const left: number[] = [];
-    keeper.onLost(() => left.push(keeper.leftMs()));
-    assert.ok(keeper.leftMs() > 0);
-    keeper.remounted();
+    monitor.onLost(() => left.push(monitor.leftMs()));
+    assert.ok(monitor.leftMs() > 0);
+    monitor.remounted();
     assert.deepEqual(left, [0]);
     await pass(400);
-    assert.ok(keeper.leftMs() > 0);
-    keeper.stop();
+    assert.ok(monitor.leftMs() > 0);
+    monitor.stop();
   });
 
   it("tries the share rarely without sessions, and as ever from the first one on", async () => {
     let [inUse, hung, syncs] = [false, false, 0];
-    const { keeper, pass } = await setup(
+    const { monitor, pass } = await setup(
       (operation, _path, phase) => {
         if (operation !== "sync" || phase !== "before") return;
         syncs += 1;
@@ -263,23 +263,23 @@ describe("the keeper of the node lease", () => {
     );
     syncs = 0;
     await pass(6_000);
-    assert.deepEqual([syncs, keeper.withheld], [2, ""]);
+    assert.deepEqual([syncs, monitor.withheld], [2, ""]);
     [inUse, hung] = [true, true];
     await pass(1_550);
-    assert.equal(keeper.withheld, "a share does not answer");
-    keeper.stop();
+    assert.equal(monitor.withheld, "a share does not answer");
+    monitor.stop();
   });
 
   it("stops beating while the event loop is stuck again and again", async () => {
-    const { time, keeper, pass } = await setup();
+    const { time, monitor, pass } = await setup();
     for (let i = 0; i < 3; i++) {
       time.advance(900);
       await quiet();
     }
-    assert.equal(keeper.withheld, "the event loop is stuck");
+    assert.equal(monitor.withheld, "the event loop is stuck");
     await pass(600);
-    assert.equal(keeper.withheld, "");
-    assert.ok(keeper.leftMs() > 0);
-    keeper.stop();
+    assert.equal(monitor.withheld, "");
+    assert.ok(monitor.leftMs() > 0);
+    monitor.stop();
   });
 });

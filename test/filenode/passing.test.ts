@@ -23,7 +23,7 @@ describe("a file that is read in passing", () => {
     await bob.must({ close: { handle: open.handle ?? null } });
   });
 
-  const wish = {
+  const request = {
     inPassing: true,
     desiredAccess: access.readData,
     disposition: v1.Disposition.OPEN,
@@ -36,7 +36,7 @@ describe("a file that is read in passing", () => {
 
   it("costs no entry of the log, and is no handle to others", async () => {
     const { revision } = world.coordinator;
-    const open = await alice.openFile("f", wish);
+    const open = await alice.openFile("f", request);
     assert.equal(open.info?.size, 7);
     assert.equal(await alice.read(open, 3), "tent");
     const { stat } = await alice.must({ stat: { handle: open.handle ?? null } });
@@ -51,13 +51,13 @@ describe("a file that is read in passing", () => {
 
   it("is an ordinary open where that would be refused, would wait, or is to hold others off", async () => {
     const alone = await bob.openFile("f", { shareMode: { write: true } });
-    await alice.refused(ErrorCode.SHARING_VIOLATION, alice.openRequest("f", wish));
+    await alice.refused(ErrorCode.SHARING_VIOLATION, alice.openRequest("f", request));
     await close(bob, alone);
-    const mine = await alice.openFile("f", { ...wish, shareMode: { read: true } });
+    const mine = await alice.openFile("f", { ...request, shareMode: { read: true } });
     await bob.refused(ErrorCode.SHARING_VIOLATION, bob.openRequest("f", { createGuid: null }));
     await close(alice, mine);
     await bob.openFile("f", { lease });
-    const waiting = alice.openFile("f", wish);
+    const waiting = alice.openFile("f", request);
     await quiet();
     assert.deepEqual(
       bob.notices.map(({ leaseBreak }) => leaseBreak?.breakTo),
@@ -68,7 +68,7 @@ describe("a file that is read in passing", () => {
   });
 
   it("asks who comes meanwhile, and goes on", async () => {
-    const open = await alice.openFile("f", wish);
+    const open = await alice.openFile("f", request);
     const theirs = await bob.openFile("f", { lease });
     const reading = [alice.read(open, 0, 3), alice.read(open, 3, 4)];
     await quiet();
@@ -87,17 +87,17 @@ describe("a file that is read in passing", () => {
   });
 
   it("gives the content that it was opened with, whatever takes the name", async () => {
-    const open = await alice.openFile("f", wish);
+    const open = await alice.openFile("f", request);
     const staged = new Uint8Array(16).fill(3);
     const data = new TextEncoder().encode("new");
     await bob.must({ stage: { share: "demo", path: "f", staged, data } });
     await bob.must({ put: { share: "demo", path: "f", staged, size: 3 } }, { request: bob.requestId() });
     assert.equal(await alice.read(open), "content");
-    assert.equal(await alice.read(await alice.openFile("f", wish)), "new");
+    assert.equal(await alice.read(await alice.openFile("f", request)), "new");
   });
 
   it("ends with its connection", async () => {
-    const open = await alice.openFile("f", wish);
+    const open = await alice.openFile("f", request);
     alice.hangUp();
     await quiet();
     await alice.resume(n1);

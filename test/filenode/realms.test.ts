@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { clearGone } from "../../src/filenode/effects/sweep.js";
-import { cleanLeavings } from "../../src/filenode/effects/index.js";
+import { cleanLeftovers } from "../../src/filenode/effects/index.js";
 import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
@@ -90,7 +90,7 @@ describe("a directory with a quota, which the storage does not rename into or ou
     await change({ remove: { share, path: "quota2", directory: true } });
     await change({ remove: { share, path: "home", directory: true, tree: true } });
     await expectTree({ g: "outside" });
-    await cleanLeavings(node.vfs, async () => new Set());
+    await cleanLeftovers(node.vfs, async () => new Set());
     assert.deepEqual((await node.vfs.list(".holdfast", "", 10)).names, []);
   });
 
@@ -106,7 +106,7 @@ describe("a directory with a quota, which the storage does not rename into or ou
     await change({ rename: { share, path: "home/quota", targetPath: "quota2" } });
     await put("quota2/b");
     await build(node.vfs, { "quota2/.holdfast/e999": "left", "quota2/.holdfast/gone-9-0-1": null });
-    await cleanLeavings(node.vfs, async () => new Set());
+    await cleanLeftovers(node.vfs, async () => new Set());
     await clearGone(node.vfs, async () => new Set());
     assert.deepEqual(hiddenNames(world.share), []);
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../src/vfs/api.js";
-import { Standstill } from "../../src/filenode/lease/standstill.js";
+import { SelfFence } from "../../src/filenode/lease/standstill.js";
 import { shareGate, ShareRoot } from "../../src/vfs/share-gate.js";
 import { quiet, TestTime } from "./world.js";
 
@@ -17,9 +17,9 @@ function setup() {
   let revocations = 0;
   const releases: (() => void)[] = [];
   const hang = () => new Promise<null>((resolve) => releases.push(() => resolve(null)));
-  const standstill = new Standstill(time.runtime(1).scheduler, () => lease);
+  const selfFence = new SelfFence(time.runtime(1).scheduler, () => lease);
   const share = { unlink: hang, stat: hang } as unknown as Vfs;
-  const node = { name: "n1", lease, changes: standstill.changes };
+  const node = { name: "n1", lease, changes: selfFence.changes };
   const vfs = shareGate(new ShareRoot("demo").replace(share), undefined, node);
   const pass = async () => {
     await quiet();
@@ -30,39 +30,39 @@ function setup() {
     for (const go of releases.splice(0)) go();
     await pass();
   };
-  return { lease, standstill, vfs, pass, release, revocations: () => revocations };
+  return { lease, selfFence, vfs, pass, release, revocations: () => revocations };
 }
 
 describe("a node that is asked to stop", () => {
   it("confirms at once for a process before it, and goes on serving", () => {
-    const { standstill, vfs, revocations } = setup();
+    const { selfFence, vfs, revocations } = setup();
     void vfs.unlink("a");
-    assert.equal(standstill.stop(4), true);
-    assert.deepEqual([revocations(), standstill.serving], [0, 5]);
-    assert.equal(new Standstill(new TestTime().runtime(1).scheduler, () => null).stop(5), true);
+    assert.equal(selfFence.stop(4), true);
+    assert.deepEqual([revocations(), selfFence.serving], [0, 5]);
+    assert.equal(new SelfFence(new TestTime().runtime(1).scheduler, () => null).stop(5), true);
   });
 
   it("gives its incarnation up, and confirms once no change is in the kernel", async () => {
-    const { standstill, vfs, release, revocations } = setup();
+    const { selfFence, vfs, release, revocations } = setup();
     void vfs.unlink("a");
-    assert.deepEqual([standstill.stop(5), standstill.stop(5)], [false, false]);
-    assert.deepEqual([revocations(), standstill.serving], [1, 0]);
+    assert.deepEqual([selfFence.stop(5), selfFence.stop(5)], [false, false]);
+    assert.deepEqual([revocations(), selfFence.serving], [1, 0]);
     await release();
     void vfs.stat("a");
-    assert.equal(standstill.stop(5), true, "a lookup that hangs harms nothing");
+    assert.equal(selfFence.stop(5), true, "a lookup that hangs harms nothing");
   });
 
   it("does not confirm while its lease lasts", () => {
-    const { standstill, lease } = setup();
+    const { selfFence, lease } = setup();
     lease.left = 1;
-    assert.deepEqual([standstill.stop(5), standstill.stop(5)], [false, false]);
+    assert.deepEqual([selfFence.stop(5), selfFence.stop(5)], [false, false]);
   });
 
   it("registers again only when its changes have ended and its shares work", async () => {
-    const { standstill, vfs, lease, pass, release } = setup();
+    const { selfFence, vfs, lease, pass, release } = setup();
     let mayRegister = false;
     void vfs.unlink("a");
-    void standstill.beforeNextIncarnation().then(() => (mayRegister = true));
+    void selfFence.beforeNextIncarnation().then(() => (mayRegister = true));
     await pass();
     assert.equal(mayRegister, false);
     lease.withheld = "a share does not answer";

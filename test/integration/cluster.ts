@@ -22,7 +22,7 @@ export interface Ended {
 }
 
 /** Longest wait of a command for an answer: a mere bound, far beyond what a machine that is short of everything takes. */
-const PATIENCE = ["--timeout", "100s"];
+const TIMEOUT_FLAGS = ["--timeout", "100s"];
 const STATE_WITHIN_MS = 60_000;
 const UNDISTURBED_TRIES_MAX = 5;
 
@@ -228,7 +228,7 @@ export class TestCluster {
 
   /** Runs a CLI command against this cluster. */
   cli(...args: string[]): Promise<Ended> {
-    return run(["--endpoints", this.endpoints, ...PATIENCE, ...args]);
+    return run(["--endpoints", this.endpoints, ...TIMEOUT_FLAGS, ...args]);
   }
 
   /**

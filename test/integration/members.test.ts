@@ -7,7 +7,7 @@ import { createReplica, replicaDefaults, type ReplicaConfig } from "../../src/re
 import type { Replica } from "../../src/replica/api.js";
 import { realClock, realRandom, realScheduler } from "../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../src/testing/memory-runtime.js";
-import { FOUNDED_AT, NodeStorage, openStore } from "../../src/storage/index.js";
+import { BOOTSTRAP_INDEX, NodeStorage, openStore } from "../../src/storage/index.js";
 import { GrpcTransport } from "../../src/transport/index.js";
 import { services } from "../../src/wire/services.js";
 import type { v1 } from "../../src/wire/index.js";
@@ -64,7 +64,7 @@ class Members {
     const empty = { ...confState, voters: [] };
     const identity =
       storage.identity ??
-      (await (joins ? storage.initialise(who, empty) : storage.initialise(who, confState, FOUNDED_AT)));
+      (await (joins ? storage.initialise(who, empty) : storage.initialise(who, confState, BOOTSTRAP_INDEX)));
     const server = new Server();
     const refused: string[] = [];
     let transport: GrpcTransport | null = null;

@@ -95,12 +95,12 @@ describe("a cluster with TLS", function () {
     [consolePort = 0] = await freePorts(1);
     password = (await demoPassword(cluster.folder)) ?? "";
     const users = join(cluster.folder, USERS_FILE);
-    const door = `users: ${users}\nconsole: { listen: "localhost:${consolePort}", operators: [demo] }\n`;
+    const settings = `users: ${users}\nconsole: { listen: "localhost:${consolePort}", operators: [demo] }\n`;
     for (const node of cluster.nodes) {
       const { ca, cert, key } = authority.issue(node.name, "DNS:localhost");
       const plain = readFileSync(node.config, "utf8").replaceAll("127.0.0.1", "localhost");
       const tls = `tls: { ca: ${ca}, cert: ${cert}, key: ${key}, operators: [ops, root] }\n`;
-      writeFileSync(node.config, plain + tls + (node.name === "n1" ? door : ""));
+      writeFileSync(node.config, plain + tls + (node.name === "n1" ? settings : ""));
     }
     cluster.startAll();
     await cluster.untilReady();

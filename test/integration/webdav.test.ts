@@ -53,11 +53,11 @@ describe("WebDAV of a cluster", function () {
     ask(method, url(node, path), { ...login, ...more });
 
   /** As clients do: where a connection ends without an answer they come again, and what is answered is final. */
-  async function patiently(...args: Parameters<typeof once>): Promise<Answer> {
+  async function withRetries(...args: Parameters<typeof once>): Promise<Answer> {
     return until(`${args[0]} ${args[2]} is answered`, WITHIN_MS, () => once(...args));
   }
-  const status = async (...args: Parameters<typeof once>) => (await patiently(...args)).status;
-  const content = async (node: string, path: string) => (await patiently("GET", node, path)).body;
+  const status = async (...args: Parameters<typeof once>) => (await withRetries(...args)).status;
+  const content = async (node: string, path: string) => (await withRetries("GET", node, path)).body;
 
   // What an owner leaves after each single step, its successor ends: test/filenode/crash.
   it("changes a file once when its node dies on the way, and knows the repeat of who had no answer", async () => {
@@ -66,7 +66,7 @@ describe("WebDAV of a cluster", function () {
       ["n2", "n1"],
     ] as const) {
       const path = `changed-at-${dying}`;
-      const { headers } = await patiently("PUT", dying === "n1" ? "n1" : "n3", path, { body: "old" });
+      const { headers } = await withRetries("PUT", dying === "n1" ? "n1" : "n3", path, { body: "old" });
       const change = { body: `new at ${dying}`, headers: { "if-match": headers["etag"] ?? "" } };
       await assert.rejects(once("PUT", dying, path, change));
       await until(`${dying} is dead`, WITHIN_MS, () => !cluster.isRunning(dying));
@@ -76,7 +76,7 @@ describe("WebDAV of a cluster", function () {
       const { ino } = statSync(join(cluster.share, path));
       assert.equal(await status("PUT", "n3", path, change), 204);
       assert.equal(statSync(join(cluster.share, path)).ino, ino, "it was changed once more");
-      await patiently("PUT", "n3", path, { body: "somebody else's" });
+      await withRetries("PUT", "n3", path, { body: "somebody else's" });
       assert.equal(await status("PUT", "n3", path, change), 412);
       await cluster.kill(dying);
       await restart(dying);
@@ -84,7 +84,7 @@ describe("WebDAV of a cluster", function () {
   });
 
   it("holds requests while there is no quorum, and then does what they ask", async () => {
-    await patiently("PUT", "n3", "held", { body: "old" });
+    await withRetries("PUT", "n3", "held", { body: "old" });
     for (const name of ["n1", "n2"]) cluster.signal(name, "SIGSTOP");
     const ready = async () => (await fetch(`http://${cluster.node("n3").http}/readyz`)).ok;
     await until("n3 knows that it is alone", WITHIN_MS, async () => !(await ready()));
@@ -106,7 +106,7 @@ describe("WebDAV of a cluster", function () {
   it("refuses nothing while a node is emptied that has a hundred locks and twenty uploads under way", async () => {
     await cluster.untilReady();
     const lockAll = Array.from({ length: LOCKS }, async (_, i) => {
-      const { headers } = await patiently("LOCK", "n3", `lock-${i}`, { body: LOCK_BODY });
+      const { headers } = await withRetries("LOCK", "n3", `lock-${i}`, { body: LOCK_BODY });
       return headers["lock-token"] ?? "";
     });
     const tokens = await Promise.all(lockAll);
@@ -167,10 +167,10 @@ describe("WebDAV of a cluster", function () {
     const other = dying === "n3" ? "n1" : "n3";
     const handle = await program.open("demo:/open", { disposition: "create", access: "all" });
     await handle.write(0, Buffer.from("as it was"));
-    const fetched = (await patiently("GET", dying, "open")).headers["etag"] ?? "";
+    const fetched = (await withRetries("GET", dying, "open")).headers["etag"] ?? "";
     const { ino } = statSync(join(cluster.share, "open"));
     // As davfs2 saves a new file: it has told its program long before that all is well.
-    const { headers, status: made } = await patiently("LOCK", dying, "saved", { body: LOCK_BODY });
+    const { headers, status: made } = await withRetries("LOCK", dying, "saved", { body: LOCK_BODY });
     assert.equal(made, 201);
     assert.equal(await status("HEAD", dying, "saved"), 200);
 

@@ -11,7 +11,7 @@ import type { Storage } from "./storage.js";
 
 /** As in deploy/holdfast.service and deploy/holdfast-companion.service. */
 const NODE_FLAGS = ["--max-semi-space-size=64", "--initial-old-space-size=192"];
-const COMPANION_FLAGS = ["--max-semi-space-size=1"];
+const WATCHDOG_FLAGS = ["--max-semi-space-size=1"];
 
 interface NodeSetup {
   readonly storage: Storage;
@@ -36,7 +36,7 @@ export class LabNode {
   /** True from `die` until `thaw` or `reboot`. */
   isDead = false;
   process: ChildProcess | undefined;
-  companion: ChildProcess | undefined;
+  watchdog: ChildProcess | undefined;
   /** ceph-fuse or glusterfs. */
   mountProcess: ChildProcess | undefined;
   /** Starts the host's other services. */
@@ -63,9 +63,9 @@ export class LabNode {
   /** Starts the node and its companion, unless they run. Nothing restarts them by itself. */
   start(): ChildProcess {
     const { node, checkout } = this.network;
-    if (!isAlive(this.companion)) {
-      const command = [node, ...COMPANION_FLAGS, join(checkout, "bin", "holdfast-companion.js"), this.data];
-      this.companion = this.host.daemon("companion", command, { unprivileged: true });
+    if (!isAlive(this.watchdog)) {
+      const command = [node, ...WATCHDOG_FLAGS, join(checkout, "bin", "holdfast-companion.js"), this.data];
+      this.watchdog = this.host.daemon("companion", command, { unprivileged: true });
     }
     if (isAlive(this.process)) return this.process;
     const command = [
@@ -121,7 +121,7 @@ export class LabNode {
   /** The host loses power, dead or not. It boots, mounts and starts its node; that is not ready yet. */
   async reboot(): Promise<void> {
     await this.host.powerOff();
-    await Promise.all([this.process, this.companion, this.mountProcess].map((each) => end(each, "SIGKILL")));
+    await Promise.all([this.process, this.watchdog, this.mountProcess].map((each) => end(each, "SIGKILL")));
     await this.host.boot();
     this.isDead = false;
     await this.atBoot();

@@ -4,8 +4,8 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { companionship } from "../../src/node/watchdog.js";
-import { companionSocket, type NodeWord } from "../../src/watchdog/protocol.js";
+import { watchdogClient } from "../../src/node/watchdog.js";
+import { watchdogSocket, type NodeWord } from "../../src/watchdog/protocol.js";
 import type { NodeConfig } from "../../src/node/config.js";
 import type { Replica } from "../../src/replica/api.js";
 import { realRandom } from "../../src/runtime/index.js";
@@ -25,14 +25,14 @@ describe("the shares that a companion has to sync", function () {
       symlinkSync(target, late);
     };
     let word: NodeWord | null = null;
-    const companion = createServer((socket) =>
+    const watchdog = createServer((socket) =>
       createInterface(socket).on("line", (line) => (word = JSON.parse(line) as NodeWord | null)),
     );
-    await new Promise<void>((resolve) => companion.listen(companionSocket(data), resolve));
+    await new Promise<void>((resolve) => watchdog.listen(watchdogSocket(data), resolve));
     const config = { name: "n1", data, shares: [{ path: late }, { path: local }] };
     const replica = { state: { members: () => [] } };
     mount(local);
-    const node = companionship(config as unknown as NodeConfig, replica as unknown as Replica, realRandom);
+    const node = watchdogClient(config as unknown as NodeConfig, replica as unknown as Replica, realRandom);
     const registers = async (target: string, writesBack: readonly string[]) => {
       mount(target);
       node.begin();
@@ -47,7 +47,7 @@ describe("the shares that a companion has to sync", function () {
       await registers(local, []);
     } finally {
       node.leave();
-      await new Promise((resolve) => companion.close(resolve));
+      await new Promise((resolve) => watchdog.close(resolve));
       rmSync(data, { recursive: true });
     }
   });

@@ -17,9 +17,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Server, ServerCredentials, status, type UntypedServiceImplementation } from "@grpc/grpc-js";
-import { startCompanion } from "../../src/watchdog/watchdog.js";
-import { CompanionLink } from "../../src/watchdog/link.js";
-import { companionSocket, endedFile, type NodeWord } from "../../src/watchdog/protocol.js";
+import { startWatchdog } from "../../src/watchdog/watchdog.js";
+import { WatchdogLink } from "../../src/watchdog/link.js";
+import { watchdogSocket, endedFile, type NodeWord } from "../../src/watchdog/protocol.js";
 import type { v1 } from "../../src/wire/index.js";
 import { services } from "../../src/wire/services.js";
 import { until } from "../until.js";
@@ -58,19 +58,19 @@ async function coordinator(deaf = 0) {
 describe("the companion of a node", function () {
   this.timeout(240_000);
   let folder = "";
-  let companion: SocketServer;
+  let watchdog: SocketServer;
   const said: string[] = [];
   const children: ChildProcess[] = [];
   const stops: (() => void)[] = [];
 
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), "holdfast-companion-"));
-    companion = await startCompanion(folder, (line) => said.push(line));
+    watchdog = await startWatchdog(folder, (line) => said.push(line));
   });
   afterEach(() => {
     for (const child of children.splice(0)) child.kill("SIGKILL");
     for (const stop of stops.splice(0)) stop();
-    companion.close();
+    watchdog.close();
     said.length = 0;
     rmSync(folder, { recursive: true });
   });
@@ -81,8 +81,8 @@ describe("the companion of a node", function () {
     const script = join(folder, "node.mjs");
     writeFileSync(
       script,
-      `import { CompanionLink } from ${JSON.stringify(LINK)};
-       const link = new CompanionLink(${JSON.stringify(folder)}, () => (${JSON.stringify(word)}));
+      `import { WatchdogLink } from ${JSON.stringify(LINK)};
+       const link = new WatchdogLink(${JSON.stringify(folder)}, () => (${JSON.stringify(word)}));
        process.once("SIGUSR2", () => { link.leave(); clearInterval(living); });
        const living = setInterval(() => {}, 1_000);`,
     );
@@ -150,7 +150,7 @@ describe("the companion of a node", function () {
 
   /** Puts a process in the companion's place, with the command of its unit. Programs in `folder` come first for it. */
   async function deployed(log: "pipe" | number = "pipe"): Promise<ChildProcess> {
-    await new Promise((resolve) => companion.close(resolve));
+    await new Promise((resolve) => watchdog.close(resolve));
     const unit = readFileSync("deploy/holdfast-companion.service", "utf8");
     const [, line = ""] = /^ExecStart=\S+node (.*)$/m.exec(unit) ?? assert.fail(unit);
     const args = line
@@ -160,7 +160,7 @@ describe("the companion of a node", function () {
     const child = spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", log] });
     children.push(child);
     if (child.stderr) createInterface(child.stderr).on("line", (text) => said.push(text));
-    await until("it listens", WITHIN_MS, () => existsSync(companionSocket(folder)));
+    await until("it listens", WITHIN_MS, () => existsSync(watchdogSocket(folder)));
     return child;
   }
 
@@ -179,7 +179,7 @@ describe("the companion of a node", function () {
     stops.push(() => closeSync(full));
     const child = await deployed(full);
     await until("it is reported", WITHIN_MS, () => {
-      connect(companionSocket(folder))
+      connect(watchdogSocket(folder))
         .on("error", () => undefined)
         .end(`${JSON.stringify(word)}\n`);
       return heard.length > 0 || child.exitCode !== null;
@@ -193,7 +193,7 @@ describe("the companion of a node", function () {
       ["garbled", "no word\n"],
       ["endless", "x".repeat(100_000)],
     ] as const) {
-      const living = connect(companionSocket(folder)).on("error", () => undefined);
+      const living = connect(watchdogSocket(folder)).on("error", () => undefined);
       living.write(`${JSON.stringify({ ...word, node })}\n`);
       await until("they have met", WITHIN_MS, () => said.includes(`${node} is here`));
       await new Promise((resolve) => living.once("close", resolve).write(nonsense));
@@ -204,14 +204,14 @@ describe("the companion of a node", function () {
   });
 
   it("outlives connections that it cannot take", () => {
-    for (const code of ["ENFILE", "ENOMEM"]) companion.emit("error", new Error(code));
+    for (const code of ["ENFILE", "ENOMEM"]) watchdog.emit("error", new Error(code));
     assert.match(said.join(), /ENFILE.*ENOMEM/);
   });
 
   it("does not stop a node that cannot remove the mark of its last end", async () => {
     const { word } = await cluster();
     mkdirSync(endedFile(folder));
-    const link = new CompanionLink(folder, () => word);
+    const link = new WatchdogLink(folder, () => word);
     await until("they have met", WITHIN_MS, () => said.includes("n1 is here"));
     assert.match(link.problem(), /keepalived may consider this node down/);
     rmSync(endedFile(folder), { recursive: true });
@@ -265,11 +265,11 @@ describe("the companion of a node", function () {
   });
 
   it("is missed by its node when it was there and does not come back", async () => {
-    companion.close();
+    watchdog.close();
     let met: Socket | undefined;
-    const passing = createServer((socket) => (met = socket)).listen(companionSocket(folder));
+    const passing = createServer((socket) => (met = socket)).listen(watchdogSocket(folder));
     const word = { node: "n1", secret: "", coordinators: [], writesBack: [] };
-    const link = new CompanionLink(folder, () => word);
+    const link = new WatchdogLink(folder, () => word);
     await until("they have met", WITHIN_MS, () => (met?.bytesRead ?? 0) > 0);
     assert.equal(link.problem(), "");
     passing.close();

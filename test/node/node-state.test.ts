@@ -34,7 +34,7 @@ function leaderless(more: Partial<NodeView>): NodeView {
     incarnation: () => 1,
     leaseLeftMs: () => undefined,
     withheld: () => "",
-    companion: { problem: () => "" },
+    watchdog: { problem: () => "" },
     shareDoubts: () => [],
     warnings: () => [],
     shareStates: () => [],

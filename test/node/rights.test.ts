@@ -91,12 +91,12 @@ describe("smb, dav and console without a users file", () => {
       members: [member, { ...member, name: "n2", raftId: 2, grpc: "192.0.2.2:7401" }],
     };
     const listen = "127.0.0.1:7701";
-    for (const door of [
+    for (const listener of [
       { smb: { listen } },
       { dav: { listen } },
       { console: { listen, operators: ["anna"] } },
     ]) {
-      const check = (more: object) => checkConfig({ ...minimal, ...door, ...more }, "/");
+      const check = (more: object) => checkConfig({ ...minimal, ...listener, ...more }, "/");
       for (const more of [{}, { cluster: far, tls }, { cluster: far, users: "users" }]) check(more);
       for (const more of [{ cluster: far }, { insecure: true, listen: { grpc: "0.0.0.0:7401" } }])
         assert.throws(() => check(more), /is set without users or tls/);

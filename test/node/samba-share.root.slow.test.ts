@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Belonging } from "../../src/vfs/shares/belonging.js";
-import { ShareKeeper } from "../../src/vfs/shares/keeper.js";
+import { ShareOwnership } from "../../src/vfs/shares/belonging.js";
+import { ShareMonitor } from "../../src/vfs/shares/keeper.js";
 import { sambaAclRejection } from "../../src/vfs/shares/samba-acls.js";
 import { extendedAttributes } from "../../src/vfs/extended-attributes.js";
 import { PosixVfs } from "../../src/vfs/posix-vfs.js";
@@ -41,7 +41,7 @@ describe("a share that carries Samba's ACLs", () => {
 
   it("is not served", async () => {
     const register = { cluster: () => null, register: async () => "" };
-    const keeper = new ShareKeeper({
+    const monitor = new ShareMonitor({
       node: "n1",
       share: "demo",
       path,
@@ -50,14 +50,14 @@ describe("a share that carries Samba's ACLs", () => {
       mount: async () => null,
       nodes: () => ["n1"],
       serving: () => [],
-      belonging: new Belonging({ node: "n1", register, adopt: undefined, newId: () => "1" }),
+      ownership: new ShareOwnership({ node: "n1", register, adopt: undefined, newId: () => "1" }),
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
       acceptIncoherent: false,
       contentRejection: () => sambaAclRejection(path),
     });
-    await keeper.start();
-    keeper.stop();
-    assert.match(keeper.unserved, /"anna" has a Windows ACL/);
+    await monitor.start();
+    monitor.stop();
+    assert.match(monitor.unserved, /"anna" has a Windows ACL/);
   });
 });

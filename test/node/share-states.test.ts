@@ -3,7 +3,7 @@ import type { NodeConfig } from "../../src/node/config.js";
 import { clientAddresses, shareStates } from "../../src/node/shares/share-states.js";
 
 describe("the state of a node's shares", () => {
-  const keeper = (share: string, more = {}) => ({
+  const monitor = (share: string, more = {}) => ({
     share,
     path: `/srv/${share}`,
     checking: false,
@@ -13,15 +13,15 @@ describe("the state of a node's shares", () => {
   });
 
   it("is given for each share, with its own problem only", () => {
-    const keepers = [
-      keeper("a"),
-      keeper("b", { checking: true, unserved: "checking share b" }),
-      keeper("c", { unserved: "share c (/srv/c): is the storage mounted?" }),
-      keeper("d", { doubts: ["share d: one node at a time serves it"] }),
-      keeper("aa"),
+    const monitors = [
+      monitor("a"),
+      monitor("b", { checking: true, unserved: "checking share b" }),
+      monitor("c", { unserved: "share c (/srv/c): is the storage mounted?" }),
+      monitor("d", { doubts: ["share d: one node at a time serves it"] }),
+      monitor("aa"),
     ];
     assert.deepEqual(
-      shareStates(keepers, ["share aa: its storage hangs"]).map(({ health, problem }) => [health, problem]),
+      shareStates(monitors, ["share aa: its storage hangs"]).map(({ health, problem }) => [health, problem]),
       [
         ["healthy", ""],
         ["checking", ""],

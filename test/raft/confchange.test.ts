@@ -29,7 +29,7 @@ const kinds = fc.constantFrom(
 );
 const single = fc.record({ kind: kinds, id: fc.integer({ min: 1, max: 6 }) });
 const changes = fc.array(single, { maxLength: 6 });
-const founders = fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 5 });
+const initialMembers = fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1, maxLength: 5 });
 
 interface State {
   readonly config: Config;
@@ -45,7 +45,7 @@ function taken(result: ChangeResult): State {
   return result;
 }
 
-function founded(voters: readonly number[]): State {
+function bootstrapped(voters: readonly number[]): State {
   let state: State = { config: EMPTY_CONFIG, tracker: new Tracker() };
   for (const id of voters) state = taken(changer(state).simple([{ kind: ConfChangeKind.AddVoter, id }]));
   return state;
@@ -54,8 +54,8 @@ function founded(voters: readonly number[]): State {
 describe("raft membership changes", () => {
   it("through a joint configuration and one by one lead to the same configuration", () => {
     check(
-      fc.property(founders, changes, (voters, list) => {
-        const start = founded(voters);
+      fc.property(initialMembers, changes, (voters, list) => {
+        const start = bootstrapped(voters);
         const joint = changer(start).enterJoint(false, list);
         let one: State | null = start;
         for (const change of list) {
@@ -76,8 +76,8 @@ describe("raft membership changes", () => {
 
   it("leave everything as it was when they are refused", () => {
     check(
-      fc.property(founders, changes, (voters, list) => {
-        const start = founded(voters);
+      fc.property(initialMembers, changes, (voters, list) => {
+        const start = bootstrapped(voters);
         const before = JSON.stringify([start.config, start.tracker]);
         changer(start).simple(list);
         changer(start).enterJoint(true, list);
@@ -89,8 +89,8 @@ describe("raft membership changes", () => {
 
   it("survive storage: a joint configuration comes back as it was", () => {
     check(
-      fc.property(founders, changes, (voters, list) => {
-        const joint = changer(founded(voters)).enterJoint(true, list);
+      fc.property(initialMembers, changes, (voters, list) => {
+        const joint = changer(bootstrapped(voters)).enterJoint(true, list);
         if (!joint.ok) return;
         const state = toConfState(joint.config);
         assert.deepEqual(toConfState(restoreConfig(state, 10, SETTINGS).config), state);

@@ -90,18 +90,18 @@ describe("raft lessons: durability and recovery", () => {
   });
 
   it("L25: the stored commit index is a hint: not believed beyond the log, and not needed", () => {
-    const founding = foundingState(voters(1, 2, 3));
+    const bootstrap = foundingState(voters(1, 2, 3));
     const entries = [entry(2, 2), entry(2, 3)];
     const restore = (commit: number): number => {
-      const durable: DurableState = { ...founding, hardState: { term: 2, vote: 0, commit }, entries };
+      const durable: DurableState = { ...bootstrap, hardState: { term: 2, vote: 0, commit }, entries };
       return new TestNode(testOptions(1), durable).core.log.committed;
     };
     assert.deepEqual([restore(9), restore(2), restore(0)], [3, 2, 1]);
   });
 
   it("a state machine ahead of its log ends the node", () => {
-    const founding = foundingState(voters(1, 2, 3));
-    assert.throws(() => new TestNode(testOptions(1), { ...founding, appliedIndex: 5 }), InvariantError);
+    const bootstrap = foundingState(voters(1, 2, 3));
+    assert.throws(() => new TestNode(testOptions(1), { ...bootstrap, appliedIndex: 5 }), InvariantError);
   });
 
   it("L26: a snapshot at or below commit is answered with commit and installs nothing", () => {

@@ -12,9 +12,9 @@ import { bytes, Cluster, TestNode, testOptions, voters } from "./support/cluster
 
 /** A member of a group of three whose log after the founding state has these terms. */
 function memberWith(term: number, ...terms: number[]): TestNode {
-  const founding = foundingState(voters(1, 2, 3));
+  const bootstrap = foundingState(voters(1, 2, 3));
   const entries = terms.map((t, i) => new Entry(t, 2 + i, EntryKind.Normal, new Uint8Array(0)));
-  const durable: DurableState = { ...founding, hardState: { term, vote: 0, commit: 1 }, entries };
+  const durable: DurableState = { ...bootstrap, hardState: { term, vote: 0, commit: 1 }, entries };
   return new TestNode(testOptions(1), durable);
 }
 
@@ -205,9 +205,9 @@ describe("raft lessons: elections and terms", () => {
   });
 
   it("L17: a leader counts the uncommitted bytes that it inherited", () => {
-    const founding = foundingState(voters(1, 2, 3));
+    const bootstrap = foundingState(voters(1, 2, 3));
     const entries = [new Entry(2, 2, EntryKind.Normal, bytes("x".repeat(100)))];
-    const durable: DurableState = { ...founding, hardState: { term: 2, vote: 0, commit: 1 }, entries };
+    const durable: DurableState = { ...bootstrap, hardState: { term: 2, vote: 0, commit: 1 }, entries };
     const node = new TestNode(testOptions(1, { uncommittedBytesMax: 120, preVote: false }), durable);
     node.member.campaign();
     node.turn();

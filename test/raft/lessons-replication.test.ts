@@ -262,12 +262,12 @@ describe("raft lessons: replication and flow control", () => {
   });
 
   it("L19: a long divergent tail is passed in one probe a term", () => {
-    const founding = foundingState(voters(1, 2, 3));
+    const bootstrap = foundingState(voters(1, 2, 3));
     const tail = (term: number, count: number): Entry[] =>
       Array.from({ length: count }, (_, i) => new Entry(term, 2 + i, EntryKind.Normal, new Uint8Array(0)));
     const cluster = new Cluster([1, 2, 3]);
     const make = (id: number, term: number, entries: Entry[]): void => {
-      const durable = { ...founding, hardState: { term, vote: 0, commit: 1 }, entries };
+      const durable = { ...bootstrap, hardState: { term, vote: 0, commit: 1 }, entries };
       cluster.nodes.set(id, new TestNode(testOptions(id), durable));
     };
     make(1, 5, tail(5, 500));

@@ -72,12 +72,12 @@ describe("older copies of the disks of a majority", () => {
       kept: small,
       lost: small,
       moves: small,
-      anew: small,
+      rewritten: small,
       leader: fc.constantFrom(2, 3),
     });
     const seen = new Set<string>();
     check(
-      fc.property(plan, ({ kept, lost, moves, anew, leader }) => {
+      fc.property(plan, ({ kept, lost, moves, rewritten, leader }) => {
         const cluster = new Cluster([1, 2, 3]);
         write(cluster, 1, kept);
         cluster.tick(3);
@@ -89,7 +89,7 @@ describe("older copies of the disks of a majority", () => {
         cluster.node(1).restart();
         // The first is away while the others go on from their older copies.
         cluster.drop = (message) => message.from === 1 || message.to === 1;
-        write(cluster, leader, anew);
+        write(cluster, leader, rewritten);
         cluster.tick(3, [2, 3]);
         const before = [1, 2, 3].map((id) => cluster.node(id).core.log.committed);
         cluster.drop = () => false;

@@ -2,7 +2,7 @@ import type { ConfState } from "../../src/raft/index.js";
 import { createReplica, replicaDefaults, type ReplicaConfig } from "../../src/replica/index.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
 import { NEWEST_LEVEL, type StateMachine } from "../../src/state/index.js";
-import { FOUNDED_AT, NodeStorage } from "../../src/storage/index.js";
+import { BOOTSTRAP_INDEX, NodeStorage } from "../../src/storage/index.js";
 import type { v1 } from "../../src/wire/index.js";
 import { keyMachine } from "./key-machine.js";
 import { MemoryKv } from "./memory-kv.js";
@@ -47,7 +47,7 @@ export class TestCluster {
   ) {
     const cluster = new TestCluster(seed, overrides, machine);
     const voters = Array.from({ length: size }, (_, i) => i + 1);
-    for (const id of voters) await cluster.add(id, conf(...voters), FOUNDED_AT);
+    for (const id of voters) await cluster.add(id, conf(...voters), BOOTSTRAP_INDEX);
     await cluster.ready();
     return cluster;
   }

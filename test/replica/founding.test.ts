@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import { FOUNDED_AT } from "../../src/storage/index.js";
+import { BOOTSTRAP_INDEX } from "../../src/storage/index.js";
 import { planted } from "../mutants/planted.js";
 import type * as Clusters from "./cluster.js";
 import { conf, storeKey, TestCluster, versionOf } from "./cluster.js";
 
-const FOUNDERS = [1, 2, 3];
+const INITIAL_MEMBERS = [1, 2, 3];
 /** Long beyond any election. */
 const LONG_MS = 5_000;
 
 async function found(cluster: TestCluster, ...ids: number[]): Promise<void> {
-  for (const id of ids) await cluster.add(id, conf(...FOUNDERS), FOUNDED_AT);
+  for (const id of ids) await cluster.add(id, conf(...INITIAL_MEMBERS), BOOTSTRAP_INDEX);
 }
 
 const waitsFor = (cluster: TestCluster, id: number) => cluster.replica(id).status().waitsFor;
@@ -41,7 +41,7 @@ describe("the founding of a cluster", () => {
       await cluster.ready();
       await cluster.converged();
       assert.deepEqual(
-        FOUNDERS.map((id) => waitsFor(cluster, id)),
+        INITIAL_MEMBERS.map((id) => waitsFor(cluster, id)),
         ["", "", ""],
       );
     });
@@ -54,9 +54,9 @@ describe("the founding of a cluster", () => {
   it("goes on after founders died in the middle of it, whenever that was", async () => {
     for (let afterMs = 0; afterMs < 900; afterMs += 60) {
       const cluster = new TestCluster(afterMs + 1);
-      await found(cluster, ...FOUNDERS);
+      await found(cluster, ...INITIAL_MEMBERS);
       await cluster.world.pass(afterMs);
-      const dead = afterMs % 180 === 0 ? FOUNDERS : [1 + ((afterMs / 60) % 3)];
+      const dead = afterMs % 180 === 0 ? INITIAL_MEMBERS : [1 + ((afterMs / 60) % 3)];
       for (const id of dead) cluster.crash(id);
       await cluster.world.pass(500);
       for (const id of dead) await cluster.start(id);
@@ -74,7 +74,7 @@ describe("the founding of a cluster", () => {
       const cluster = await Cluster.of(3);
       await cluster.world.settled((await cluster.ready()).propose(storeKey("lock")));
       await cluster.converged();
-      for (const id of FOUNDERS) cluster.crash(id);
+      for (const id of INITIAL_MEMBERS) cluster.crash(id);
       await found(cluster, 2, 3);
       await cluster.world.pass(LONG_MS);
       assert.equal(

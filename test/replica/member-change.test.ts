@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { listMembers } from "../../src/admin-server/members.js";
-import { FOUNDED_AT } from "../../src/storage/index.js";
+import { BOOTSTRAP_INDEX } from "../../src/storage/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
@@ -35,7 +35,7 @@ async function serves(cluster: TestCluster): Promise<void> {
 async function clusterOf(size: number): Promise<TestCluster> {
   const cluster = new TestCluster(SEED);
   const voters = Array.from({ length: size }, (_, i) => i + 1);
-  for (const id of voters) await cluster.add(id, conf(...voters), FOUNDED_AT);
+  for (const id of voters) await cluster.add(id, conf(...voters), BOOTSTRAP_INDEX);
   await cluster.ready();
   await cluster.world.settled((await cluster.ready()).propose(storeKey("first")));
   return cluster;
@@ -100,7 +100,7 @@ describe("replica, a voter goes", () => {
   // one who had just been removed, and leases were counted over a coordinator too many.
   it("nobody before the first record of the cluster is applied; afterwards as asked", async () => {
     const cluster = new TestCluster(SEED);
-    for (const id of [1, 2, 3]) await cluster.add(id, conf(1, 2, 3), FOUNDED_AT);
+    for (const id of [1, 2, 3]) await cluster.add(id, conf(1, 2, 3), BOOTSTRAP_INDEX);
     await cluster.world.until("all have answered a leader", () => {
       const progress = cluster.leader?.status().raft.progress ?? [];
       return progress.length > 0 && progress.every(({ recentActive }) => recentActive);

@@ -164,11 +164,11 @@ describe("CephFS with ceph-fuse's default options", function () {
     );
     const owners = () => sessions.map(({ owner, epoch }) => `${owner}/${epoch}`);
     const before = owners();
-    const crowd = await Promise.all(
+    const group = await Promise.all(
       Array.from({ length: 10 }, () => connect({ nodes: [lab().nodes[0].grpc], deadlineMs: WITHIN_MS })),
     );
     lab().hangStorage();
-    const hung = crowd.flatMap((session, i) =>
+    const hung = group.flatMap((session, i) =>
       Array.from({ length: 20 }, (_, n) =>
         assert.rejects(session.stat(`demo:/absent-${i}-${n}`), { code: ErrorCode.OBJECT_NAME_NOT_FOUND }),
       ),
@@ -192,7 +192,7 @@ describe("CephFS with ceph-fuse's default options", function () {
       lab().resumeStorage();
     }
     await Promise.all(hung);
-    await Promise.all([...sessions, ...crowd].map((session) => session.close()));
+    await Promise.all([...sessions, ...group].map((session) => session.close()));
   });
 
   it("lets a node join the log while its mount hangs", async () => {

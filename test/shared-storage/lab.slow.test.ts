@@ -21,8 +21,8 @@ describe("the lab", function () {
     );
 
   it("runs nodes and companions as the service user", () => {
-    for (const { process, companion } of lab().nodes)
-      for (const child of [process, companion])
+    for (const { process, watchdog } of lab().nodes)
+      for (const child of [process, watchdog])
         assert.deepEqual(uidsOf(child?.pid as number), Array(4).fill(SERVICE_ID));
   });
 

@@ -14,7 +14,7 @@ const FAILURES_MAX = 10;
 const REPEAT_EVERY = 20;
 const SECONDS_DEFAULT = 60;
 
-interface Wish {
+interface Options {
   readonly worlds: readonly World[];
   readonly first: number;
   readonly last: number;
@@ -22,7 +22,7 @@ interface Wish {
   readonly range: boolean;
 }
 
-function wishes(): Wish {
+function parseOptions(): Options {
   const env = process.env;
   const worlds = WORLDS.filter(({ name }) => !env.WORLD || env.WORLD === name);
   if (worlds.length === 0) {
@@ -66,13 +66,13 @@ async function replay(seed: number, worlds: readonly World[]): Promise<boolean> 
   return good;
 }
 
-async function explore(wish: Wish): Promise<boolean> {
-  const campaigns = wish.worlds.map((world) => new Campaign(world));
+async function explore(options: Options): Promise<boolean> {
+  const campaigns = options.worlds.map((world) => new Campaign(world));
   const begun = Date.now();
   let lastNote = begun;
   const seconds = (): number => (Date.now() - begun) / 1000;
   const failures = (): number => campaigns.reduce((sum, campaign) => sum + campaign.failures.length, 0);
-  for (let seed = wish.first; seed <= wish.last && seconds() < wish.secondsMax; seed++) {
+  for (let seed = options.first; seed <= options.last && seconds() < options.secondsMax; seed++) {
     for (const campaign of campaigns) {
       const before = campaign.failures.length;
       await campaign.run(seed, seed % REPEAT_EVERY === 0);
@@ -85,7 +85,7 @@ async function explore(wish: Wish): Promise<boolean> {
     }
   }
   // A range that somebody asked for is that range and nothing else.
-  if (failures() < FAILURES_MAX && !wish.range)
+  if (failures() < FAILURES_MAX && !options.range)
     for (const campaign of campaigns) {
       const before = campaign.failures.length;
       await campaign.reachSituations();
@@ -95,7 +95,7 @@ async function explore(wish: Wish): Promise<boolean> {
   console.log(`\n${seconds().toFixed(0)} s of real time; ${failures()} failures`);
   leave({
     seconds: seconds(),
-    firstSeed: wish.first,
+    firstSeed: options.first,
     worlds: campaigns.map((campaign) => campaign.figures()),
   });
   return campaigns.every(
@@ -125,8 +125,8 @@ function leave(figures: object): void {
   if (process.env.JSON) writeFileSync(process.env.JSON, `${JSON.stringify(figures, null, 2)}\n`);
 }
 
-const wish = wishes();
+const options = parseOptions();
 const good = process.env.SEED
-  ? await replay(whole("SEED", process.env.SEED), wish.worlds)
-  : await explore(wish);
+  ? await replay(whole("SEED", process.env.SEED), options.worlds)
+  : await explore(options);
 process.exitCode = good ? 0 : 1;

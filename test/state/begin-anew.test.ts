@@ -8,7 +8,7 @@ import { guid, World } from "./harness.js";
 const OLD = "0".repeat(32);
 const NEW = "1".repeat(32);
 const MEMBERS = [{ raftId: 7, name: "m7", incarnation: 1, grpcAddress: "m7:1" }];
-const anew = (more: Partial<v1.IBeginAnew> = {}) => ({
+const recovered = (more: Partial<v1.IBeginAnew> = {}) => ({
   beginAnew: { clusterId: "second", uid: NEW, level: NEWEST_LEVEL, members: MEMBERS, ...more },
 });
 
@@ -29,7 +29,7 @@ function busy() {
 describe("a state that begins anew", () => {
   it("is another cluster with other members, and knows whose it was", () => {
     const { world } = busy();
-    world.ok(anew());
+    world.ok(recovered());
     world.restart();
     const { clusterId, uid, formerUids, level } = world.machine.cluster();
     assert.deepEqual([clusterId, uid, formerUids, level], ["second", NEW, [OLD], NEWEST_LEVEL]);
@@ -43,7 +43,7 @@ describe("a state that begins anew", () => {
   it("from a snapshot, keeps sessions, handles, locks and keys for those who come back", () => {
     const { world, alice, handle } = busy();
     const epochs = { session: world.session(alice).epoch ?? 0, key: world.machine.key("k")?.epoch ?? 0 };
-    world.ok(anew({ fromSnapshot: true }));
+    world.ok(recovered({ fromSnapshot: true }));
     assert.equal(world.machine.node("n1")?.status, v1.NodeStatus.NODE_DOWN);
     world.register("m7", 1);
     world.connect(alice, "m7");
@@ -67,7 +67,7 @@ describe("a state that begins anew", () => {
       },
     });
     assert.equal(world.run(append()).effect?.status, v1.EffectResult.Status.PERFORM);
-    world.ok(anew({ fromSnapshot: true }));
+    world.ok(recovered({ fromSnapshot: true }));
     assert.deepEqual([...world.machine.effects()], []);
     world.register("m7", 1);
     world.connect(alice, "m7");
@@ -78,14 +78,14 @@ describe("a state that begins anew", () => {
   it("beside the cluster that it came from, leaves that one its shares", () => {
     const { world } = busy();
     world.ok({ defineShare: { share: { name: "ca", uid: OLD }, replaces: "" } });
-    world.ok(anew({ beside: true }));
+    world.ok(recovered({ beside: true }));
     const { formerUids, shares } = world.machine.cluster();
     assert.deepEqual([formerUids, shares?.find(({ name }) => name === "ca")?.uid], [[], ""]);
   });
 
   it("has to have been a cluster, and needs an id", () => {
-    const { result } = createStateMachine().apply(wholeCommand(anew()), { index: 1, clusterTimeMs: 1 });
+    const { result } = createStateMachine().apply(wholeCommand(recovered()), { index: 1, clusterTimeMs: 1 });
     assert.equal(result.error?.code, ErrorCode.NOT_READY);
-    assert.equal(busy().world.run(anew({ uid: "x" })).error?.code, ErrorCode.INVALID_ARGUMENT);
+    assert.equal(busy().world.run(recovered({ uid: "x" })).error?.code, ErrorCode.INVALID_ARGUMENT);
   });
 });

@@ -4,7 +4,7 @@ import { createStateMachine } from "../../src/state/index.js";
 import { takeoverSlice } from "../../src/state/steps/takeover.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
-import { asCrowded } from "./harness.js";
+import { asIndexed } from "./harness.js";
 import { programs } from "./programs.js";
 
 /** SEED and RUNS replay and lengthen. */
@@ -27,7 +27,7 @@ for (const sessionsPerEntry of [takeoverSlice.sessions, 1])
           const disk = new Map<string, Uint8Array>();
           commands.forEach((command, i) => {
             const context = { index: i + 1, clusterTimeMs: 1_000 + i * 700 };
-            const first = asCrowded(() => one.apply(wholeCommand(command), context));
+            const first = asIndexed(() => one.apply(wholeCommand(command), context));
             const second = other.apply(wholeCommand(command), context);
             assert.deepEqual(bytes(first), bytes(second), `command ${i}`);
             if (one.digest() !== other.digest()) {

@@ -53,12 +53,12 @@ function readsBeside(handles: number, nodes: readonly string[], spec: (n: number
 }
 
 describe("state: the cost of a call does not grow with the handles of its file", () => {
-  const crowds: Record<string, [readonly string[], (n: number) => OpenSpec]> = {
+  const traitIndexes: Record<string, [readonly string[], (n: number) => OpenSpec]> = {
     "writers at one node": [["n1"], () => ({})],
     "writers at three nodes": [["n1", "n2", "n3"], () => ({})],
     "readers with a lease each": [["n1"], (n) => ({ access: READ, leaseKey: `k${n}`, lease: RH })],
   };
-  for (const [name, [nodes, spec]] of Object.entries(crowds))
+  for (const [name, [nodes, spec]] of Object.entries(traitIndexes))
     it(name, () => {
       assert.equal(readsBeside(2_000, nodes, spec), readsBeside(200, nodes, spec));
     });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { StateMachine } from "../../src/state/index.js";
 import { createStateMachine } from "../../src/state/index.js";
-import { crowding } from "../../src/state/tables/crowds.js";
+import { indexing } from "../../src/state/tables/crowds.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
 
@@ -13,13 +13,13 @@ export function guid(text: string): Uint8Array {
 }
 
 /** Runs `apply` as if every file had many handles. */
-export function asCrowded<T>(apply: () => T): T {
-  const usual = crowding.rowsMin;
-  crowding.rowsMin = 1;
+export function asIndexed<T>(apply: () => T): T {
+  const usual = indexing.rowsMin;
+  indexing.rowsMin = 1;
   try {
     return apply();
   } finally {
-    crowding.rowsMin = usual;
+    indexing.rowsMin = usual;
   }
 }
 
@@ -85,7 +85,7 @@ export class World {
   events: v1.IEvent[] = [];
   readonly disk = new Map<string, Uint8Array>();
   /** False: a test answers "lock-prepare" of a closed tail itself. */
-  closesTails = true;
+  raisesBarriers = true;
   readonly files = new Map<string, { id: string; directory: boolean }>();
   #files = 0;
   #ids = 0;
@@ -129,13 +129,13 @@ export class World {
     const at = { index: this.index, clusterTimeMs: this.nowMs };
     // Every other command searches the index of crowded files, so that each test covers both ways.
     const apply = () => this.machine.apply(wholeCommand(command), at);
-    const { result, events } = this.index % 2 === 0 ? asCrowded(apply) : apply();
+    const { result, events } = this.index % 2 === 0 ? asIndexed(apply) : apply();
     this.events = [...events];
-    return this.closesTails ? this.closeTails(result) : result;
+    return this.raisesBarriers ? this.raiseBarriers(result) : result;
   }
 
   /** Nodes of which nothing is to be seen answer at once that they write nothing at the end of a file. */
-  private closeTails(result: v1.ICommandResult): v1.ICommandResult {
+  private raiseBarriers(result: v1.ICommandResult): v1.ICommandResult {
     const { events } = this;
     const asked = events.filter(({ lockPrepare }) => lockPrepare?.tail);
     for (const { node, lockPrepare } of asked) {

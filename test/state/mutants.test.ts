@@ -270,7 +270,7 @@ const SCENARIOS: Record<Name, () => void> = {
   },
   tailOpen: () => {
     const { world, a, b } = pair();
-    world.closesTails = false;
+    world.raisesBarriers = false;
     const mine = world.opened(a, { path: "file" });
     const others = world.opened(b, { path: "file" });
     const begun = world.run({

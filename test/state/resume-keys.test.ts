@@ -184,8 +184,8 @@ describe("resume keys", () => {
     assert.equal(world.machine.key("k"), undefined);
     assertCode(world.run(store("s1", 1)), ErrorCode.UNKNOWN_KEY);
     assertCode(world.run(release(1, 1)), ErrorCode.UNKNOWN_KEY);
-    const anew = world.ok(claim("s2")).key;
-    assert.equal(anew?.state?.length ?? 0, 0);
+    const recovered = world.ok(claim("s2")).key;
+    assert.equal(recovered?.state?.length ?? 0, 0);
     world.kill("s1");
     assert.equal(owned(world).owner, "s2", "nothing of it is left with its former owner");
   });

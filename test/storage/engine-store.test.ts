@@ -12,7 +12,7 @@ async function settle(): Promise<void> {
 }
 
 /** A store whose engines do what the test says, and the steps that were seen, in order. */
-function bench(close: () => Promise<void>, roomIsMade = true) {
+function bench(close: () => Promise<void>, spaceIsReleased = true) {
   const steps: string[] = [];
   const timers = new Map<number, () => void>();
   const scheduler: Scheduler = {
@@ -42,7 +42,7 @@ function bench(close: () => Promise<void>, roomIsMade = true) {
       steps.push("opened");
       return Promise.resolve(engine(null));
     },
-    makeRoom: roomIsMade
+    makeRoom: spaceIsReleased
       ? () => {
           steps.push("room made");
           return Promise.resolve(true);

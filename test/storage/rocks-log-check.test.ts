@@ -6,7 +6,7 @@ import { batchBytes, recordBytes } from "./log-writer.js";
 
 const SEED = Number(process.env["SEED"] ?? 1);
 const LOGS = Number(process.env["LOGS"] ?? 100);
-const ROOM_BYTES = 100_000;
+const SPACE_BYTES = 100_000;
 const SECTOR_BYTES = 512;
 
 interface Written {
@@ -41,13 +41,13 @@ class WrittenLog {
       this.files.push({ name: `${file}.log`, bytes: log });
     }
     const last = this.files.pop() as LogFile;
-    this.files.push({ ...last, bytes: Buffer.concat([last.bytes, Buffer.alloc(ROOM_BYTES)]) });
+    this.files.push({ ...last, bytes: Buffer.concat([last.bytes, Buffer.alloc(SPACE_BYTES)]) });
   }
 
   /** The last batch that was acknowledged with all before it, when all or all but the last were. */
-  acknowledged(isLastUnderWay: boolean): number {
+  acknowledged(isLastInFlight: boolean): number {
     const { batches } = this;
-    const end = isLastUnderWay ? batches.length - 1 : batches.length;
+    const end = isLastInFlight ? batches.length - 1 : batches.length;
     return batches.slice(0, end).findLastIndex(({ synced }) => synced > 0);
   }
 

@@ -148,8 +148,8 @@ describe("a simulated disk that becomes full at once", () => {
   function world(seed: number, makeRoom: ((disk: SimDisk) => void) | null, Disk = SimDisk) {
     const sim = new Simulation(seed);
     const disk = new Disk(sim, sim.seeds.stream("disk"));
-    const room = makeRoom === null ? null : () => Promise.resolve(makeRoom(disk)).then(() => true);
-    return { sim, disk, store: disk.store({ makeRoom: room }) };
+    const space = makeRoom === null ? null : () => Promise.resolve(makeRoom(disk)).then(() => true);
+    return { sim, disk, store: disk.store({ makeRoom: space }) };
   }
 
   async function writeAll(sim: Simulation, store: KvStore): Promise<(Error | null)[]> {

@@ -47,7 +47,7 @@ export interface NodeSetup {
 }
 
 /** Nobody is given up because the machine is busy: tests of giving up say when. */
-const PATIENT = { handshakeTimeoutMs: 60_000, keepaliveTimeoutMs: 60_000, snapshotStallMs: 60_000 };
+const LONG_TIMEOUTS = { handshakeTimeoutMs: 60_000, keepaliveTimeoutMs: 60_000, snapshotStallMs: 60_000 };
 
 export async function startNode(raftId: number, setup: NodeSetup = {}): Promise<Node> {
   const self: SelfIdentity = {
@@ -80,7 +80,7 @@ export async function startNode(raftId: number, setup: NodeSetup = {}): Promise<
     scheduler: realScheduler,
     log,
     meter,
-    options: { ...PATIENT, ...setup.options },
+    options: { ...LONG_TIMEOUTS, ...setup.options },
     ...(setup.resolve === undefined ? {} : { resolve: setup.resolve }),
     ...(setup.tls === undefined ? {} : { credentials: clientSecurity(pem(setup.tls)) }),
   });

@@ -75,7 +75,7 @@ async function acquire(
     disposition: "open-if",
     timeoutMs: lifeMs,
   });
-  const deadlineMs = patience(options.wait);
+  const deadlineMs = deadlineOf(options.wait);
   const timer = setTimeout(() => {
     if (deadlineMs > TELL_MS) context.say(`${name} is held by another client: waiting. See holdfast locks`);
   }, TELL_MS);
@@ -96,7 +96,7 @@ async function acquire(
 const IN_VAIN: ReadonlySet<ErrorCode> = new Set([ErrorCode.DEADLINE_EXCEEDED, ErrorCode.OUTCOME_UNKNOWN]);
 
 /** For ever, unless it is said otherwise. Not to wait at all is to wait for as long as an answer takes. */
-function patience(wait: string | undefined): number {
+function deadlineOf(wait: string | undefined): number {
   if (wait === undefined) return Infinity;
   return wait === "0" ? TELL_MS : parseDuration(wait, "--wait");
 }

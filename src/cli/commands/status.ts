@@ -89,7 +89,7 @@ export async function status(context: CliContext): Promise<number> {
     context.say(
       `failovers are paused for ${duration(pause.leftMs)} more (${[pause.requestedBy, pause.reason].filter(Boolean).join(": ")}). Next: holdfast resume`,
     );
-  const mixed = upgradeUnderWay(rows, level ?? 1);
+  const mixed = upgradeInProgress(rows, level ?? 1);
   if (mixed !== null) context.say(mixed);
   if (differing !== null) context.say(differing);
   const open = openToAnybody(rows);
@@ -143,7 +143,7 @@ function withoutNowhere(rows: readonly StatusRow[]): [rows: StatusRow[], nowhere
 }
 
 /** What an operator should know while programs of several levels run together; null when they do not. */
-function upgradeUnderWay(rows: readonly StatusRow[], level: number): string | null {
+function upgradeInProgress(rows: readonly StatusRow[], level: number): string | null {
   const newest = Math.max(...rows.map((row) => row.level ?? 0));
   const older = rows.filter((row) => row.level !== null && row.level < newest).map((row) => row.node);
   if (older.length === 0) return null;

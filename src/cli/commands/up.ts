@@ -10,7 +10,7 @@ import { EXIT } from "../exit-codes.js";
 import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../local-cluster.js";
 import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
-import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";
 import { status } from "./status.js";
 
@@ -70,7 +70,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
   process.on("SIGHUP", onSignal);
   context.say(`starting ${nodes.map((node) => node.name).join(", ")}, data in ${shown(data)}`);
   // This process is the companion of its nodes: it learns of their end from the kernel.
-  const companions = await Promise.all(nodes.map((node) => accompany(context, node)));
+  const watchdogs = await Promise.all(nodes.map((node) => attachWatchdog(context, node)));
   for (const node of nodes) started.push(start(context, node));
   try {
     const outcome = await Promise.race([asked, ready(started)]);
@@ -98,7 +98,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
     await stopAll(context, started);
     return EXIT.ok;
   } finally {
-    for (const companion of companions) companion?.close();
+    for (const watchdog of watchdogs) watchdog?.close();
     process.removeListener("SIGINT", onSignal);
     process.removeListener("SIGTERM", onSignal);
     process.removeListener("SIGHUP", onSignal);

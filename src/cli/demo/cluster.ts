@@ -6,13 +6,13 @@ import type { CliContext } from "../context.js";
 import { HTTP_OFFSET, localConfig, localNodes, type LocalNode } from "../local-cluster.js";
 import { isFree } from "../free-port.js";
 import { requireNodeParts } from "../node-parts.js";
-import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 
 /** Three nodes of its own, in a temporary folder, on ports that were free. */
 export class DemoCluster {
   private readonly processes = new Map<string, NodeProcess>();
   /** As under `holdfast up`, this process learns of its nodes' end from the kernel. */
-  private readonly companions: { close(): void }[] = [];
+  private readonly watchdogs: { close(): void }[] = [];
 
   private constructor(
     readonly folder: string,
@@ -26,8 +26,8 @@ export class DemoCluster {
     mkdirSync(cluster.share);
     for (const node of cluster.nodes) {
       mkdirSync(node.data);
-      const companion = await accompany(context, node);
-      if (companion !== null) cluster.companions.push(companion);
+      const watchdog = await attachWatchdog(context, node);
+      if (watchdog !== null) cluster.watchdogs.push(watchdog);
       writeFileSync(node.config, localConfig(node, cluster.nodes, cluster.share));
       cluster.spawn(node);
     }
@@ -58,7 +58,7 @@ export class DemoCluster {
   /** Stops what runs and removes the folder. */
   async destroy(): Promise<void> {
     for (const process of this.processes.values()) if (process.alive) await process.stop();
-    for (const companion of this.companions) companion.close();
+    for (const watchdog of this.watchdogs) watchdog.close();
     rmSync(this.folder, { recursive: true, force: true });
   }
 

@@ -15,7 +15,7 @@ import { EXIT } from "../exit-codes.js";
 import type { LocalNode, LocalShare } from "../local-cluster.js";
 import { runningNodes } from "../local-folder.js";
 import { inOurWords, nodeConfig } from "../node-config.js";
-import { accompany, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
+import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { mountCommands } from "./mount-commands.js";
@@ -46,7 +46,7 @@ export async function serve(context: CliContext, word: string, options: ServeOpt
   const config = await nodeConfig(file);
   const node = { ...config.member, data, config: file };
 
-  const watchdog = await accompany(context, node);
+  const watchdog = await attachWatchdog(context, node);
   const running = new NodeProcess(node, (line) => context.say(line));
   let isStopping = false;
   const stop = () => {

@@ -7,7 +7,7 @@ import { type FileRow, toRow } from "./rows.js";
 import { remote, withSession } from "./session.js";
 
 /** What `files attrib` is asked to set; neither: it only shows. */
-export interface AttributeWishes {
+export interface AttributeOptions {
   readonly readOnly?: boolean;
   readonly writable?: boolean;
 }
@@ -18,18 +18,18 @@ const SHOWN: readonly Column<FileRow>[] = [
 ];
 
 /** `holdfast files attrib share:/path [--read-only|--writable]`. */
-export async function attrib(context: CliContext, file: string, wishes: AttributeWishes): Promise<number> {
-  if (wishes.readOnly === true && wishes.writable === true)
+export async function attrib(context: CliContext, file: string, options: AttributeOptions): Promise<number> {
+  if (options.readOnly === true && options.writable === true)
     throw usageError("--read-only and --writable are mutually exclusive", "give one of them");
   return withSession(context, async (session) => {
-    await set(session, remote(file), wishes);
+    await set(session, remote(file), options);
     const row = toRow(await session.stat(file), file);
     printListing(context, { kind: "FileAttributes", columns: SHOWN, rows: [row] });
     return EXIT.ok;
   });
 }
 
-async function set(session: Session, file: string, { readOnly, writable }: AttributeWishes): Promise<void> {
+async function set(session: Session, file: string, { readOnly, writable }: AttributeOptions): Promise<void> {
   if (readOnly === true || writable === true)
     await session.setAttributes(file, { readOnly: readOnly === true });
 }

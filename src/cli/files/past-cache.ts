@@ -4,7 +4,7 @@ import { limits } from "../../wire/limits.js";
 
 /** Disks take whole blocks only, from memory that begins where a page does. */
 const BLOCK = 4096;
-const UNDER_WAY_MAX = 4;
+const IN_FLIGHT_MAX = 4;
 
 type Write = (piece: Uint8Array, offset: number) => Promise<void>;
 
@@ -15,7 +15,7 @@ type Write = (piece: Uint8Array, offset: number) => Promise<void>;
 export class PastCache {
   private readonly file: Promise<FileHandle | null>;
   /** Each resolves with its memory, which is free then. */
-  private readonly underWay: Promise<Uint8Array>[] = [];
+  private readonly inFlight: Promise<Uint8Array>[] = [];
   private refused = false;
 
   constructor(
@@ -35,16 +35,16 @@ export class PastCache {
       return this.asUsual(piece, offset);
     }
     const memory =
-      (this.underWay.length === UNDER_WAY_MAX && (await this.underWay.shift())) || pages(piece.length);
+      (this.inFlight.length === IN_FLIGHT_MAX && (await this.inFlight.shift())) || pages(piece.length);
     memory.set(piece);
     const writing = this.toDisk(file, memory, offset);
     writing.catch(() => undefined);
-    this.underWay.push(writing);
+    this.inFlight.push(writing);
   }
 
   /** Resolves when all is written; rejects when something could not be. */
   async written(): Promise<void> {
-    await Promise.all(this.underWay.splice(0));
+    await Promise.all(this.inFlight.splice(0));
   }
 
   async close(): Promise<void> {
@@ -53,7 +53,7 @@ export class PastCache {
 
   private async toDisk(file: FileHandle, memory: Uint8Array, offset: number): Promise<Uint8Array> {
     // The next write is in the kernel already when one ends, or the disk would wait for the event loop. More threads would only spin.
-    await this.underWay.at(-2);
+    await this.inFlight.at(-2);
     const taken = await file.write(memory, 0, memory.length, offset).catch(() => null);
     if (taken?.bytesWritten !== memory.length) {
       this.refused = true;

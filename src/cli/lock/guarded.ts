@@ -30,17 +30,17 @@ export class GuardedCommand {
       detached: this.alone,
       env: { ...process.env, ...env },
     });
-    const passOn = (signal: NodeJS.Signals) => {
+    const forward = (signal: NodeJS.Signals) => {
       if (this.alone || !OF_TERMINAL.has(signal)) this.kill(signal);
     };
-    for (const signal of PASSED_ON) process.on(signal, passOn);
+    for (const signal of PASSED_ON) process.on(signal, forward);
     this.ended = new Promise<Ending>((resolve) => {
       this.child.once("error", (notStarted) => resolve({ notStarted }));
       this.child.once("exit", (code, signal) =>
         resolve({ code: code ?? 128 + (signal === null ? 0 : constants.signals[signal]) }),
       );
     }).finally(() => {
-      for (const signal of PASSED_ON) process.off(signal, passOn);
+      for (const signal of PASSED_ON) process.off(signal, forward);
     });
   }
 

@@ -69,8 +69,8 @@ export function accessBeyondAcl(
     needFeature(core, "auditLists", "access to audit lists");
     fields.systemSecurity = true;
   }
-  const onlyWishes = asked & access.maximumAllowed && !(mapGeneric(asked) & WRITES_DATA);
-  if (stat?.readOnly && onlyWishes && core.has("acls")) {
+  const onlyOptions = asked & access.maximumAllowed && !(mapGeneric(asked) & WRITES_DATA);
+  if (stat?.readOnly && onlyOptions && core.has("acls")) {
     fields.limitsAccess = true;
     fields.maximalAccess = (command.maximalAccess ?? 0) & ~WRITES_DATA;
   }

@@ -6,7 +6,7 @@ import { isSamePath } from "../../wire/folded.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { isBelow, parentOf } from "../../wire/paths.js";
-import { fateOf } from "../effects/outcome.js";
+import { outcomeClassOf } from "../effects/outcome.js";
 import { filenodeLimits } from "../options.js";
 import type { DeferredCommands } from "./queue.js";
 import type { OwnedSession } from "../sessions/sessions.js";
@@ -165,7 +165,10 @@ export class Delegations {
       return await execute();
     } catch (error) {
       // It may be committed at any time from now on, and has to recall what is requested later.
-      if (fateOf(error) !== "recorded" || HoldfastError.from(error).code === ErrorCode.SERVER_UNAVAILABLE) {
+      if (
+        outcomeClassOf(error) !== "recorded" ||
+        HoldfastError.from(error).code === ErrorCode.SERVER_UNAVAILABLE
+      ) {
         session.generation += 1;
         void this.giveAllBack(session);
       }

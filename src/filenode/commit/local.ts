@@ -7,7 +7,7 @@ import { isSamePath } from "../../wire/folded.js";
 import { v1 } from "../../wire/index.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import type { NodeCore } from "../core.js";
-import { fateOf, outcomeOpen } from "../effects/outcome.js";
+import { outcomeClassOf, outcomeOpen } from "../effects/outcome.js";
 import { dropHandle, keepDescriptor, takeHandle } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import type { Resolved } from "../resolve.js";
@@ -58,7 +58,7 @@ export async function openLocally(
       core.caseIndex.changed({ share, path });
       return grant(core, session, under, open, granted, created.stat.fileId, created);
     } catch (error) {
-      if (fateOf(error) !== "recorded") record(core, session, under, { path, created: true });
+      if (outcomeClassOf(error) !== "recorded") record(core, session, under, { path, created: true });
       // The name was taken after it was looked at. The state knows whether by this session.
       if (HoldfastError.from(error).code === ErrorCode.OBJECT_NAME_COLLISION) return null;
       throw error;

@@ -13,7 +13,7 @@ interface Deferred {
   readonly settle: Take;
   readonly settled: Promise<v1.ICommandResult>;
   /** Entries in flight that contain it. */
-  carriers: number;
+  entriesInFlight: number;
   /** It has been in none yet. */
   isUnsent: boolean;
   /** It waits for `LINGER_MS` or a command of its own session, not for those of others. */
@@ -102,12 +102,14 @@ export class DeferredCommands implements CoordinatorClient {
   }
 
   execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult> {
-    const riders = this.waiting.size === 0 ? [] : this.ridersFor(sessionOf(command));
-    if (riders.length === 0) return this.inner.execute(command, deadlineMs, take);
-    if (!command.batch) return this.send(riders, command, deadlineMs, take);
+    const piggybacked = this.waiting.size === 0 ? [] : this.piggybackedFor(sessionOf(command));
+    if (piggybacked.length === 0) return this.inner.execute(command, deadlineMs, take);
+    if (!command.batch) return this.send(piggybacked, command, deadlineMs, take);
     // Batches do not nest.
-    return this.send(riders, null, deadlineMs).then((result) =>
-      riders.some((rider) => this.waiting.has(rider)) ? result : this.execute(command, deadlineMs, take),
+    return this.send(piggybacked, null, deadlineMs).then((result) =>
+      piggybacked.some((deferred) => this.waiting.has(deferred))
+        ? result
+        : this.execute(command, deadlineMs, take),
     );
   }
 
@@ -136,7 +138,7 @@ export class DeferredCommands implements CoordinatorClient {
         resolve(result);
       };
     });
-    const deferred = { sessionId, command, settle, settled, carriers: 0, isUnsent: true, lingers };
+    const deferred = { sessionId, command, settle, settled, entriesInFlight: 0, isUnsent: true, lingers };
     this.waiting.add(deferred);
     this.bySession.set(sessionId, [...this.of(sessionId), deferred]);
     return settled;
@@ -152,16 +154,16 @@ export class DeferredCommands implements CoordinatorClient {
   }
 
   /** All of this session, and all of each session that has one to send, as far as an entry holds them. */
-  private ridersFor(sessionId: number): Deferred[] {
+  private piggybackedFor(sessionId: number): Deferred[] {
     const sessions = new Set([sessionId]);
     for (const deferred of this.waiting) if (isDue(deferred)) sessions.add(deferred.sessionId);
-    const riders: Deferred[] = [];
+    const piggybacked: Deferred[] = [];
     for (const id of sessions) {
       const own = this.of(id);
-      if (riders.length + own.length >= limits.batchCommandsMax) break;
-      riders.push(...own);
+      if (piggybacked.length + own.length >= limits.batchCommandsMax) break;
+      piggybacked.push(...own);
     }
-    return riders;
+    return piggybacked;
   }
 
   private hurry(commands: Iterable<Deferred>): void {
@@ -170,8 +172,8 @@ export class DeferredCommands implements CoordinatorClient {
   }
 
   private flush(): void {
-    const riders = this.ridersFor(0);
-    if (riders.length > 0) void this.send(riders, null);
+    const piggybacked = this.piggybackedFor(0);
+    if (piggybacked.length > 0) void this.send(piggybacked, null);
   }
 
   private flushAfter(delayMs: number): void {
@@ -189,18 +191,21 @@ export class DeferredCommands implements CoordinatorClient {
 
   /** Proposes one entry, and resolves with the result of its last command. */
   private async send(
-    riders: readonly Deferred[],
+    piggybacked: readonly Deferred[],
     command: v1.ICommand | null,
     deadlineMs?: number,
     take?: Take,
   ): Promise<v1.ICommandResult> {
     this.timer?.cancel();
     this.timer = null;
-    const commands = [...riders.map((rider) => rider.command), ...(command === null ? [] : [command])];
+    const commands = [
+      ...piggybacked.map((deferred) => deferred.command),
+      ...(command === null ? [] : [command]),
+    ];
     const last = (result: v1.ICommandResult) => result.batch?.results?.at(-1) ?? result;
-    for (const rider of riders) {
-      rider.carriers += 1;
-      rider.isUnsent = rider.lingers = false;
+    for (const deferred of piggybacked) {
+      deferred.entriesInFlight += 1;
+      deferred.isUnsent = deferred.lingers = false;
     }
     const waiting = [...this.waiting];
     if (waiting.some(isDue)) this.flushAfter(this.delayMs);
@@ -211,11 +216,11 @@ export class DeferredCommands implements CoordinatorClient {
     }
     // Only a batch tells a rejection by the state from an entry that did not reach it.
     const result = await this.inner.execute({ batch: { commands } }, deadlineMs, (response) => {
-      response.batch?.results?.forEach((each, i) => this.settle(riders[i], each));
+      response.batch?.results?.forEach((each, i) => this.settle(piggybacked[i], each));
       take?.(last(response));
     });
-    for (const rider of riders) rider.carriers -= 1;
-    if (riders.some((rider) => this.waiting.has(rider))) this.flushAfter(RETRY_MS);
+    for (const deferred of piggybacked) deferred.entriesInFlight -= 1;
+    if (piggybacked.some((deferred) => this.waiting.has(deferred))) this.flushAfter(RETRY_MS);
     return last(result);
   }
 
@@ -229,8 +234,8 @@ export class DeferredCommands implements CoordinatorClient {
   }
 }
 
-function isDue({ carriers, lingers }: Deferred): boolean {
-  return carriers === 0 && !lingers;
+function isDue({ entriesInFlight, lingers }: Deferred): boolean {
+  return entriesInFlight === 0 && !lingers;
 }
 
 /** Zero for a command of the node itself. */

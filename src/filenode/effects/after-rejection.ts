@@ -4,7 +4,7 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { effectName, statIfThere } from "../../vfs/names.js";
 import { readNote } from "./notes.js";
-import { type Effect, type EffectOutcome, fateOf, orOutcomeUnknown, TakenBack } from "./outcome.js";
+import { type Effect, type EffectOutcome, outcomeClassOf, orOutcomeUnknown, TakenBack } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 
 /**
@@ -19,7 +19,7 @@ export async function afterRejection(
   rejection: unknown,
   again: () => Promise<EffectOutcome>,
 ): Promise<EffectOutcome> {
-  if (rejection instanceof TakenBack || fateOf(rejection) !== "recorded") throw rejection;
+  if (rejection instanceof TakenBack || outcomeClassOf(rejection) !== "recorded") throw rejection;
   const inspect = () =>
     isDone(vfs, effect).catch((error: unknown) => {
       // Waiting does not help, and would block the path permanently.

@@ -5,7 +5,7 @@ import type { Vfs, VfsFile } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { effectName, ensureEffectsDirectory, OPEN_FILE_REPLACED, removeIfThere } from "../../vfs/names.js";
 import { openExpected } from "./replace.js";
-import { type Effect, type EffectOutcome, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
+import { type Effect, type EffectOutcome, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 
 /** The digest of a piece of data, by which a new owner, which has not got the data, recognises it in the file. */
 export function digestOf(data: Uint8Array): Uint8Array {
@@ -42,7 +42,7 @@ async function writeOrTakeBack(file: VfsFile, path: string, end: number, data: U
     await file.sync();
     crashPoint("append.synced");
   } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
+    if (outcomeClassOf(error) !== "recorded") throw error;
     await takeBack(file, end, end + data.length).catch((why) => {
       throw outcomeOpen(path, why);
     });

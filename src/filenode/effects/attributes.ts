@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { FileAttributes, Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { expectIdentity, OPEN_FILE_REPLACED } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, fateOf, outcomeOpen } from "./outcome.js";
+import { type Effect, type EffectOutcome, outcomeClassOf, outcomeOpen } from "./outcome.js";
 import { changedDescriptor } from "./descriptors.js";
 
 /** Hidden, system. */
@@ -19,8 +19,10 @@ export function attributesOf(attributes: number): VfsAttributes {
  * keep out the node itself, unless that is root.
  */
 export function directoryAttributesOf(attributes: number): VfsAttributes {
-  const marks = attributes & KEPT_ATTRIBUTES;
-  return (marks & Attribute.READ_ONLY) === 0 ? { readOnly: false, marks } : { marks };
+  const dosAttributes = attributes & KEPT_ATTRIBUTES;
+  return (dosAttributes & Attribute.READ_ONLY) === 0
+    ? { readOnly: false, marks: dosAttributes }
+    : { marks: dosAttributes };
 }
 
 /** Sets attributes or times of the file that the intent named. */
@@ -33,7 +35,7 @@ export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOut
   try {
     await vfs.setAttributes(effect.path, wanted);
   } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
+    if (outcomeClassOf(error) !== "recorded") throw error;
     await restore(vfs, effect.path, wanted, stat);
     throw error;
   }

@@ -18,7 +18,7 @@ import {
   type Effect,
   type EffectOutcome,
   type EffectRun,
-  fateOf,
+  outcomeClassOf,
   orOutcomeUnknown,
   outcomeOpen,
 } from "./outcome.js";
@@ -83,7 +83,7 @@ async function setOrUndo(
   try {
     await vfs.setAttributes(effect.path, attributes);
   } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
+    if (outcomeClassOf(error) !== "recorded") throw error;
     // A node may change what a node has created, so this belongs to another program.
     if (inherited && HoldfastError.from(error).code === ErrorCode.ACCESS_DENIED) throw collision(effect.path);
     // Its client may have been told that it exists.

@@ -158,7 +158,7 @@ export async function cleanEffect(
  * before the pending effects are queried: a name is created only after its intent is committed, so an effect
  * that is not pending then is complete.
  */
-export async function cleanLeavings(
+export async function cleanLeftovers(
   vfs: Vfs,
   pendingNow: () => Promise<ReadonlySet<number>>,
 ): Promise<number> {

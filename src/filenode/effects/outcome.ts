@@ -24,9 +24,9 @@ export class TakenBack extends HoldfastError {}
  * What an error means for the failed operation. "recorded": it is final. "maybe": its progress on the storage
  * is unknown, and has to be determined. "again": the command may not be in the log, and may be resent.
  */
-export type Fate = "recorded" | "maybe" | "again";
+export type OutcomeClass = "recorded" | "maybe" | "again";
 
-const NOT_RECORDED: Partial<Record<ErrorCode, Fate>> = {
+const NOT_RECORDED: Partial<Record<ErrorCode, OutcomeClass>> = {
   [ErrorCode.STORAGE_FAILED]: "maybe",
   [ErrorCode.LEASE_LOST]: "maybe",
   [ErrorCode.NOT_OWNER]: "maybe",
@@ -42,7 +42,7 @@ const NOT_RECORDED: Partial<Record<ErrorCode, Fate>> = {
 };
 
 /** Classifies an error. */
-export function fateOf(thrown: unknown): Fate {
+export function outcomeClassOf(thrown: unknown): OutcomeClass {
   if (!(thrown instanceof HoldfastError)) return "maybe";
   // From a system call it tells of a stale descriptor or a lost mount, not of the file.
   if (thrown.code === ErrorCode.FILE_NOT_AVAILABLE && errnoOf(thrown.cause) !== "") return "maybe";
@@ -64,7 +64,7 @@ export async function orOutcomeUnknown<T>(effect: Effect, run: () => Promise<T>)
   try {
     return await run();
   } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
+    if (outcomeClassOf(error) !== "recorded") throw error;
     throw outcomeOpen(effect.path, error);
   }
 }

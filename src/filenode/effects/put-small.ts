@@ -6,7 +6,7 @@ import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { birthplace } from "./birth.js";
 import { effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, type EffectRun, fateOf, TakenBack } from "./outcome.js";
+import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf, TakenBack } from "./outcome.js";
 import { attributesOf, putOver, syncPlaces } from "./put.js";
 import { protectNew } from "./descriptors.js";
 import type { Workspace } from "./workspace.js";
@@ -87,7 +87,7 @@ async function make(vfs: Vfs, effect: Effect, own: string, content: Uint8Array |
     await vfs.rename(made, own);
     return fileId;
   } catch (error) {
-    if (fateOf(error) === "recorded") await removeIfThere(vfs, made);
+    if (outcomeClassOf(error) === "recorded") await removeIfThere(vfs, made);
     throw error;
   }
 }

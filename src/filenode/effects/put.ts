@@ -12,7 +12,7 @@ import {
   stagedName,
   unless,
 } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, fateOf, orOutcomeUnknown } from "./outcome.js";
+import { type Effect, type EffectOutcome, outcomeClassOf, orOutcomeUnknown } from "./outcome.js";
 import { openExpected, takesAllOf } from "./replace.js";
 import { protectNew } from "./descriptors.js";
 import { counterparts, type Workspace } from "./workspace.js";
@@ -35,7 +35,7 @@ export async function putStaged(workspace: Workspace, effect: Effect): Promise<E
     try {
       await place(workspace, effect, before);
     } catch (error) {
-      if (fateOf(error) === "recorded") await restage(vfs, effect);
+      if (outcomeClassOf(error) === "recorded") await restage(vfs, effect);
       throw error;
     }
   }
@@ -200,7 +200,7 @@ async function grow(target: VfsFile, effect: Effect): Promise<void> {
     for (let at = size; at < effect.length; at += PIECE)
       await target.write(at, new Uint8Array(Math.min(PIECE, effect.length - at)));
   } catch (error) {
-    if (fateOf(error) === "recorded") await target.truncate(effect.sizeBefore);
+    if (outcomeClassOf(error) === "recorded") await target.truncate(effect.sizeBefore);
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
 import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { collision, effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
-import { type Effect, type EffectOutcome, type EffectRun, fateOf } from "./outcome.js";
+import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf } from "./outcome.js";
 import { sameEntry } from "./same-entry.js";
 import { keepInherited } from "./descriptors.js";
 
@@ -81,7 +81,7 @@ async function checkSameRealm(vfs: Vfs, effect: Effect): Promise<void> {
     await vfs.rename(from, to);
     await vfs.unlink(to);
   } catch (error) {
-    if (fateOf(error) !== "recorded") throw error;
+    if (outcomeClassOf(error) !== "recorded") throw error;
     await removeSpareNames(vfs, effect);
     await vfs.syncDirectory(parentOf(from));
     throw error;

@@ -9,7 +9,7 @@ import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { NodeCore } from "../core.js";
 import { crashPoint } from "../crash-points.js";
 import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from "./index.js";
-import { effectReply, type EffectRun, fateOf, outcomeOpen, TakenBack } from "./outcome.js";
+import { effectReply, type EffectRun, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
 import type { EffectRuns, Performed } from "./table.js";
@@ -98,7 +98,7 @@ export async function resolve(
   } catch (error) {
     const { log, clock } = core.options.runtime;
     const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
-    if (fateOf(error) === "recorded")
+    if (outcomeClassOf(error) === "recorded")
       return log.info(fields, "an effect that was left pending ended with an error");
     if (core.effects.stuck.failed(record, fields.error, clock.monotonicMs()))
       log.warn(fields, "an operation stays pending, and is tried again");
@@ -237,7 +237,7 @@ async function performNow(
   } catch (thrown) {
     const failure = HoldfastError.from(thrown);
     // Its progress is unknown, or this node may not finish it: it stays pending until it is resolved.
-    if (fateOf(failure) !== "recorded") {
+    if (outcomeClassOf(failure) !== "recorded") {
       core.effects.unfinished.set(record.id ?? 0, record);
       throw TOLD_AS_THEY_ARE.has(failure.code) ? failure : outcomeOpen(record.path ?? "", failure);
     }
@@ -289,7 +289,8 @@ async function commitOutcome(
     return result;
   } catch (thrown) {
     const error = HoldfastError.from(thrown);
-    if (fateOf(error) === "again") throw notRecorded(core, record, { ...performed, incarnation }, error);
+    if (outcomeClassOf(error) === "again")
+      throw notRecorded(core, record, { ...performed, incarnation }, error);
     core.effects.performed.delete(id);
     // A committed failure comes back as the result of the command that committed it.
     if (error.message === failure?.message) return {};

@@ -1,7 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { cleanLeavings } from "./index.js";
+import { cleanLeftovers } from "./index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { removeDirectoryTree } from "../../vfs/names.js";
@@ -24,7 +24,7 @@ async function sweepOnce(core: NodeCore, share: string): Promise<void> {
     if (result.error) throw HoldfastError.fromDetail(result.error);
     return new Set((result.effects ?? []).map(what));
   };
-  await cleanLeavings(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
+  await cleanLeftovers(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
   await clearGone(vfs, () => pending(({ targetPath }) => targetPath ?? "")).catch(() => undefined);
   const isOver = async (sessionId: number) => {
     const result = await coordinator.query({ sessionId });

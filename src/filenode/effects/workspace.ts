@@ -21,7 +21,7 @@ import {
   unless,
 } from "../../vfs/names.js";
 import { readNote, writeNote } from "./notes.js";
-import { fateOf, TakenBack } from "./outcome.js";
+import { outcomeClassOf, TakenBack } from "./outcome.js";
 import { routedVfs } from "../../vfs/routed-vfs.js";
 
 /** A directory that has a `.holdfast`, or a node's directory. */
@@ -68,9 +68,9 @@ export async function inWorkspace<T>(
     return await inFittingWorkspace(share, work, known, use);
   } catch (error) {
     // The rejected step may have been the removal of a name outside the workspace, which no sweep covers.
-    if (fateOf(error) === "recorded")
+    if (outcomeClassOf(error) === "recorded")
       await removeStrays(share, work, error instanceof TakenBack).catch((why: unknown) => {
-        if (fateOf(why) !== "recorded") throw why;
+        if (outcomeClassOf(why) !== "recorded") throw why;
       });
     throw error;
   }

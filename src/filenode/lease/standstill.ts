@@ -10,7 +10,7 @@ type Lease = Pick<LeaseKeeper, "incarnation" | "leftMs" | "revoked" | "withheld"
  * A node's side of fencing: it knows whether changes of its clients are in the kernel. A revoked incarnation that has none
  * can write no more, and needs no fence.
  */
-export class Standstill {
+export class SelfFence {
   /** Counted by the gates of all shares. */
   readonly changes = { inFlight: 0 };
   private givenUp = 0;

@@ -2,7 +2,7 @@ import { sleep } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
-import { fateOf } from "../effects/outcome.js";
+import { outcomeClassOf } from "../effects/outcome.js";
 import { idKey } from "../ids.js";
 import type { OpenHandle, OwnedSession } from "./sessions.js";
 
@@ -90,7 +90,7 @@ export async function insist(core: NodeCore, command: v1.ICommand): Promise<void
       await core.execute(command);
       return;
     } catch (error) {
-      if (fateOf(error) !== "again" && !LATER.has(HoldfastError.from(error).code)) return;
+      if (outcomeClassOf(error) !== "again" && !LATER.has(HoldfastError.from(error).code)) return;
     }
     await sleep(core.options.runtime.scheduler, RETRY_MS);
   }

@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
 import { perform } from "../effects/runs.js";
-import { fateOf } from "../effects/outcome.js";
+import { outcomeClassOf } from "../effects/outcome.js";
 import type { OwnedSession } from "./sessions.js";
 
 const AT_ONCE = 4;
@@ -81,7 +81,7 @@ async function fenceFile(core: NodeCore, session: OwnedSession, handle: v1.IHand
       return log("another file system operation is in flight");
     await perform(core, effect, session);
   } catch (thrown) {
-    if (fateOf(thrown) !== "recorded") throw thrown;
+    if (outcomeClassOf(thrown) !== "recorded") throw thrown;
     const error = HoldfastError.from(thrown);
     // Without the fence the lease and its margin are what holds; the session must not stay closed for it.
     log(`${error.codeName}: ${error.message}`);

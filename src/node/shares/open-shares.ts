@@ -1,8 +1,8 @@
 import { sleep } from "../../runtime/wait.js";
 import { readFile } from "node:fs/promises";
-import { Belonging, type ShareRegister } from "../../vfs/shares/belonging.js";
+import { ShareOwnership, type ShareRegister } from "../../vfs/shares/belonging.js";
 import type { FileIdRegister } from "../../vfs/shares/file-ids.js";
-import { ShareKeeper } from "../../vfs/shares/keeper.js";
+import { ShareMonitor } from "../../vfs/shares/keeper.js";
 import { mountWith } from "../../vfs/shares/mounts.js";
 import { hasExactTimes } from "../../vfs/exact-times.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";
@@ -36,7 +36,7 @@ interface ShareParts {
 }
 
 /** Makes the keepers of a node's shares; each checks its share once it is started. */
-export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
+export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonitor {
   const { config, runtime, replica } = parts;
   const waitForFormerNodes = () => sleep(runtime.scheduler, LET_GO_MS);
   const newId = () => Buffer.from(runtime.random.bytes(16)).toString("hex");
@@ -45,7 +45,7 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
     const { name, path } = share;
     const current = () => config.shares.find((each) => each.name === name) ?? share;
     const register = shareRegister(replica, settingsOf(share));
-    return new ShareKeeper({
+    return new ShareMonitor({
       node: config.name,
       share: name,
       path,
@@ -68,7 +68,7 @@ export function keeperMaker(parts: ShareParts): (share: Share) => ShareKeeper {
         [...replica.state.nodes()]
           .filter((node) => node.status === v1.NodeStatus.NODE_UP && node.shares.includes(name))
           .map((node) => node.name),
-      belonging: new Belonging({
+      ownership: new ShareOwnership({
         node: config.name,
         register,
         get adopt() {
@@ -111,7 +111,7 @@ export async function startShares(
       "file times are set with millisecond precision, so Windows may copy files again: the package koffi does not work here",
     );
   if (stopped()) return false;
-  await Promise.all(shares.begin().map((keeper) => keeper.start()));
+  await Promise.all(shares.begin().map((monitor) => monitor.start()));
   for (const { unserved } of shares.all)
     if (unserved !== "")
       process.stderr.write(`holdfast: ${config.name} serves no files for now: ${unserved}\n`);

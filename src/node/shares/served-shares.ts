@@ -2,7 +2,7 @@ import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime, Timer } from "../../runtime/api.js";
 import type { Vfs } from "../../vfs/api.js";
-import type { ShareKeeper } from "../../vfs/shares/keeper.js";
+import type { ShareMonitor } from "../../vfs/shares/keeper.js";
 import { v1 } from "../../wire/index.js";
 import type { Share } from "./share-catalog.js";
 
@@ -17,14 +17,14 @@ export interface ServedSharesParts {
   /** What clients are served from; changed in place. */
   readonly forClients: Map<string, Vfs>;
   wanted(): readonly Share[];
-  keeperOf(share: Share): ShareKeeper;
-  vfsOf(keeper: ShareKeeper): Vfs;
+  monitorOf(share: Share): ShareMonitor;
+  vfsOf(monitor: ShareMonitor): Vfs;
   /** A share has been added to a running node. */
   added(): void;
 }
 
 interface Entry {
-  readonly keeper: ShareKeeper;
+  readonly monitor: ShareMonitor;
   readonly path: string;
   /**
    * - new: not served until its storage has been found fit, so that a bad share cannot stop the others.
@@ -49,28 +49,28 @@ export class ServedShares {
 
   /** For the node's record. */
   get names(): string[] {
-    return this.keepers("served").map(({ share }) => share);
+    return this.monitors("served").map(({ share }) => share);
   }
 
   /** The keepers of all shares that are in force. */
-  get all(): ShareKeeper[] {
-    return [...this.keepers("served"), ...this.keepers("new")];
+  get all(): ShareMonitor[] {
+    return [...this.monitors("served"), ...this.monitors("new")];
   }
 
   /** Why the node may not serve; empty when it may. */
   get unserved(): string {
-    for (const { keeper, stage } of this.entries.values())
-      if (stage === "served" && keeper.unserved !== "") return keeper.unserved;
+    for (const { monitor, stage } of this.entries.values())
+      if (stage === "served" && monitor.unserved !== "") return monitor.unserved;
     return "";
   }
 
   get doubts(): string[] {
-    const ofNew = this.keepers("new").flatMap(({ unserved }) => unserved || []);
-    return [...ofNew, ...this.keepers("served").flatMap(({ doubts }) => doubts)];
+    const ofNew = this.monitors("new").flatMap(({ unserved }) => unserved || []);
+    return [...ofNew, ...this.monitors("served").flatMap(({ doubts }) => doubts)];
   }
 
   /** Call it once the node has caught up with the cluster. Returns the keepers, which the caller starts. */
-  begin(): ShareKeeper[] {
+  begin(): ShareMonitor[] {
     this.follow();
     if (this.phase === "starting") this.phase = "running";
     return this.all;
@@ -79,7 +79,7 @@ export class ServedShares {
   stop(): void {
     this.phase = "stopped";
     this.timer?.cancel();
-    for (const { keeper } of this.entries.values()) keeper.stop();
+    for (const { monitor } of this.entries.values()) monitor.stop();
   }
 
   /** Takes a step towards the wanted shares, and more until it is there. */
@@ -101,40 +101,40 @@ export class ServedShares {
     this.timer = isSettled ? null : this.parts.runtime.scheduler.after(SETTLE_MS, () => this.follow());
   }
 
-  private keepers(wanted: Entry["stage"]): ShareKeeper[] {
-    return [...this.entries.values()].flatMap(({ keeper, stage }) => (stage === wanted ? [keeper] : []));
+  private monitors(wanted: Entry["stage"]): ShareMonitor[] {
+    return [...this.entries.values()].flatMap(({ monitor, stage }) => (stage === wanted ? [monitor] : []));
   }
 
   private add(share: Share): void {
-    const keeper = this.parts.keeperOf(share);
-    this.entries.set(share.name, { keeper, path: share.path, stage: "new" });
+    const monitor = this.parts.monitorOf(share);
+    this.entries.set(share.name, { monitor, path: share.path, stage: "new" });
     if (this.phase !== "running") return;
     this.parts.added();
-    void keeper.start();
+    void monitor.start();
   }
 
   /** A node that starts must have every share that its sessions may use: those of its file, and those that any node has served. */
-  private isDue({ keeper }: Entry): boolean {
-    if (this.phase === "running") return keeper.unserved === "";
+  private isDue({ monitor }: Entry): boolean {
+    if (this.phase === "running") return monitor.unserved === "";
     const { state } = this.parts.replica;
-    const record = state.cluster().shares.find(({ name }) => name === keeper.share);
-    return !record?.definition || [...state.nodes()].some(({ shares }) => shares.includes(keeper.share));
+    const record = state.cluster().shares.find(({ name }) => name === monitor.share);
+    return !record?.definition || [...state.nodes()].some(({ shares }) => shares.includes(monitor.share));
   }
 
   private serve(entry: Entry): void {
     const { lease, forClients } = this.parts;
-    const { keeper } = entry;
+    const { monitor } = entry;
     entry.stage = "served";
-    keeper.onRemount = () => lease.remounted();
-    lease.addShare(keeper.share, keeper.forProbes);
-    forClients.set(keeper.share, this.parts.vfsOf(keeper));
+    monitor.onRemount = () => lease.remounted();
+    lease.addShare(monitor.share, monitor.forProbes);
+    forClients.set(monitor.share, this.parts.vfsOf(monitor));
   }
 
   private close(entry: Entry): void {
     if (entry.stage === "leaving") return;
     entry.stage = "leaving";
-    entry.keeper.stop();
-    this.parts.lease.dropShare(entry.keeper.share);
+    entry.monitor.stop();
+    this.parts.lease.dropShare(entry.monitor.share);
   }
 
   /** True if the node's record names the shares that it serves, or its first registration will. */

@@ -1,13 +1,13 @@
-import type { ShareKeeper } from "../../vfs/shares/keeper.js";
+import type { ShareMonitor } from "../../vfs/shares/keeper.js";
 import { isUnspecified, parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";
 
-type Keeper = Pick<ShareKeeper, "share" | "path" | "checking" | "unserved" | "doubts">;
+type Monitor = Pick<ShareMonitor, "share" | "path" | "checking" | "unserved" | "doubts">;
 
 /** The health of each share's storage on this host. `stalls` are the lease keeper's doubts, which begin with "share NAME: ". */
-export function shareStates(keepers: readonly Keeper[], stalls: readonly string[]): v1.IShareState[] {
-  return keepers.map(({ share, path, checking, unserved, doubts }) => {
+export function shareStates(monitors: readonly Monitor[], stalls: readonly string[]): v1.IShareState[] {
+  return monitors.map(({ share, path, checking, unserved, doubts }) => {
     const state = (health: string, problems: readonly string[]) => {
       const bare = problems.map((text) =>
         text.replace(`share ${share} (${path}): `, "").replace(`share ${share}: `, ""),

@@ -7,8 +7,8 @@ import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { Turns } from "../turns.js";
 
 /** Calls of one stream that may be under way before no more is read from it, and what they may carry both ways. */
-const UNDER_WAY_MAX = 256;
-const BYTES_UNDER_WAY_MAX = 32 * 1024 * 1024;
+const IN_FLIGHT_MAX = 256;
+const BYTES_IN_FLIGHT_MAX = 32 * 1024 * 1024;
 /** Answers that may wait for a slow reader before no more is read from it. */
 const UNSENT_MAX = 64;
 
@@ -21,8 +21,8 @@ export function serveStream(
   peer: PeerInfo,
   stream: ServerDuplexStream<v1.FileRequest, v1.FileResponse>,
 ): void {
-  let underWay = 0;
-  let bytesUnderWay = 0;
+  let inFlight = 0;
+  let bytesInFlight = 0;
   let ended = false;
   let open = true;
   let paused = false;
@@ -30,8 +30,8 @@ export function serveStream(
   const regulate = () => {
     const full =
       turns.isWaiting ||
-      underWay >= UNDER_WAY_MAX ||
-      bytesUnderWay >= BYTES_UNDER_WAY_MAX ||
+      inFlight >= IN_FLIGHT_MAX ||
+      bytesInFlight >= BYTES_IN_FLIGHT_MAX ||
       stream.writableLength >= UNSENT_MAX;
     if (full === paused) return;
     paused = full;
@@ -50,22 +50,22 @@ export function serveStream(
 
   const turns = new Turns<v1.FileRequest>(realScheduler, regulate, (request) => {
     const bytes = dataOf(request);
-    bytesUnderWay += bytes;
+    bytesInFlight += bytes;
     void channel.call(request).then((response) => {
-      underWay -= 1;
+      inFlight -= 1;
       // After an error, a deadline for one, the write may still be running.
       if (response.write) releaseData(request);
       send(response, () => {
-        bytesUnderWay -= bytes;
+        bytesInFlight -= bytes;
         regulate();
       });
       regulate();
-      if (ended && underWay === 0) finish();
+      if (ended && inFlight === 0) finish();
     });
     return 1;
   });
   stream.on("data", (request: v1.FileRequest) => {
-    underWay += 1;
+    inFlight += 1;
     turns.take(request);
     regulate();
   });
@@ -76,7 +76,7 @@ export function serveStream(
   stream.on("drain", regulate);
   stream.on("end", () => {
     ended = true;
-    if (underWay === 0) finish();
+    if (inFlight === 0) finish();
   });
   stream.on("cancelled", close);
   stream.on("error", close);

@@ -1,6 +1,6 @@
 import { sleep } from "../../runtime/wait.js";
 import { ErrorCode } from "../../wire/errors.js";
-import { PATIENCE_MS } from "../caller.js";
+import { RETRY_TIMEOUT_MS } from "../caller.js";
 import type { Connection } from "./model.js";
 
 const RETRY_MS = 25;
@@ -14,7 +14,7 @@ const QUORUM_WITHIN_MS = 1_000;
 export async function untilServing(connection: Connection): Promise<boolean> {
   const { server, address } = connection;
   const { clock, scheduler, log } = server.runtime;
-  const untilMs = clock.monotonicMs() + PATIENCE_MS;
+  const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS;
   const probe = server.node.connect({ principal: "", address }, () => {});
   try {
     while (!connection.isEnded) {

@@ -5,7 +5,7 @@ import { readInto } from "../../runtime/read-into.js";
 import { sleep } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
-import type { Door, Protocol } from "../api.js";
+import type { Listener, Protocol } from "../api.js";
 import { requestsFor, Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
 import { Clients, DisconnectedOpens, type SmbServer, type Transport } from "./model.js";
@@ -20,7 +20,7 @@ const COPIED_MAX = 16 * 1024;
 /** SMB 2 and 3 for Windows, macOS and Linux, above the file node. */
 export function smbProtocol(
   parts: Omit<SmbServer, "guid" | "clients" | "disconnectedOpens" | "rejections" | "draining">,
-  listener: Door,
+  listener: Listener,
 ): Protocol {
   const guid = Buffer.from(parts.runtime.random.bytes(limits.guidBytes));
   const server: SmbServer = {

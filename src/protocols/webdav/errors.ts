@@ -39,7 +39,7 @@ export function givenUp({ code, message }: HoldfastError): NoAnswer {
 }
 
 /** Refusals that pass by themselves, or with the session that a request had here. */
-export const PASSING: ReadonlySet<ErrorCode> = new Set([
+export const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   ...ASK_AGAIN,
   ...SESSION_GONE,
   ErrorCode.FILE_NOT_AVAILABLE,

@@ -7,7 +7,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { CallOptions } from "../caller.js";
-import { DavError, givenUp, isDenied, NoAnswer, NOTHING_THERE, PASSING, Unavailable } from "./errors.js";
+import { DavError, givenUp, isDenied, NoAnswer, NOTHING_THERE, TRANSIENT, Unavailable } from "./errors.js";
 import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
 
@@ -15,7 +15,7 @@ import type { Client, DavSession, Sessions } from "./sessions.js";
 export type Info = v1.IFileInfo;
 
 /** How long a request waits for an answer. */
-const PATIENCE_MS = 10_000;
+const RETRY_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 50;
 
 export const EVERYBODY = { read: true, write: true, delete: true };
@@ -194,7 +194,7 @@ export class Files {
       if (thrown instanceof NoAnswer) throw thrown;
       const error = HoldfastError.from(thrown);
       // Whatever else passes leaves open what became of the call.
-      throw PASSING.has(error.code) ? givenUp(error) : error;
+      throw TRANSIENT.has(error.code) ? givenUp(error) : error;
     }
   }
 
@@ -202,7 +202,7 @@ export class Files {
   async pause(why: Error): Promise<void> {
     const { clock, scheduler } = this.runtime;
     this.waitingMs ??= clock.monotonicMs();
-    if (clock.monotonicMs() >= this.waitingMs + PATIENCE_MS) throw new Unavailable(why.message);
+    if (clock.monotonicMs() >= this.waitingMs + RETRY_TIMEOUT_MS) throw new Unavailable(why.message);
     await sleep(scheduler, PAUSE_MS);
   }
 
@@ -216,9 +216,9 @@ export class Files {
         return session;
       } catch (thrown) {
         // No wait would help, and its repeat is forwarded.
-        if (this.isForwarding() && PASSING.has(HoldfastError.from(thrown).code))
+        if (this.isForwarding() && TRANSIENT.has(HoldfastError.from(thrown).code))
           throw new NoAnswer("this node accepts no new sessions");
-        await this.passing(thrown);
+        await this.waitIfTransient(thrown);
       }
     }
   }
@@ -235,7 +235,7 @@ export class Files {
         this.waitingMs = null;
         return answer;
       } catch (thrown) {
-        await this.passing(thrown);
+        await this.waitIfTransient(thrown);
       }
     }
   }
@@ -254,9 +254,9 @@ export class Files {
     }
   }
 
-  private async passing(thrown: unknown): Promise<void> {
+  private async waitIfTransient(thrown: unknown): Promise<void> {
     const error = HoldfastError.from(thrown);
-    if (thrown instanceof NoAnswer || !PASSING.has(error.code)) throw thrown;
+    if (thrown instanceof NoAnswer || !TRANSIENT.has(error.code)) throw thrown;
     await this.pause(error);
   }
 

@@ -23,7 +23,7 @@ export async function lock(exchange: Exchange): Promise<void> {
   const seconds = secondsOf(exchange.header("timeout"));
   if (body.length === 0) return refresh(exchange, seconds);
   const { files, server } = exchange;
-  const wish = wishOf(exchange.xml(body));
+  const requested = lockInfoOf(exchange.xml(body));
   const found = await files.find(exchange.place);
   const { info } = found;
   const place = await exchange.targetOf(found);
@@ -38,7 +38,7 @@ export async function lock(exchange: Exchange): Promise<void> {
     info === null ? [{ place, name: true }] : [],
   );
   const directory = info?.directory ?? false;
-  const note: LockNote = { ...wish, deep, seconds, token: newToken(exchange) };
+  const note: LockNote = { ...requested, deep, seconds, token: newToken(exchange) };
   checkNewLock(server.view, place, note);
   const made = await server.locks.take(
     files,
@@ -113,7 +113,7 @@ function newToken(exchange: Exchange): string {
   return `urn:uuid:${bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")}`;
 }
 
-function wishOf(root: Element): { exclusive: boolean; owner: string } {
+function lockInfoOf(root: Element): { exclusive: boolean; owner: string } {
   if (root.space !== DAV || root.name !== "lockinfo") throw new DavError(400, "the body is not a lockinfo");
   const [scope, type] = ["lockscope", "locktype"].map((name) => {
     const found = childNamed(root, name);
@@ -132,8 +132,8 @@ function wishOf(root: Element): { exclusive: boolean; owner: string } {
 
 /** The first wish that can be read, within what is granted. */
 function secondsOf(header: string | undefined): number {
-  for (const wish of (header ?? "").split(",")) {
-    const seconds = /^\s*Second-(\d+)\s*$/i.exec(wish)?.[1];
+  for (const requested of (header ?? "").split(",")) {
+    const seconds = /^\s*Second-(\d+)\s*$/i.exec(requested)?.[1];
     if (seconds !== undefined) return Math.min(SECONDS_MAX, Math.max(SECONDS_MIN, Number(seconds)));
   }
   return SECONDS_MAX;

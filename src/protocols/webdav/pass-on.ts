@@ -71,7 +71,7 @@ function connected(passed: ClientRequest, address: string): Promise<void> {
  * only for how the client has come.
  * Throws NotReached when no connection is made, and NoAnswer when it breaks off.
  */
-export async function passOn(
+export async function forward(
   request: IncomingMessage,
   response: ServerResponse,
   { address, tls, signal }: Target,

@@ -34,7 +34,7 @@ export async function put(exchange: Exchange): Promise<void> {
       return repeated(exchange, place, info, error);
     throw error;
   }
-  await checkRoom(exchange, place);
+  await checkSpace(exchange, place);
   exchange.goOn();
   if (range !== undefined) return putPart(exchange, place, info, range);
   const upload = new Upload(exchange, place);
@@ -54,7 +54,7 @@ export async function put(exchange: Exchange): Promise<void> {
 }
 
 /** Where the size is known it is refused before it is sent. */
-async function checkRoom(exchange: Exchange, { share }: Place): Promise<void> {
+async function checkSpace(exchange: Exchange, { share }: Place): Promise<void> {
   const length = Number(
     exchange.header("content-length") ?? exchange.header("x-expected-entity-length") ?? 0,
   );

@@ -13,7 +13,7 @@ import { every } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { shareNamed } from "../../wire/share-key.js";
-import type { Door, Protocol } from "../api.js";
+import type { Listener, Protocol } from "../api.js";
 import { enforceHeaderTimeout } from "../header-timeout.js";
 import { limitPipelining } from "../pipelining.js";
 import type { GuessGuard } from "../../auth/users/guess-guard.js";
@@ -25,7 +25,7 @@ import { auditRequest } from "./audit.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
-import { DavError, givenUp, NoAnswer, PASSING, statusOf, Unavailable } from "./errors.js";
+import { DavError, givenUp, NoAnswer, TRANSIENT, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
 import { Files } from "./files.js";
 import { withHolder } from "./holders.js";
@@ -34,7 +34,7 @@ import { lock, unlock } from "./lock-requests.js";
 import { HttpAuthenticator } from "./login.js";
 import { Origins, type ProxySettings } from "./origin.js";
 import { hasLockHere, ownerElsewhere } from "./owner.js";
-import { NotReached, PASSED_ON, passOn } from "./pass-on.js";
+import { NotReached, PASSED_ON, forward } from "./pass-on.js";
 import { propfind } from "./propfind.js";
 import { PropertyStore } from "./property-store.js";
 import { proppatch } from "./proppatch.js";
@@ -98,18 +98,18 @@ export interface DavParts extends ProxySettings {
 }
 
 /** WebDAV (RFC 4918) of class 2 above the file node: for file managers, office programs and phones. */
-export function webdavProtocol(parts: DavParts, door: Door): Protocol {
+export function webdavProtocol(parts: DavParts, listener: Listener): Protocol {
   const dav = new WebDav(parts);
   return {
     name: "webdav",
     async start() {
       dav.begin();
-      await door.listen((socket) => dav.take(socket));
+      await listener.listen((socket) => dav.take(socket));
     },
     reload: () => parts.certificate?.reload(),
     abandon: () => dav.abandon(),
     async drain() {
-      door.close();
+      listener.close();
       await dav.drain();
     },
     close: () => dav.close(),
@@ -306,7 +306,7 @@ class WebDav {
       if (!view.isServed(address)) down.abort();
     });
     const from = { node: view.node, secret: this.parts.forwarding?.secret ?? "-" };
-    await passOn(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
+    await forward(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
   }
 
   private refuse(
@@ -350,7 +350,7 @@ function handlerOf(method: string): Handler {
 
 /** Null: the connection is closed without a response, and the client comes again. */
 function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
-  const error = thrown instanceof HoldfastError && PASSING.has(thrown.code) ? givenUp(thrown) : thrown;
+  const error = thrown instanceof HoldfastError && TRANSIENT.has(thrown.code) ? givenUp(thrown) : thrown;
   if (error instanceof DavError) return error;
   // Its lock or open file was closed under it. The repeat finds out what holds now.
   if (error instanceof HoldfastError && error.code === ErrorCode.FILE_CLOSED) return null;

@@ -58,7 +58,7 @@ export class StreamingCall extends Exchange {
 }
 
 /** What carries the messages of a call: an HTTP/2 stream, or a raw TCP stream. */
-export type Carrier = Pick<
+export type CallTransport = Pick<
   Exchange,
   "metadata" | "getDeadline" | "getPeer" | "getAuthContext" | "read" | "send" | "finish"
 >;
@@ -70,7 +70,7 @@ export class MessageStream extends Duplex {
   private ending: Ending | undefined;
 
   constructor(
-    private readonly call: Carrier,
+    private readonly call: CallTransport,
     readable: boolean,
   ) {
     super({ objectMode: true });

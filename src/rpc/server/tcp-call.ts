@@ -4,7 +4,7 @@ import { TcpStream, PREFACE, KEEPALIVE_MS } from "../tcp-stream.js";
 import { readInto } from "../../runtime/read-into.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { fromServiceError } from "../../wire/grpc-errors.js";
-import { type Carrier, MessageStream } from "./calls.js";
+import { type CallTransport, MessageStream } from "./calls.js";
 import { type Caller, type Ending, invalid, type Method, unknownMethod } from "./exchange.js";
 
 /** The shortest keepalive interval that a caller can ask for. */
@@ -13,7 +13,7 @@ const KEEPALIVE_MS_MIN = 100;
 const OPENING_BYTES_MAX = 256;
 
 /** The node's side of a call over the raw TCP transport. Its handler cannot tell it from one over HTTP/2. */
-export class TcpCall implements Carrier {
+export class TcpCall implements CallTransport {
   readonly metadata = new Metadata();
   /** Undefined until the caller has named it. */
   method: Method | undefined;

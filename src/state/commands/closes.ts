@@ -6,7 +6,7 @@ import { EventKind } from "../events.js";
 import { idOf, shortHex } from "../ids.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { noteChanged } from "../steps/changes.js";
-import { closeDoomed, closeHandle, closeHandle as close } from "../steps/closing.js";
+import { closeIfPending, closeHandle, closeHandle as close } from "../steps/closing.js";
 import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 import { allowEarly } from "../steps/early.js";
 import { enterHandle, enterSession, unknownHandle } from "../steps/fence.js";
@@ -189,7 +189,7 @@ export function expireHandle(tx: Tx, command: Decoded<v1.IExpireHandle>): v1.ICo
   if (handle === undefined || handle.state !== v1.HandleState.HANDLE_OPEN)
     return fail(ErrorCode.UNKNOWN_HANDLE, `handle ${shortHex(id)} is not open`);
   moveIfWaiting(tx, handle.session);
-  if (closeDoomed(tx, handle)) return {};
+  if (closeIfPending(tx, handle)) return {};
   const deadline = handle.deadlineMs();
   const same = handle.connection === command.connection && deadline === command.deadlineMs;
   if (handle.isConnected || !same) return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} was resumed`);

@@ -8,7 +8,7 @@ import { enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
 import { waitingText } from "../steps/holders.js";
 import { acknowledge, endBreak, storeBreak } from "../steps/lease-rows.js";
 import { park } from "../steps/parking.js";
-import { closedTail, noteEndMoved } from "../steps/tails.js";
+import { barrierOf, noteEndMoved } from "../steps/tails.js";
 import { markUsed } from "../steps/using.js";
 import { isBreakOperation } from "../rules/lease-break.js";
 import { isLeaseState } from "../../wire/lease-state.js";
@@ -62,8 +62,8 @@ export function attemptBreak(
   markUsed(tx, handle);
   const waiting = breakLeases(tx, handle.share, handle.fileId, operation, handle);
   const end = command.end;
-  const tail = end === 0 ? null : closedTail(tx, handle.share, handle.fileId);
-  const closed = tail !== null && tail.from < end ? tail : null;
+  const barrier = end === 0 ? null : barrierOf(tx, handle.share, handle.fileId);
+  const closed = barrier !== null && barrier.from < end ? barrier : null;
   if (waiting.length === 0 && closed === null) {
     // By MS-FSA the directory sees a write at the close.
     if (operation === "write" && !tx.has("fsaDirectoryLeases")) noteChanged(tx, handle);
@@ -71,7 +71,7 @@ export function attemptBreak(
     if (end > 0) noteEndMoved(tx, handle);
     const { DONE } = v1.EffectResult.Status;
     // Only this write was let go: others may go further.
-    if (tail !== null) return { effect: { status: DONE, tailClosed: true, tailFrom: tail.from } };
+    if (barrier !== null) return { effect: { status: DONE, tailClosed: true, tailFrom: barrier.from } };
     return { effect: { status: DONE } };
   }
   const pending =

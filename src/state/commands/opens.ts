@@ -6,7 +6,7 @@ import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
 import { type Id, idOf, shortHex } from "../ids.js";
 import { takeOverApplication } from "../steps/app-instance.js";
-import { closeDoomed } from "../steps/closing.js";
+import { closeIfPending } from "../steps/closing.js";
 import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 import { enterSession } from "../steps/fence.js";
 import { openIdentity, reconnectIdentity } from "../steps/identity.js";
@@ -62,7 +62,7 @@ function resumeRepeated(tx: Tx, session: SessionRow, result: v1.ICommandResult):
   if (!open || open.status !== v1.OpenResult.Status.DONE || !handle?.isOpen || handle.session !== session)
     return result;
   if (!handle.isConnected) {
-    if (!handle.replayEligible || closeDoomed(tx, handle)) return result;
+    if (!handle.replayEligible || closeIfPending(tx, handle)) return result;
     resumeHandle(tx, session, handle, { keepReplayEligible: true });
   }
   // What it says of the file is of now, and so must its revision be: news from between would take back the end of its tail.
@@ -169,7 +169,7 @@ function resumedNow(
   result: v1.ICommandResult,
 ): v1.ICommandResult {
   const handle = tx.store.handles.byId.get(idOf(result.open?.handle?.id));
-  if (!handle?.isOpen || handle.session !== session || closeDoomed(tx, handle)) return result;
+  if (!handle?.isOpen || handle.session !== session || closeIfPending(tx, handle)) return result;
   const resumed = handle.isConnected ? null : reconnect(tx, session, command);
   if (resumed?.error) return resumed;
   // What it says of the file is of now, and so must its revision be.
@@ -181,7 +181,7 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
   const handle = find(tx, command);
   if (handle === null) return notFound("no such handle");
   moveIfWaiting(tx, handle.session);
-  if (closeDoomed(tx, handle)) return notFound("no such handle");
+  if (closeIfPending(tx, handle)) return notFound("no such handle");
   // The client may have the response already. It would take FILE_NOT_AVAILABLE for the loss of its handle.
   if (tx.store.effects.ofHandle(handle.id).some(({ r }) => r.early))
     return fail(ErrorCode.NOT_READY, "an outcome of this handle is not committed yet", { retryAfterMs: 20 });

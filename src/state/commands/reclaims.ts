@@ -8,10 +8,10 @@ import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { idOf } from "../ids.js";
 import { FOR_RECLAIMS, successorOf, updateDelegation } from "../steps/delegation-rows.js";
-import { doomOf } from "../steps/doomed.js";
+import { pendingCloseOf } from "../steps/doomed.js";
 import { openResult } from "../steps/new-handle.js";
 import { resumeHandle } from "../steps/resuming.js";
-import { closedTail } from "../steps/tails.js";
+import { barrierOf } from "../steps/tails.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
@@ -39,7 +39,7 @@ function isReclaimable(tx: Tx, session: SessionRow, handle: HandleRow): boolean 
     !handle.isConnected &&
     handle.kind === v1.HandleKind.PERSISTENT &&
     handle.principal === session.r.principal &&
-    doomOf(tx.store, handle) === null &&
+    pendingCloseOf(tx.store, handle) === null &&
     tx.store.effects.ofHandle(handle.id).length === 0
   );
 }
@@ -66,7 +66,7 @@ export function recordReclaims(
     if (isFirst && handle !== undefined && isReclaimable(tx, session, handle))
       resumeHandle(tx, session, handle, { keepReplayEligible: false, volatileId });
     if (!handle?.isOpen || handle.volatileId !== volatileId) closed.push(new Uint8Array(handleId));
-    else if (closedTail(tx, handle.share, handle.fileId) !== null)
+    else if (barrierOf(tx, handle.share, handle.fileId) !== null)
       tails.push({ ...openResult(tx, handle, false), reconnected: true });
   }
   return { reclaims: { closed, tails } };

@@ -6,7 +6,7 @@ import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
 import { endSession } from "../steps/closing.js";
 import { closeFragile } from "../steps/disconnecting.js";
-import { closesLater, type Doom, DOOMS } from "../steps/doomed.js";
+import { closesLater, type BulkClose, BULK_CLOSES } from "../steps/doomed.js";
 import { enterSession, checkNode } from "../steps/fence.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
 import { inheritPause, noteExpiry } from "../steps/pauses.js";
@@ -164,7 +164,7 @@ function endFirst(
 function replace(tx: Tx, session: SessionRow, previous: SessionRow): void {
   moveIfWaiting(tx, previous);
   markDisconnected(tx, previous);
-  closeFragile(tx, previous, DOOMS.disconnected);
+  closeFragile(tx, previous, BULK_CLOSES.disconnected);
   for (const pending of tx.store.pending.ofSession(previous.r.id))
     finishPending(tx, pending, fail(ErrorCode.CANCELLED, `session ${previous.r.id} was replaced`));
   noteReturn(tx, previous, "back");
@@ -245,7 +245,7 @@ function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSessio
     // The owner has not noticed that the earlier connection broke.
     markDisconnected(tx, session);
   }
-  closeFragile(tx, session, DOOMS.disconnected);
+  closeFragile(tx, session, BULK_CLOSES.disconnected);
   r.connected = true;
   r.connection++;
   r.deadlineMs = 0;
@@ -266,7 +266,7 @@ export function disconnectSession(tx: Tx, command: Decoded<v1.IDisconnectSession
       `connection ${command.connection} of session ${session.r.id} is not the present one`,
     );
   markDisconnected(tx, session);
-  closeFragile(tx, session, DOOMS.disconnected);
+  closeFragile(tx, session, BULK_CLOSES.disconnected);
   tx.emitSession(EventKind.sessionDisconnected, "", session, `session ${session.r.id} lost its client`);
   return sessionResult(session);
 }
@@ -280,7 +280,7 @@ export function closeSession(tx: Tx, command: Decoded<v1.ICloseSession>): v1.ICo
   if (!(session instanceof SessionRow)) return failed(session);
   const result = sessionResult(session);
   noteReturn(tx, session, "back");
-  end(tx, session, DOOMS.closed);
+  end(tx, session, BULK_CLOSES.closed);
   tx.emitSession(EventKind.sessionClosed, "", session, `session ${session.r.id} closed`);
   return result;
 }
@@ -302,15 +302,15 @@ export function expireSession(tx: Tx, command: Decoded<v1.IExpireSession>): v1.I
   if (recallReclaims(tx, session)) return reclaimsRecalled();
   const { isOver } = session;
   noteExpiry(tx, session);
-  end(tx, session, DOOMS.expired);
+  end(tx, session, BULK_CLOSES.expired);
   if (!isOver) tx.emitSession(EventKind.sessionExpired, "", session, `session ${r.id} expired`);
   return {};
 }
 
 /** With too many handles for one entry the session stays, unknown to its client, and expires when few are left. */
-function end(tx: Tx, session: SessionRow, doom: Doom): void {
-  if (!closesLater(tx, session, session.liveHandles, doom)) {
-    endSession(tx, session, doom.reason, doom.text);
+function end(tx: Tx, session: SessionRow, bulkClose: BulkClose): void {
+  if (!closesLater(tx, session, session.liveHandles, bulkClose)) {
+    endSession(tx, session, bulkClose.reason, bulkClose.text);
     return;
   }
   const { r } = session;
@@ -320,5 +320,5 @@ function end(tx: Tx, session: SessionRow, doom: Doom): void {
   r.deadlineMs = tx.nowMs;
   tx.store.touch(session);
   for (const pending of tx.store.pending.ofSession(r.id))
-    finishPending(tx, pending, fail(ErrorCode.CANCELLED, doom.text));
+    finishPending(tx, pending, fail(ErrorCode.CANCELLED, bulkClose.text));
 }

@@ -1,13 +1,13 @@
 import { v1 } from "../../wire/index.js";
 
 /** Where a kind of effect may cut its file when it is resolved; null: it never cuts. */
-type TailRule = ((effect: v1.IEffectRecord) => number) | null;
+type BarrierRule = ((effect: v1.IEffectRecord) => number) | null;
 
 /**
  * From where on an effect that is announced needs the file for itself: resolving it may cut there, and a write of another
  * handle that landed behind in the meantime would go with what is cut. A missing kind does not compile.
  */
-const TAILS: Record<v1.EffectKind, TailRule> = {
+const BARRIERS: Record<v1.EffectKind, BarrierRule> = {
   [v1.EffectKind.EFFECT_KIND_UNSPECIFIED]: null,
   [v1.EffectKind.EFFECT_CREATE]: null,
   [v1.EffectKind.EFFECT_OVERWRITE]: () => 0,
@@ -28,6 +28,6 @@ const TAILS: Record<v1.EffectKind, TailRule> = {
 };
 
 /** Offset from which on the effect closes its file to writes that go beyond it; null: it does not. */
-export function tailFrom(effect: v1.IEffectRecord): number | null {
-  return TAILS[effect.kind ?? 0]?.(effect) ?? null;
+export function barrierFrom(effect: v1.IEffectRecord): number | null {
+  return BARRIERS[effect.kind ?? 0]?.(effect) ?? null;
 }

@@ -13,7 +13,7 @@ import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
 import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { endDelegations } from "./delegation-rows.js";
-import { doomOf } from "./doomed.js";
+import { pendingCloseOf } from "./doomed.js";
 import { byHandleId } from "./order.js";
 import { announceLocks } from "../legacy/lock-lists.js";
 import { removeAllLocks } from "./lock-rows.js";
@@ -54,7 +54,7 @@ export function closeHandle(
 ): EffectRow | null {
   if (!handle.isInPlace) return null;
   // Whatever closes a doomed handle, the reason is the end that it did not outlive.
-  const { reason, text } = doomOf(tx.store, handle) ?? { reason: asked, text: askedText };
+  const { reason, text } = pendingCloseOf(tx.store, handle) ?? { reason: asked, text: askedText };
   if (handle.pendingId !== 0) {
     const pending = tx.store.pending.byId.get(handle.pendingId);
     if (pending !== undefined)
@@ -72,16 +72,17 @@ export function closeHandle(
 }
 
 /** Closes a handle ahead of its batch if it is doomed. True: it was. */
-export function closeDoomed(tx: Tx, handle: HandleRow): boolean {
-  const doom = doomOf(tx.store, handle);
-  if (doom !== null) closeHandle(tx, handle, doom.reason, doom.text);
-  return doom !== null;
+export function closeIfPending(tx: Tx, handle: HandleRow): boolean {
+  const bulkClose = pendingCloseOf(tx.store, handle);
+  if (bulkClose !== null) closeHandle(tx, handle, bulkClose.reason, bulkClose.text);
+  return bulkClose !== null;
 }
 
 /** The same for those among several. */
-export function closeAllDoomed(tx: Tx, handles: readonly HandleRow[]): void {
-  const doomed = handles.filter((handle) => doomOf(tx.store, handle) !== null);
-  for (const handle of doomed.sort(byHandleId).slice(0, limits.closesPerEntryMax)) closeDoomed(tx, handle);
+export function closeAllPending(tx: Tx, handles: readonly HandleRow[]): void {
+  const toClose = handles.filter((handle) => pendingCloseOf(tx.store, handle) !== null);
+  for (const handle of toClose.sort(byHandleId).slice(0, limits.closesPerEntryMax))
+    closeIfPending(tx, handle);
 }
 
 // A client that writes has seen the answer of the create, so a handle that may be replayed was not written through. The first

@@ -12,7 +12,7 @@ import type { Tx } from "../tx.js";
 const { DISCONNECTED, LOST, CLOSED, EXPIRED } = v1.EndNote.Cause;
 
 /** What an end does to the handles that do not outlive it. */
-export interface Doom {
+export interface BulkClose {
   readonly cause: v1.EndNote.Cause;
   readonly reason: "disconnect" | "lost" | "expired";
   readonly text: string;
@@ -20,7 +20,7 @@ export interface Doom {
 }
 
 /** By what has ended. */
-export const DOOMS = {
+export const BULK_CLOSES = {
   disconnected: {
     cause: DISCONNECTED,
     reason: "disconnect",
@@ -40,9 +40,11 @@ export const DOOMS = {
     text: "its client did not come back in time",
     survives: () => false,
   },
-} satisfies Record<string, Doom>;
+} satisfies Record<string, BulkClose>;
 
-const BY_CAUSE = new Map<unknown, Doom>(Object.values(DOOMS).map((doom) => [doom.cause, doom]));
+const BY_CAUSE = new Map<unknown, BulkClose>(
+  Object.values(BULK_CLOSES).map((bulkClose) => [bulkClose.cause, bulkClose]),
+);
 
 /** Whether a handle of each kind outlives its connection (semantics.md A5). */
 const SURVIVES: Record<v1.HandleKind, (store: Store, handle: HandleRow) => boolean> = {
@@ -62,21 +64,21 @@ function durableSurvives(store: Store, handle: HandleRow): boolean {
 
 const NOTES_KEPT = 8;
 
-function exceedsEntry(tx: Tx, session: SessionRow, handles: number, doom: Doom): boolean {
+function exceedsEntry(tx: Tx, session: SessionRow, handles: number, bulkClose: BulkClose): boolean {
   const { store } = tx;
   if (handles > limits.closesPerEntryMax) return tx.has("batchedCloses");
   if (!tx.has("lockRecords") || store.handles.lockCount <= limits.lockReleasesPerEntryMax) return false;
   let locks = 0;
   for (const handle of session.handles)
-    if (handle.isOpen && !doom.survives(store, handle)) locks += handle.locks.size;
+    if (handle.isOpen && !bulkClose.survives(store, handle)) locks += handle.locks.size;
   return locks > limits.lockReleasesPerEntryMax;
 }
 
 /** Notes the end if it concerns more handles or locks than one entry releases. False: the caller closes them. */
-export function closesLater(tx: Tx, session: SessionRow, handles: number, doom: Doom): boolean {
-  if (!exceedsEntry(tx, session, handles, doom)) return false;
+export function closesLater(tx: Tx, session: SessionRow, handles: number, bulkClose: BulkClose): boolean {
+  if (!exceedsEntry(tx, session, handles, bulkClose)) return false;
   const { r } = session;
-  const { cause } = doom;
+  const { cause } = bulkClose;
   const earlier = r.ends.at(-1)?.cause === cause ? r.ends.slice(0, -1) : r.ends;
   r.ends = [...earlier, { connection: r.connection, cause }];
   // The causes alternate. What the oldest notes doomed falls to a lost server, which dooms as much and deletes nothing.
@@ -88,11 +90,12 @@ export function closesLater(tx: Tx, session: SessionRow, handles: number, doom: 
 }
 
 /** The first noted end that an open handle does not outlive; null: none. */
-export function doomOf(store: Store, handle: HandleRow): Doom | null {
+export function pendingCloseOf(store: Store, handle: HandleRow): BulkClose | null {
   if (!handle.isOpen) return null;
   for (const { connection, cause } of handle.session.r.ends) {
-    const doom = BY_CAUSE.get(cause);
-    if (doom && handle.connection <= (connection ?? 0) && !doom.survives(store, handle)) return doom;
+    const bulkClose = BY_CAUSE.get(cause);
+    if (bulkClose && handle.connection <= (connection ?? 0) && !bulkClose.survives(store, handle))
+      return bulkClose;
   }
   return null;
 }

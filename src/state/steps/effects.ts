@@ -8,7 +8,7 @@ import { bytesOf, type Id, idOf } from "../ids.js";
 import { Access } from "../rules/access.js";
 import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
-import { tailFrom } from "../rules/tail.js";
+import { barrierFrom } from "../rules/tail.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -38,11 +38,11 @@ import { mayPut } from "./putting.js";
 import { recallForEffect } from "./sole.js";
 import { earlierOffsets } from "./taken-back.js";
 import {
-  closeTail,
+  raiseBarrier,
   nodesToClose,
-  reopenTail,
-  tailBefore,
-  tailBeforeText,
+  liftBarrier,
+  barrierBefore,
+  barrierBeforeText,
   writerMovedSince,
 } from "./tails.js";
 
@@ -85,10 +85,10 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
   if (delegated !== null) return parkEffect(tx, attempt, delegated.waitFor);
   const before = effectBefore(tx, effect);
   if (before !== null) return parkEffect(tx, attempt, effectText(before));
-  const from = tailFrom(effect);
+  const from = barrierFrom(effect);
   const closing =
-    from === null ? null : tailBefore(tx, effect.share ?? "", effect.fileId ?? "", attempt.parked);
-  if (closing !== null) return parkEffect(tx, attempt, tailBeforeText(closing));
+    from === null ? null : barrierBefore(tx, effect.share ?? "", effect.fileId ?? "", attempt.parked);
+  if (closing !== null) return parkEffect(tx, attempt, barrierBeforeText(closing));
   const stale = observationProblem(tx, effect, handle);
   if (stale !== null) return stale;
   const step =
@@ -100,12 +100,12 @@ export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult
     return { effect: { status: v1.EffectResult.Status.DONE, fileId: effect.fileId ?? "" } };
   if (step !== null) {
     if ("refuse" in step) return step.refuse;
-    reopenTail(tx, attempt.parked);
+    liftBarrier(tx, attempt.parked);
     return parkEffect(tx, attempt, step.waitFor);
   }
   if (from !== null && !attempt.parked?.r.prepared) {
     const nodes = nodesToClose(tx, effect.share ?? "", effect.fileId ?? "", effect.owner ?? "");
-    if (nodes.length > 0) return closeTailFirst(tx, attempt, nodes, from);
+    if (nodes.length > 0) return raiseBarrierFirst(tx, attempt, nodes, from);
   }
   if (attempt.parked?.r.preparing.length) return parkedEffect(attempt.parked);
   const row = addEffect(tx, copyOf(effect, { earlierOffsets: earlierOffsets(tx, attempt.session, effect) }));
@@ -120,7 +120,7 @@ function removalFirst(tx: Tx, effect: v1.IEffectRecord): Step {
   return removal === null ? null : { waitFor: effectText(removal) };
 }
 
-function closeTailFirst(
+function raiseBarrierFirst(
   tx: Tx,
   attempt: EffectAttempt,
   nodes: v1.INodeIncarnation[],
@@ -128,7 +128,7 @@ function closeTailFirst(
 ): v1.ICommandResult {
   const interim = parkEffect(tx, attempt, "other nodes, which may write to the file");
   const pending = attempt.parked ?? tx.store.pending.byId.get(interim.effect?.pendingId ?? 0);
-  if (pending !== undefined) closeTail(tx, pending, nodes, from);
+  if (pending !== undefined) raiseBarrier(tx, pending, nodes, from);
   return interim;
 }
 
@@ -144,7 +144,7 @@ function observationProblem(
   const append = effect.kind === v1.EffectKind.EFFECT_APPEND;
   if (append) paths.push(appendMark(effect.fileId ?? ""), writeMark(effect.fileId ?? ""));
   // What is undone after a refusal goes back to `sizeBefore`, so that has to include what a lease holder flushed.
-  const flushed = tailFrom(effect) !== null && flushedSince(tx, share, effect.fileId ?? "", seen);
+  const flushed = barrierFrom(effect) !== null && flushedSince(tx, share, effect.fileId ?? "", seen);
   const changed = flushed || paths.some((path) => changedSince(tx, share, path, seen));
   if (!changed && !(append && writerMovedSince(tx, share, effect.fileId ?? "", handle, seen))) return null;
   return fail(ErrorCode.NOT_READY, `${share}:${effect.path} changed meanwhile`, {

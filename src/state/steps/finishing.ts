@@ -7,7 +7,7 @@ import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
 import { noteChangedBy } from "./changes.js";
 import { buryTombstone, closeHandle } from "./closing.js";
-import { DOOMS } from "./doomed.js";
+import { BULK_CLOSES } from "./doomed.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
@@ -149,8 +149,8 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
     promised: r.early,
   });
   // Its client may have had it, and even closed it, at the former owner.
-  if (r.early && r.handedOver > 0 && !DOOMS.lost.survives(tx.store, handle))
-    closeHandle(tx, handle, DOOMS.lost.reason, DOOMS.lost.text);
+  if (r.early && r.handedOver > 0 && !BULK_CLOSES.lost.survives(tx.store, handle))
+    closeHandle(tx, handle, BULK_CLOSES.lost.reason, BULK_CLOSES.lost.text);
   return result;
 }
 

@@ -12,7 +12,7 @@ import type { Tx } from "../tx.js";
 import { locksBeside } from "../legacy/lock-lists.js";
 import { endsNoLease } from "./breaks.js";
 import { firstLease, grantTo } from "./lease-grants.js";
-import { closedTail } from "./tails.js";
+import { barrierOf } from "./tails.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
 export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {
@@ -190,10 +190,10 @@ export function openResult(tx: Tx, handle: HandleRow, replayed: boolean): v1.IOp
     locks: locksBeside(tx, handle),
     replayed,
   };
-  const tail = closedTail(tx, handle.share, handle.fileId);
-  if (tail !== null) {
+  const barrier = barrierOf(tx, handle.share, handle.fileId);
+  if (barrier !== null) {
     result.tailClosed = true;
-    result.tailFrom = tail.from;
+    result.tailFrom = barrier.from;
   }
   const lease = tx.store.leases.of(handle);
   if (lease !== undefined) result.lease = lease.toRecord();

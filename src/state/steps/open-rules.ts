@@ -12,7 +12,7 @@ import { fail, type Tx } from "../tx.js";
 import { TAKEN_FROM, type Takeover, takeoverBefore } from "./app-instance.js";
 import { breakLeases } from "./breaks.js";
 import { variantsOfOpen } from "./case-variants.js";
-import { closeAllDoomed, closeHandle } from "./closing.js";
+import { closeAllPending, closeHandle } from "./closing.js";
 import { recallReclaims, reclaimsRecalled } from "./delegation-rows.js";
 import { recallBeforeOpen } from "./delegations.js";
 import { effectBeforeOpen, effectText } from "./effect-conflicts.js";
@@ -97,9 +97,9 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   const fileId = command.observed?.exists ? command.observed.fileId : "";
   const delegated = recallBeforeOpen(tx, command);
   if (delegated !== null) return delegated;
-  closeAllDoomed(
+  closeAllPending(
     tx,
-    tx.store.handles.onFile(share, path, fileId, (handle) => handle.mayBeDoomed),
+    tx.store.handles.onFile(share, path, fileId, (handle) => handle.mayHavePendingClose),
   );
   const effect = effectBeforeOpen(tx, command);
   if (effect !== null) return { waitFor: effectText(effect) };

@@ -12,7 +12,7 @@ import { completeOpen, newHandle, promiseOpen } from "./new-handle.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
 import { mayBeSole } from "./sole.js";
-import { closeTail, nodesToClose, reopenTail, tailBefore, tailBeforeText } from "./tails.js";
+import { raiseBarrier, nodesToClose, liftBarrier, barrierBefore, barrierBeforeText } from "./tails.js";
 
 /**
  * Executes a create: refuses it, parks it until a lease break or an effect is over, opens at once where nothing outside
@@ -29,10 +29,10 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
   const step = mayOpen(tx, attempt, reserved, outcome);
   if (step !== null) {
     if ("refuse" in step) return step.refuse;
-    reopenTail(tx, attempt.parked);
+    liftBarrier(tx, attempt.parked);
     return parkOpen(tx, attempt, reserved, step.waitFor);
   }
-  const closing = closeTailFirst(tx, attempt, reserved, outcome);
+  const closing = raiseBarrierFirst(tx, attempt, reserved, outcome);
   if (closing !== null) return closing;
   const handle = reserved ?? newHandle(tx, session, command);
   handle.pendingId = 0;
@@ -61,7 +61,7 @@ function untilEnded(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null): v
 }
 
 /** A file that is about to be cut is closed to the writers of other nodes first; null when it is, or none writes. */
-function closeTailFirst(
+function raiseBarrierFirst(
   tx: Tx,
   attempt: OpenAttempt,
   reserved: HandleRow | null,
@@ -71,14 +71,14 @@ function closeTailFirst(
   const { command, parked, session } = attempt;
   const share = command.share;
   const fileId = command.observed?.fileId ?? "";
-  const before = tailBefore(tx, share, fileId, parked);
-  if (before !== null) return parkOpen(tx, attempt, reserved, tailBeforeText(before));
+  const before = barrierBefore(tx, share, fileId, parked);
+  if (before !== null) return parkOpen(tx, attempt, reserved, barrierBeforeText(before));
   if (parked?.r.prepared) return parked.r.preparing.length > 0 ? parkedResult(parked, reserved) : null;
   const nodes = nodesToClose(tx, share, fileId, session.r.owner);
   if (nodes.length === 0) return null;
   const interim = parkOpen(tx, attempt, reserved, "other nodes, which may write to the file");
   const pending = parked ?? tx.store.pending.byId.get(interim.open?.pendingId ?? 0);
-  if (pending !== undefined) closeTail(tx, pending, nodes, 0);
+  if (pending !== undefined) raiseBarrier(tx, pending, nodes, 0);
   return interim;
 }
 

@@ -7,7 +7,7 @@ import type { Tx } from "../tx.js";
 import { limits } from "../../wire/limits.js";
 import { endDelegations } from "./delegation-rows.js";
 import { closeFragile } from "./disconnecting.js";
-import { DOOMS } from "./doomed.js";
+import { BULK_CLOSES } from "./doomed.js";
 import { tellOwner } from "./effect-rows.js";
 import { nodeGone } from "./locking.js";
 import { keyCandidates, placeNumber, placeText, sessionCandidates } from "./placement.js";
@@ -46,7 +46,7 @@ export function moveSession(
   r.frozenBy = "";
   // A client that settles elsewhere after a takeover is still on its way back from it.
   r.movedBy = r.failoverId;
-  closeFragile(tx, session, DOOMS.lost);
+  closeFragile(tx, session, BULK_CLOSES.lost);
   r.takenOver = fence || tx.store.effects.sessionHasAny(r.id);
   if (!r.takenOver) tx.wakeSession(session);
   tx.touchSession(session);

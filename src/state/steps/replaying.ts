@@ -8,7 +8,7 @@ import type { HandleRow } from "../tables/handle-row.js";
 import { shareBits } from "../tables/small-fields.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
-import { closeAllDoomed } from "./closing.js";
+import { closeAllPending } from "./closing.js";
 import { askedKey, clientsKey } from "./lease-rows.js";
 import { openResult } from "./new-handle.js";
 import { byHandleId } from "./order.js";
@@ -22,7 +22,7 @@ export function answerReplay(
 ): v1.ICommandResult | null {
   const guid = idOf(command.createGuid);
   if (guid === "") return null;
-  closeAllDoomed(tx, tx.store.handles.withGuid(guid));
+  closeAllPending(tx, tx.store.handles.withGuid(guid));
   const handle = find(tx, session, guid);
   if (handle === null) {
     if (!command.replay) return null;

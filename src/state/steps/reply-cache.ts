@@ -110,7 +110,7 @@ function store(
   sequence: number,
   digest: Id,
   result: v1.ICommandResult,
-  underWay: boolean,
+  inFlight: boolean,
 ): void {
   session.slots ??= new Map();
   let slot = session.slots.get(number);
@@ -122,7 +122,7 @@ function store(
   slot.sequence = sequence;
   slot.digest = digest;
   slot.result = encodeReply(result);
-  slot.underWay = underWay;
+  slot.underWay = inFlight;
   tx.store.touch(slot);
 }
 

@@ -44,14 +44,14 @@ export function rehome(tx: Tx, handle: HandleRow, session: SessionRow): void {
   const from = handle.session;
   noteWriterGone(tx, handle);
   from.handles.delete(handle);
-  from.crowded?.delete(handle);
+  from.indexed?.delete(handle);
   if (handle.kind !== v1.HandleKind.PERSISTENT) {
     from.fragile--;
     session.fragile++;
   }
   handle.session = session;
   session.handles.add(handle);
-  tx.store.handles.crowds.regroup(handle);
+  tx.store.handles.traitIndexes.regroup(handle);
   followHandle(tx, handle, session.client);
   session.handleTimeoutMinMs = Math.min(session.handleTimeoutMinMs, handle.timeoutMs);
   if (handle.timeoutMs > session.r.handleTimeoutMaxMs) {

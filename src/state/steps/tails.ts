@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { Access } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
-import { tailFrom } from "../rules/tail.js";
+import { barrierFrom } from "../rules/tail.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";
@@ -12,7 +12,7 @@ import { upNodes } from "./file-locks.js";
 import { noteNameChange, writeMark } from "./names.js";
 
 /** Why the tail of a file is closed, and from where on. */
-export interface ClosedTail {
+export interface WriteBarrier {
   readonly from: number;
   /** For people. */
   readonly text: string;
@@ -22,20 +22,20 @@ export interface ClosedTail {
  * The part of a file that is closed to plain writes: an append, a cut or an overwrite of it has no outcome yet, or is about
  * to be announced. The node that resolves that effect may cut the file there (semantics.md C4).
  */
-export function closedTail(tx: Tx, share: string, fileId: string): ClosedTail | null {
+export function barrierOf(tx: Tx, share: string, fileId: string): WriteBarrier | null {
   const { effects, pending } = tx.store;
   if (fileId === "") return null;
-  let found: ClosedTail | null = null;
+  let found: WriteBarrier | null = null;
   if (effects.byId.size > 0)
     for (const effect of [...effects.ofFile(share, fileId)].sort(byId))
-      found = lower(found, tailFrom(effect.r), () => effectText(effect));
+      found = lower(found, barrierFrom(effect.r), () => effectText(effect));
   if (pending.byId.size > 0)
     for (const waiting of [...pending.ofFile(share, fileId)].sort(byId))
-      if (waiting.r.prepared) found = lower(found, preparedTail(waiting), () => preparingText(waiting));
+      if (waiting.r.prepared) found = lower(found, preparedBarrier(waiting), () => preparingText(waiting));
   return found;
 }
 
-function lower(found: ClosedTail | null, from: number | null, text: () => string): ClosedTail | null {
+function lower(found: WriteBarrier | null, from: number | null, text: () => string): WriteBarrier | null {
   if (from === null || (found !== null && found.from <= from)) return found;
   return { from, text: text() };
 }
@@ -46,9 +46,9 @@ function byId(a: EffectRow | PendingRow, b: EffectRow | PendingRow): number {
 }
 
 /** Where a parked call closes its file that other nodes were told of already; null: it is a lock, or closes nothing. */
-function preparedTail(waiting: PendingRow): number | null {
+function preparedBarrier(waiting: PendingRow): number | null {
   const command = decodeCommand(waiting.r.command);
-  if (command.beginEffect) return tailFrom(orEmpty(command.beginEffect.effect, v1.EffectRecord));
+  if (command.beginEffect) return barrierFrom(orEmpty(command.beginEffect.effect, v1.EffectRecord));
   if (command.openHandle && overwrites(command.openHandle.disposition)) return 0;
   return null;
 }
@@ -58,7 +58,7 @@ function preparingText(waiting: PendingRow): string {
 }
 
 /** Another call that is closing the tail just now goes first: nodes keep one closed tail a file. Null: there is none. */
-export function tailBefore(
+export function barrierBefore(
   tx: Tx,
   share: string,
   fileId: string,
@@ -66,12 +66,12 @@ export function tailBefore(
 ): PendingRow | null {
   if (tx.store.pending.byId.size === 0 || parked?.r.prepared) return null;
   for (const other of [...tx.store.pending.ofFile(share, fileId)].sort(byId))
-    if (other !== parked && other.r.prepared && preparedTail(other) !== null) return other;
+    if (other !== parked && other.r.prepared && preparedBarrier(other) !== null) return other;
   return null;
 }
 
 /** For people. */
-export function tailBeforeText(before: PendingRow): string {
+export function barrierBeforeText(before: PendingRow): string {
   return preparingText(before);
 }
 
@@ -93,7 +93,7 @@ function isWriter(tx: Tx, handle: HandleRow): boolean {
 }
 
 /** Tells those nodes; the parked call is tried again when all have answered. */
-export function closeTail(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarnation[], from: number): void {
+export function raiseBarrier(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarnation[], from: number): void {
   const r = waiting.r;
   r.prepared = true;
   r.preparing = nodes;
@@ -109,7 +109,7 @@ export function closeTail(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarnatio
  * The call has to wait for something else again, a lease break for instance: the lease holder may have to write before
  * it can answer. The nodes are asked anew when that is over.
  */
-export function reopenTail(tx: Tx, waiting: PendingRow | null): void {
+export function liftBarrier(tx: Tx, waiting: PendingRow | null): void {
   if (!waiting?.r.prepared) return;
   waiting.r.prepared = false;
   waiting.r.preparing = [];

@@ -17,7 +17,7 @@ const PROBES_MAX = 128;
 export class CompactMap<V> {
   /** Key and value in turn, without gaps. */
   private entries: unknown[] = [];
-  private hashes = new Int32Array(roomOf(FIRST_SLOTS));
+  private hashes = new Int32Array(capacityOf(FIRST_SLOTS));
   /** Number of the entry + 1; zero: free. Linear probing. */
   private slots = new Int32Array(FIRST_SLOTS);
   private count = 0;
@@ -109,7 +109,7 @@ export class CompactMap<V> {
   private grow(): void {
     const { entries, hashes, count } = this;
     this.slots = new Int32Array(2 * this.slots.length);
-    this.hashes = new Int32Array(roomOf(this.slots.length));
+    this.hashes = new Int32Array(capacityOf(this.slots.length));
     this.count = 0;
     for (let i = 0; i < count; i++) {
       const hash = hashes[i] as number;
@@ -156,7 +156,7 @@ export class CompactMap<V> {
 }
 
 /** Entries for so many slots: five of eight, so that runs of taken slots stay short. */
-function roomOf(slots: number): number {
+function capacityOf(slots: number): number {
   return (slots / 8) * 5;
 }
 

@@ -1,5 +1,5 @@
 /** A file with this many handles or leases has them grouped. Results do not depend on it; tests lower it. */
-export const crowding = { rowsMin: 32 };
+export const indexing = { rowsMin: 32 };
 
 /**
  * The rows of one file, for searching, in no fixed order. A test gets rows, and the traits that a group of rows shares. It must
@@ -22,14 +22,14 @@ export interface Grouping<Row extends Traits, Traits> {
 }
 
 interface Group<Row extends Traits, Traits> {
-  readonly crowd: Crowd<Row, Traits>;
+  readonly index: TraitIndex<Row, Traits>;
   readonly key: string;
   readonly traits: Traits;
   readonly rows: Set<Row>;
 }
 
 /** The rows of one file in groups of equal traits. A search skips each group whose traits it rejects. */
-class Crowd<Row extends Traits, Traits> implements Searchable<Row, Traits> {
+class TraitIndex<Row extends Traits, Traits> implements Searchable<Row, Traits> {
   readonly groups = new Map<string, Group<Row, Traits>>();
 
   constructor(readonly file: string) {}
@@ -60,28 +60,28 @@ class Crowd<Row extends Traits, Traits> implements Searchable<Row, Traits> {
  * An index over the files that have many rows, so that one more open or close does not visit them all. It is built at the first
  * search and never stored. `Store.touch` regroups a row: a changed row must be touched before a search can be expected to find it.
  */
-export class Crowds<Row extends Traits, Traits> {
-  readonly #crowds = new Map<string, Crowd<Row, Traits>>();
+export class TraitIndexes<Row extends Traits, Traits> {
+  readonly #traitIndexes = new Map<string, TraitIndex<Row, Traits>>();
   readonly #groups = new Map<Row, Group<Row, Traits>>();
 
   constructor(private readonly grouping: Grouping<Row, Traits>) {}
 
   /** `rows` are all rows of the file. */
   of(share: string, fileId: string, rows: readonly Row[]): Searchable<Row, Traits> {
-    if (rows.length < crowding.rowsMin) return rows;
+    if (rows.length < indexing.rowsMin) return rows;
     const file = fileKey(share, fileId);
-    let crowd = this.#crowds.get(file);
-    if (crowd === undefined) {
-      this.#crowds.set(file, (crowd = new Crowd(file)));
-      for (const row of rows) this.#join(crowd, row);
+    let index = this.#traitIndexes.get(file);
+    if (index === undefined) {
+      this.#traitIndexes.set(file, (index = new TraitIndex(file)));
+      for (const row of rows) this.#join(index, row);
     }
-    return crowd;
+    return index;
   }
 
   add(share: string, fileId: string, row: Row): void {
-    if (this.#crowds.size === 0) return;
-    const crowd = this.#crowds.get(fileKey(share, fileId));
-    if (crowd !== undefined) this.#join(crowd, row);
+    if (this.#traitIndexes.size === 0) return;
+    const index = this.#traitIndexes.get(fileKey(share, fileId));
+    if (index !== undefined) this.#join(index, row);
   }
 
   remove(row: Row): void {
@@ -94,15 +94,15 @@ export class Crowds<Row extends Traits, Traits> {
 
   regroup(row: Row): void {
     const group = this.#groups.get(row);
-    if (group !== undefined && this.#join(group.crowd, row) !== group) this.#leave(group, row);
+    if (group !== undefined && this.#join(group.index, row) !== group) this.#leave(group, row);
   }
 
-  #join(crowd: Crowd<Row, Traits>, row: Row): Group<Row, Traits> {
+  #join(index: TraitIndex<Row, Traits>, row: Row): Group<Row, Traits> {
     const key = this.grouping.keyOf(row);
-    let group = crowd.groups.get(key);
+    let group = index.groups.get(key);
     if (group === undefined) {
-      group = { crowd, key, traits: this.grouping.traitsOf(row), rows: new Set() };
-      crowd.groups.set(key, group);
+      group = { index, key, traits: this.grouping.traitsOf(row), rows: new Set() };
+      index.groups.set(key, group);
     }
     group.rows.add(row);
     this.#groups.set(row, group);
@@ -110,10 +110,10 @@ export class Crowds<Row extends Traits, Traits> {
     return group;
   }
 
-  #leave({ crowd, key, rows }: Group<Row, Traits>, row: Row): void {
+  #leave({ index, key, rows }: Group<Row, Traits>, row: Row): void {
     rows.delete(row);
-    if (rows.size === 0) crowd.groups.delete(key);
-    if (crowd.groups.size === 0) this.#crowds.delete(crowd.file);
+    if (rows.size === 0) index.groups.delete(key);
+    if (index.groups.size === 0) this.#traitIndexes.delete(index.file);
   }
 }
 

@@ -115,7 +115,7 @@ export class HandleRow extends SmallFields {
   }
 
   /** Its session has noted an end that it may not outlive (steps/doomed.ts). */
-  get mayBeDoomed(): boolean {
+  get mayHavePendingClose(): boolean {
     return this.session.r.ends.length > 0;
   }
 

@@ -1,6 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import type { Id } from "../ids.js";
-import { Crowds, type Grouping, type Searchable } from "./crowds.js";
+import { TraitIndexes, type Grouping, type Searchable } from "./crowds.js";
 import { HandleLocks, type HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { FileLockIndex, type LockRow } from "./locks.js";
@@ -12,7 +12,7 @@ export type HandleTraits = Pick<
   HandleRow,
   | "holds"
   | "isConnected"
-  | "mayBeDoomed"
+  | "mayHavePendingClose"
   | "ownerNode"
   | "grantedAccess"
   | "shareBits"
@@ -26,7 +26,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
   traitsOf: ({
     holds,
     isConnected,
-    mayBeDoomed,
+    mayHavePendingClose,
     ownerNode,
     grantedAccess,
     shareBits,
@@ -37,7 +37,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
   }) => ({
     holds,
     isConnected,
-    mayBeDoomed,
+    mayHavePendingClose,
     ownerNode,
     grantedAccess,
     shareBits,
@@ -50,15 +50,15 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     const flags =
       +row.holds |
       (+row.isConnected << 1) |
-      (+row.mayBeDoomed << 2) |
+      (+row.mayHavePendingClose << 2) |
       (+row.deleteSet << 3) |
       (+row.hasLocks << 4) |
       (+row.isOpen << 5) |
       (+row.sole << 6);
     return `${flags | (row.shareBits << 7)} ${row.grantedAccess} ${row.ownerNode}`;
   },
-  joined: (row) => void (row.session.crowded ??= new Set()).add(row),
-  left: (row) => void row.session.crowded?.delete(row),
+  joined: (row) => void (row.session.indexed ??= new Set()).add(row),
+  left: (row) => void row.session.indexed?.delete(row),
 };
 
 /** All handles, findable by id, create guid, path and file. The file and path indexes hold no tombstones. */
@@ -69,7 +69,7 @@ export class HandleTable {
   readonly #files = new Map<string, LargeMap<HandleRow | HandleRow[]>>();
   /** Handles in place whose file id is not known yet, by path. */
   readonly #unfiled = new Map<string, HandleRow | HandleRow[]>();
-  readonly crowds = new Crowds(GROUPING);
+  readonly traitIndexes = new TraitIndexes(GROUPING);
   readonly fileLocks = new FileLockIndex();
   lockCount = 0;
   /** Tombstones among them. */
@@ -109,7 +109,7 @@ export class HandleTable {
     if (files === undefined) this.#files.set(row.share, (files = new LargeMap()));
     addTo(files, row.fileId, row);
     removeFrom(this.#unfiled, row.path, row);
-    this.crowds.add(row.share, row.fileId, row);
+    this.traitIndexes.add(row.share, row.fileId, row);
     for (const lock of row.locks) this.fileLocks.add(row, lock);
   }
 
@@ -143,7 +143,7 @@ export class HandleTable {
       if (files.size === 0) this.#files.delete(row.share);
     }
     if (row.fileId === "") removeFrom(this.#unfiled, row.path, row);
-    this.crowds.remove(row);
+    this.traitIndexes.remove(row);
     if (row.kind !== v1.HandleKind.PERSISTENT) row.session.fragile--;
   }
 
@@ -167,7 +167,7 @@ export class HandleTable {
   refile(row: HandleRow, fileId: string): void {
     const files = this.#files.get(row.share);
     if (files !== undefined && row.fileId !== "") removeFrom(files, row.fileId, row);
-    this.crowds.remove(row);
+    this.traitIndexes.remove(row);
     this.fileLocks.deleteAll(row, row.locks);
     const wasFiled = row.fileId !== "";
     row.fileId = fileId;
@@ -190,7 +190,7 @@ export class HandleTable {
 
   /** The same for searches, whose cost does not grow with the handles that they reject. */
   among(share: string, fileId: string): Searchable<HandleRow, HandleTraits> {
-    return this.crowds.of(share, fileId, this.ofFile(share, fileId));
+    return this.traitIndexes.of(share, fileId, this.ofFile(share, fileId));
   }
 
   /** Handles in place on the file, whether found by id (also under another link) or by path (id not known yet). */

@@ -4,7 +4,7 @@ import { idKey, Kind } from "../keys.js";
 import { type Full, maker } from "../record.js";
 import { Row } from "../row.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
-import { Crowds, fileKey, type Grouping, type Searchable } from "./crowds.js";
+import { TraitIndexes, fileKey, type Grouping, type Searchable } from "./crowds.js";
 import type { HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { PathIndex } from "./path-index.js";
@@ -75,18 +75,18 @@ export class LeaseTable {
   readonly byId = new LargeMap<LeaseRow>();
   readonly paths = new PathIndex<LeaseRow>();
   readonly #files = new LargeMap<LeaseRow | LeaseRow[]>();
-  readonly crowds = new Crowds(GROUPING);
+  readonly traitIndexes = new TraitIndexes(GROUPING);
 
   add(row: LeaseRow): void {
     this.byId.set(row.id, row);
     addTo(this.#files, fileKey(row.r.share, row.r.fileId), row);
-    this.crowds.add(row.r.share, row.r.fileId, row);
+    this.traitIndexes.add(row.r.share, row.r.fileId, row);
     this.paths.add(row.r.share, row.r.path, row);
   }
 
   remove(row: LeaseRow): void {
     this.byId.delete(row.id);
-    this.crowds.remove(row);
+    this.traitIndexes.remove(row);
     removeFrom(this.#files, fileKey(row.r.share, row.r.fileId), row);
     this.paths.remove(row.r.share, row.r.path, row);
   }
@@ -102,8 +102,8 @@ export class LeaseTable {
     removeFrom(this.#files, fileKey(row.r.share, row.r.fileId), row);
     row.r.fileId = fileId;
     addTo(this.#files, fileKey(row.r.share, fileId), row);
-    this.crowds.remove(row);
-    this.crowds.add(row.r.share, fileId, row);
+    this.traitIndexes.remove(row);
+    this.traitIndexes.add(row.r.share, fileId, row);
   }
 
   get(client: Id, key: Id): LeaseRow | undefined {
@@ -118,7 +118,7 @@ export class LeaseTable {
   /** The leases of a file, for searches whose cost does not grow with the leases that they reject. */
   among(share: string, fileId: string): Searchable<LeaseRow, LeaseTraits> {
     if (fileId === "") return [];
-    return this.crowds.of(share, fileId, listOf(this.#files.get(fileKey(share, fileId))));
+    return this.traitIndexes.of(share, fileId, listOf(this.#files.get(fileKey(share, fileId))));
   }
 
   /** In the order of client and key, on every member alike. */

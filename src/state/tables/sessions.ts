@@ -65,7 +65,7 @@ export class SessionRow extends Row {
   /** Closed ones, in the order of closing. */
   readonly tombstones = new Set<HandleRow>();
   /** Those on files with many handles: their groups depend on the session (crowds.ts). */
-  crowded: Set<HandleRow> | null = null;
+  indexed: Set<HandleRow> | null = null;
   /** Handles in place that do not survive their server. */
   fragile = 0;
   /** No handle of it promises less; a lower bound, for finding due expiries without looking at each. */

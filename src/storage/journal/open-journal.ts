@@ -32,7 +32,7 @@ export async function openJournal(folder: string, options: JournalOptions = {}):
   try {
     makeFolder(folder);
     release = await lockJournal(folder);
-    const tables = await withRoom(() => openTablesThread(folder), options);
+    const tables = await withSpace(() => openTablesThread(folder), options);
     return assemble({ folder, files: realFiles, scheduler: realScheduler }, tables, options, release);
   } catch (error) {
     release();
@@ -57,7 +57,7 @@ export function openJournalOn(host: JournalHost, options: JournalOptions = {}): 
 }
 
 /** Opening writes a little: on a full disk it lives on the reserve, and ends with it. */
-async function withRoom(open: () => Promise<TablesLink>, options: JournalOptions): Promise<TablesLink> {
+async function withSpace(open: () => Promise<TablesLink>, options: JournalOptions): Promise<TablesLink> {
   for (;;) {
     try {
       return await open();

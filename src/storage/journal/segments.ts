@@ -9,7 +9,7 @@ import type { JournalPlace } from "./journal-reader.js";
 /** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
 const ZEROS = Buffer.alloc(64 * 1024);
 /** Between two attempts to get space: time for an operator to make room. */
-const ROOM_RETRY_MS = 250;
+const SPACE_RETRY_MS = 250;
 /**
  * Where the system writes through to the disk when a file was opened so, one call does what takes two otherwise. Elsewhere
  * the flag is missing, or leaves the data in the disk's own memory.
@@ -136,7 +136,7 @@ export class Segments {
       } catch (error) {
         if (!isFull(error) || makeRoom === null || this.#closed) throw error;
       }
-      if (short) await sleep(scheduler, ROOM_RETRY_MS);
+      if (short) await sleep(scheduler, SPACE_RETRY_MS);
       await makeRoom();
     }
   }

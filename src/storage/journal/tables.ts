@@ -18,7 +18,7 @@ const TABLES_A_MERGE = 4;
 const SORTED_PARTS_MAX = 8;
 
 /** What a new table has to leave free on the disk. */
-const ROOM_LEFT_BYTES = 16 * 1024 * 1024;
+const SPACE_LEFT_BYTES = 16 * 1024 * 1024;
 
 /** A reader's place in what was there when it began. */
 interface View {
@@ -157,9 +157,9 @@ export class Tables {
   }
 
   /** Whether a table of `bytes` leaves room for the journal. A disk that is filled for a moment is full for everybody. */
-  #hasRoomFor(bytes: number): boolean {
+  #hasSpaceFor(bytes: number): boolean {
     const { bavail, bsize } = this.#files.statfsSync(this.#folder);
-    return bavail * bsize > bytes + ROOM_LEFT_BYTES;
+    return bavail * bsize > bytes + SPACE_LEFT_BYTES;
   }
 
   *#tidy(upTo: JournalPlace): Generator<void, void> {
@@ -180,7 +180,7 @@ export class Tables {
     }
     const { record, segment: needed } = this.place;
     const leaving = [...this.#recent];
-    if (!this.#hasRoomFor(bytesOf(leaving))) return;
+    if (!this.#hasSpaceFor(bytesOf(leaving))) return;
     this.#leaving = leaving.length;
     try {
       yield* this.#replace(this.#tables.length, leaving, record);
@@ -202,7 +202,7 @@ export class Tables {
       start--;
     }
     const merged = this.#tables.slice(start);
-    if (merged.length >= TABLES_A_MERGE && this.#hasRoomFor(bytes))
+    if (merged.length >= TABLES_A_MERGE && this.#hasSpaceFor(bytes))
       yield* this.#replace(start, merged, this.#journalFrom);
   }
 

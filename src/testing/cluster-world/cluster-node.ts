@@ -5,7 +5,7 @@ import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { DEFER_MS } from "../../filenode/options.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
-import { Standstill } from "../../filenode/lease/standstill.js";
+import { SelfFence } from "../../filenode/lease/standstill.js";
 import type { Vfs } from "../../vfs/api.js";
 import { shareGate, ShareRoot } from "../../vfs/share-gate.js";
 import type { Coordinator } from "../../coordinator/index.js";
@@ -33,7 +33,7 @@ import type { AdmitPeer } from "../../transport/handshake.js";
 import type { Introductions, PeerEvents, Transport } from "../../transport/api.js";
 import { Companions } from "./companions.js";
 import type { Fences } from "./fences.js";
-import { smbDoor } from "./smb-door.js";
+import { smbListener } from "./smb-door.js";
 import { type HeldWrites, type InKernel, type ShareTimes, processVfs } from "./sim-vfs.js";
 import type { SimStreams } from "./stream-network.js";
 
@@ -173,8 +173,8 @@ export class ClusterNode {
         scheduler: runtime.scheduler,
         makeRoom: () => guard.ranOut(),
       });
-      const founders = this.joins ? null : parts.members.map(({ raftId }) => raftId ?? 0);
-      return await claimStorage(kv, runtime, { clusterId: "sim", name, raftId: id }, founders);
+      const initialMembers = this.joins ? null : parts.members.map(({ raftId }) => raftId ?? 0);
+      return await claimStorage(kv, runtime, { clusterId: "sim", name, raftId: id }, initialMembers);
     } catch (thrown) {
       throw storageExit(name, thrown);
     }
@@ -254,12 +254,12 @@ export class ClusterNode {
         fences?.takenOver(about, incarnation);
       }
     });
-    const standstill = new Standstill(runtime.scheduler, () => this.lease);
+    const selfFence = new SelfFence(runtime.scheduler, () => this.lease);
     const coordinator = createCoordinator({
       runtime,
       replica,
       config: { ...coordinatorDefaults, raftId: id, name, clusterId: "sim" },
-      ...(fences && { fence: (node) => fences.fence(this, node), stopOwn: (own) => standstill.stop(own) }),
+      ...(fences && { fence: (node) => fences.fence(this, node), stopOwn: (own) => selfFence.stop(own) }),
     });
     this.coordinator = coordinator;
     this.transfers = new Transfers({ runtime, replica });
@@ -277,7 +277,7 @@ export class ClusterNode {
       node: { name, grpcAddress: addressOf(id), httpAddress: "", labels: {}, shares: [...shares.keys()] },
       nextIncarnation: (above) =>
         fences
-          ? standstill.beforeNextIncarnation().then(() => storage.nextFileNodeIncarnation(above))
+          ? selfFence.beforeNextIncarnation().then(() => storage.nextFileNodeIncarnation(above))
           : storage.nextFileNodeIncarnation(above),
       ...(this.secret === null ? {} : { endDigest: Companions.digest(this.secret) }),
       inUse: () => fileNode.core.sessions.size > 0,
@@ -287,7 +287,7 @@ export class ClusterNode {
     if (fences?.comparesStalls) coordinator.stalledToo = (stalled) => lease.stalledToo(stalled);
     const gated = ([share, vfs]: [string, Vfs]) => {
       const root = new ShareRoot(share).replace(vfs);
-      return [share, shareGate(root, undefined, { name, lease, changes: standstill.changes })] as const;
+      return [share, shareGate(root, undefined, { name, lease, changes: selfFence.changes })] as const;
     };
     const served = fences ? new Map([...fences.watch(this, shares)].map(gated)) : shares;
     const fileNode = createFileNode({
@@ -302,7 +302,7 @@ export class ClusterNode {
       deferMs: DEFER_MS,
       delegateAfter: 2,
     });
-    const smb = smbDoor({
+    const smb = smbListener({
       name,
       runtime,
       node: fileNode,

@@ -10,7 +10,7 @@ import type { ClusterWorld } from "./cluster-world.js";
 const MOVE_LEADER_TIMEOUT_MS = 5_000;
 const SETTLE_PAUSE_US = 200_000;
 /** After this time without an answer an operator asks again. */
-const PATIENCE_US = 3_000_000;
+const TIMEOUT_US = 3_000_000;
 /** Members that are added in one run at most. */
 const ADDED_MAX = 2;
 /** A change of members that reached a member which does not lead is asked for again after this, so often. */
@@ -222,7 +222,7 @@ export class ClusterOperator {
         if (config.votersOutgoing.length === 0 && done(config)) return voter;
         const change = changeMembers(leader, { action, member: this.member(node.id, leader) });
         // A leader that dies meanwhile never answers.
-        await Promise.race([change.catch(refusalOnly), world.pause(PATIENCE_US)]);
+        await Promise.race([change.catch(refusalOnly), world.pause(TIMEOUT_US)]);
       }
       await world.pause(SETTLE_PAUSE_US);
     }

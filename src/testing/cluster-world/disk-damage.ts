@@ -12,7 +12,7 @@ const LOST_MAX = 2;
 /** A node that has read a record which is not what was written must have ended by then. */
 const SERVES_ROT_US = 5_000_000;
 /** How long an operator lets a node wait that says its data folder is empty. */
-const PATIENCE_US = 10_000_000;
+const TIMEOUT_US = 10_000_000;
 /** How often, and how many times, a moment is looked for at which a disk may be lost. */
 const STRIKE_AGAIN_US = 7_000;
 const STRIKE_TRIES = 300;
@@ -215,7 +215,7 @@ export class DiskDamage {
       throw new Violation("wiped disk admitted", `${victim.name} takes part with an emptied disk`);
     // Where too few of those that it was founded with are left to say so, it does not end: it says what it waits for.
     const waitsFor = this.wiped ? (replica?.status().waitsFor ?? "") : "";
-    if (waitsFor !== "" && world.sim.nowUs > this.wipedUs + PATIENCE_US) {
+    if (waitsFor !== "" && world.sim.nowUs > this.wipedUs + TIMEOUT_US) {
       world.sim.tally.situation("wiped disk seen in status");
       return this.condemned(victim, waitsFor);
     }

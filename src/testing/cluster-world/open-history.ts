@@ -49,21 +49,21 @@ export class OpenHistory {
   private readonly opens: OpenOperation[] = [];
   private readonly holdings: Holding[] = [];
   /** Under way: each may have come to be and refuse others, although its client was not told yet. */
-  private readonly underWay = new Set<OpenRequest>();
+  private readonly inFlight = new Set<OpenRequest>();
 
   /** It is sent. Until one of the next four is said of the same request, its outcome is open. */
   asked(request: OpenRequest): void {
-    this.underWay.add(request);
+    this.inFlight.add(request);
   }
 
   /** It was refused for reasons that say nothing about share modes. */
   nothingDone(request: OpenRequest): void {
-    this.underWay.delete(request);
+    this.inFlight.delete(request);
   }
 
   /** It was refused because of a share mode. */
   refused(request: OpenRequest, returnUs: number): void {
-    this.underWay.delete(request);
+    this.inFlight.delete(request);
     this.refusals.push(openOf(request, returnUs, { done: false }));
   }
 
@@ -83,7 +83,7 @@ export class OpenHistory {
     output: OpenTableOutput | null,
     timeoutUs: number,
   ): Holding {
-    this.underWay.delete(request);
+    this.inFlight.delete(request);
     this.opens.push(openOf(request, returnUs, output));
     const holding: Holding = {
       ...request,
@@ -120,8 +120,8 @@ export class OpenHistory {
 
   /** All calls, and the ends that may have come unasked. */
   operations(): OpenOperation[] {
-    const underWay = [...this.underWay].flatMap(possible);
-    return [...this.refusals, ...this.opens, ...this.holdings.flatMap(endsOf), ...underWay];
+    const inFlight = [...this.inFlight].flatMap(possible);
+    return [...this.refusals, ...this.opens, ...this.holdings.flatMap(endsOf), ...inFlight];
   }
 
   /** Throws when some file's opens fit into no order. Tells how many files could be decided. */

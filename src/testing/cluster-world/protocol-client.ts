@@ -5,7 +5,7 @@ import type { Prng } from "../sim/prng.js";
 import type { Simulation } from "../sim/simulation.js";
 
 /** A call that gets no answer is given up after this; a blocked one is left to wait. */
-const PATIENCE_US = 2_500_000;
+const TIMEOUT_US = 2_500_000;
 const DIAL_MS = 400;
 
 /** What a request may carry besides its body. */
@@ -139,7 +139,7 @@ export class ProtocolClient {
       this.waiting.set(id, resolve);
       stream.send({ ...body, id, context });
       if (extras.patient) return;
-      this.sim.after(PATIENCE_US, () => {
+      this.sim.after(TIMEOUT_US, () => {
         if (this.waiting.delete(id)) resolve({ error: { code: ErrorCode.SERVER_UNAVAILABLE } });
       });
     });

@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import type { Door } from "../../protocols/api.js";
+import type { Listener } from "../../protocols/api.js";
 
 /** One direction of a connection, to the process at its end. */
 export interface Link {
@@ -51,7 +51,7 @@ export class SimSocket extends EventEmitter {
 }
 
 /** Where a server takes the clients of simulated connections. */
-export class SimDoor implements Door {
+export class SimListener implements Listener {
   private onConnection: (socket: Socket) => void = () => undefined;
 
   async listen(onConnection: (socket: Socket) => void): Promise<void> {

@@ -4,7 +4,7 @@ import { GuessGuard } from "../../auth/users/guess-guard.js";
 import { ntHash } from "../../auth/users/passwords.js";
 import type { User } from "../../auth/users/users.js";
 import { PASSWORD } from "../smb/talker.js";
-import { type Link, SimDoor } from "./sim-socket.js";
+import { type Link, SimListener } from "./sim-socket.js";
 
 const ANNA: User = {
   name: "anna",
@@ -15,18 +15,18 @@ const ANNA: User = {
 };
 
 /** Serves SMB for a node, from its first client on. */
-export function smbDoor(
+export function smbListener(
   parts: Pick<SmbServer, "name" | "runtime" | "node" | "shares">,
 ): (client: Link) => Link {
-  let door: SimDoor | null = null;
+  let listener: SimListener | null = null;
   return (client) => {
-    if (door === null) {
-      door = new SimDoor();
+    if (listener === null) {
+      listener = new SimListener();
       const users = { find: () => ANNA };
       const guard = new GuessGuard(parts.runtime);
-      void smbProtocol({ ...parts, users, guard, encrypt: false }, door).start();
+      void smbProtocol({ ...parts, users, guard, encrypt: false }, listener).start();
     }
-    const socket = door.enter(client);
+    const socket = listener.enter(client);
     return { send: (bytes) => void socket.emit("data", bytes), close: () => void socket.emit("close") };
   };
 }

@@ -84,7 +84,7 @@ export class SmbFile implements LockedFile, WayIn {
   async open(): Promise<LockedFile> {
     this.abandon();
     this.key = Buffer.from(this.prng.bytes(16));
-    await this.patiently(async () => (await this.present()) !== null || null);
+    await this.withRetries(async () => (await this.present()) !== null || null);
     return this;
   }
 
@@ -148,14 +148,14 @@ export class SmbFile implements LockedFile, WayIn {
 
   /** Says it until it is answered, over as many connections as that takes. */
   private ask(command: Command, bodyFor: (file: Buffer) => Buffer): Promise<Answer> {
-    return this.patiently(async () => {
+    return this.withRetries(async () => {
       const talker = await this.present();
       if (talker === null) return null;
       return this.answerOf(talker, command, bodyFor(this.file as Buffer));
     });
   }
 
-  private async patiently<T>(attempt: () => Promise<T | null>): Promise<T> {
+  private async withRetries<T>(attempt: () => Promise<T | null>): Promise<T> {
     const { sim } = this.world;
     for (const untilUs = sim.nowUs + GIVE_UP_US; sim.nowUs < untilUs; await this.world.pause(PAUSE_US)) {
       const done = await attempt();
@@ -172,9 +172,9 @@ export class SmbFile implements LockedFile, WayIn {
     flags = 0,
   ): Promise<Answer | null> {
     const askedUs = this.world.sim.nowUs;
-    const patience = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
+    const timer = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
     const answer = await talker.one(command, body, { flags });
-    patience.cancel();
+    timer.cancel();
     if (OVER.has(answer.status)) this.drop();
     else if (this.isOpen) this.heardUs = askedUs;
     return LATER.has(answer.status) ? null : answer;
@@ -187,7 +187,10 @@ export class SmbFile implements LockedFile, WayIn {
     const talker = await this.connect();
     if (talker === null) return null;
     const lease = ["RqLs", leaseOf(this.key, EVERYTHING)] as const;
-    const contexts = context.list(this.file === null ? this.wish() : this.wishBack(this.file), lease);
+    const contexts = context.list(
+      this.file === null ? this.durableRequest() : this.durableReconnect(this.file),
+      lease,
+    );
     const flags = this.file === null && this.asked ? SMB2_FLAGS_REPLAY_OPERATION : 0;
     this.asked = true;
     const wanted = createBody(this.name, { oplock: LEASE, contexts });
@@ -216,15 +219,15 @@ export class SmbFile implements LockedFile, WayIn {
     check(STATUS_FILE_CLOSED);
   }
 
-  private wish() {
-    const wish = Buffer.alloc(32);
-    wish.writeUInt32LE(KEPT_MS);
-    wish.writeUInt32LE(PERSISTENT, 4);
-    this.key.copy(wish, 16);
-    return ["DH2Q", wish] as const;
+  private durableRequest() {
+    const durableRequest = Buffer.alloc(32);
+    durableRequest.writeUInt32LE(KEPT_MS);
+    durableRequest.writeUInt32LE(PERSISTENT, 4);
+    this.key.copy(durableRequest, 16);
+    return ["DH2Q", durableRequest] as const;
   }
 
-  private wishBack(file: Buffer) {
+  private durableReconnect(file: Buffer) {
     return ["DH2C", Buffer.concat([file, this.key, Buffer.from([PERSISTENT, 0, 0, 0])])] as const;
   }
 
@@ -245,13 +248,13 @@ export class SmbFile implements LockedFile, WayIn {
     }
     this.talker = talker;
     this.hangUp = () => link?.close();
-    const patience = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
+    const timer = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
     talker.onNotice = (notice) => this.giveUp(talker, notice);
     const isIn =
       (await talker.negotiate()).status === 0 &&
       (await talker.logon("anna", undefined, this.formerSession)) === 0 &&
       (await talker.connectTree(this.share)).status === 0;
-    patience.cancel();
+    timer.cancel();
     if (isIn) this.formerSession = talker.sessionId;
     else this.drop();
     return isIn ? talker : null;

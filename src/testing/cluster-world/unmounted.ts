@@ -8,7 +8,7 @@ import type { ClusterWorld } from "./cluster-world.js";
 const ALONE_US = 4_000_000;
 /** The same for those that wait, once nodes with data have come. */
 const TOGETHER_US = 2_000_000;
-const FOUNDED_WITHIN_US = 60_000_000;
+const BOOTSTRAPPED_WITHIN_US = 60_000_000;
 
 /** Lets the world go on until `done`, at the latest until `untilUs`. */
 type Advance = (untilUs: number, done?: () => boolean) => Promise<void>;
@@ -30,7 +30,7 @@ export class Unmounted {
   async play(advance: Advance): Promise<void> {
     if (!this.on) return;
     const { nodes, sim } = this.world;
-    await advance(sim.nowUs + FOUNDED_WITHIN_US, () => this.acquainted());
+    await advance(sim.nowUs + BOOTSTRAPPED_WITHIN_US, () => this.acquainted());
     if (!this.acquainted()) throw new Violation("liveness", "the founders do not found their cluster");
     const majority = Math.floor(nodes.length / 2) + 1;
     const away = this.prng.shuffle([...nodes]).slice(0, this.prng.between(majority, nodes.length - 1));

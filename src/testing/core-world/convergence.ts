@@ -3,7 +3,7 @@ import type { CoreNode } from "./core-node.js";
 import type { CoreWorld } from "./core-world.js";
 
 /** A read on a healed group that takes longer than this was forgotten. */
-const READ_PATIENCE_US = 3_000_000;
+const READ_TIMEOUT_US = 3_000_000;
 
 /** Virtual time within which a healed group must have converged. */
 export const LIVENESS_BOUND_US = 30_000_000;
@@ -81,7 +81,7 @@ function disagreement(world: CoreWorld): string {
     if (node.state.index !== status.lastIndex) {
       return `member ${id} has applied ${node.state.index}, the leader's log ends at ${status.lastIndex}`;
     }
-    if (node.calls.oldestReadUs < world.sim.nowUs - READ_PATIENCE_US)
+    if (node.calls.oldestReadUs < world.sim.nowUs - READ_TIMEOUT_US)
       return `a read at member ${id} never ends`;
     if (node.state.digest !== leader.state.digest) return `member ${id} has another state`;
   }

@@ -25,8 +25,8 @@ export interface ClientWorld {
   readonly working: boolean;
 }
 
-const WRITE_PATIENCE_US = 2_000_000;
-const READ_PATIENCE_US = 1_500_000;
+const WRITE_TIMEOUT_US = 2_000_000;
+const READ_TIMEOUT_US = 1_500_000;
 
 /** One client: a write or a read at a time, at the member that seems to lead, or at any. */
 export class CoreClient {
@@ -69,11 +69,11 @@ export class CoreClient {
     const started = oracle.begins(serial);
     const callUs = sim.nowUs;
     let settled = false;
-    let patience: SimEvent | null = null;
+    let timer: SimEvent | null = null;
     const { openWrites } = this.world;
     const end = (): void => {
       settled = true;
-      patience?.cancel();
+      timer?.cancel();
       openWrites.delete(serial);
     };
     const record = (returnUs: number, output: RegisterOutput | null): void => {
@@ -88,7 +88,7 @@ export class CoreClient {
         if (outcome === "lost") {
           // Its place was taken by another entry: it surely did not and will not happen.
           settled = true;
-          patience?.cancel();
+          timer?.cancel();
           this.later();
           return;
         }
@@ -111,7 +111,7 @@ export class CoreClient {
       returnUs: Infinity,
       output: null,
     });
-    patience = sim.after(WRITE_PATIENCE_US, () => {
+    timer = sim.after(WRITE_TIMEOUT_US, () => {
       if (settled) return;
       sim.tally.situation("write of unknown outcome");
       record(Infinity, null);
@@ -137,10 +137,10 @@ export class CoreClient {
     const started: Started = oracle.begins(0);
     const callUs = sim.nowUs;
     let settled = false;
-    let patience: SimEvent | null = null;
+    let timer: SimEvent | null = null;
     const finish = (): void => {
       settled = true;
-      patience?.cancel();
+      timer?.cancel();
       this.later();
     };
     const accepted = node.read((answer) => {
@@ -163,6 +163,6 @@ export class CoreClient {
       this.later();
       return;
     }
-    if (!settled) patience = sim.after(READ_PATIENCE_US, () => !settled && finish());
+    if (!settled) timer = sim.after(READ_TIMEOUT_US, () => !settled && finish());
   }
 }

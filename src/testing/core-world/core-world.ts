@@ -180,7 +180,7 @@ export class CoreWorld implements NodeEvents {
    * and one of them lost.
    */
   mayWipe(node: CoreNode): boolean {
-    if (this.changeUnderWay()) return false;
+    if (this.changeInProgress()) return false;
     for (const other of this.members.values()) {
       const config = other.state.confState;
       if (config.votersOutgoing.length > 0) return false;
@@ -191,7 +191,7 @@ export class CoreWorld implements NodeEvents {
   }
 
   /** Until a member has applied the entry at that index, a change may still be in a log or on the network. */
-  private changeUnderWay(): boolean {
+  private changeInProgress(): boolean {
     let proposedAt = 0;
     let appliedTo = 0;
     for (const { changeProposedAt, state } of this.members.values()) {

@@ -18,7 +18,7 @@ export interface ExtraTarget extends FaultTarget {
 }
 
 /** How long an operator keeps at one step of a renewal. */
-const RENEWAL_PATIENCE_US = 3_000_000;
+const RENEWAL_TIMEOUT_US = 3_000_000;
 const POLL_US = 5_000;
 
 /** Faults that take several steps, or that came later than those of `CoreFaults`. */
@@ -162,7 +162,7 @@ export class ExtraInjector {
     if (candidates.length === 0 || all.some((id) => this.target.node(id)?.doomed !== false)) return;
     const id = this.prng.pick(candidates);
     if (!this.propose(leader.node, ConfChangeKind.RemoveNode, id)) return;
-    this.renewingUntilUs = this.target.sim.nowUs + 2 * RENEWAL_PATIENCE_US;
+    this.renewingUntilUs = this.target.sim.nowUs + 2 * RENEWAL_TIMEOUT_US;
     let committedBefore = -1;
     this.poll(leader.node, leader.status.term, (status) => {
       if (contains(status.config, id) || status.config.votersOutgoing.length > 0) return false;
@@ -221,7 +221,7 @@ export class ExtraInjector {
   /** Looks again and again while the same leader leads; gives up when it does not, or after a while. */
   private poll(leader: CoreNode, term: number, done: (status: RaftStatus) => boolean): void {
     const { sim } = this.target;
-    const untilUs = sim.nowUs + RENEWAL_PATIENCE_US;
+    const untilUs = sim.nowUs + RENEWAL_TIMEOUT_US;
     const look = (): void => {
       const status = leader.paused ? undefined : leader.member?.status();
       if (!this.target.hostile || sim.nowUs > untilUs) return;

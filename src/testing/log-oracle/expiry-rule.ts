@@ -23,13 +23,13 @@ export class ExpiryRule implements Rule {
     const handle = expireHandle ? entry.view.handle(expireHandle.handleId ?? new Uint8Array(0)) : undefined;
     const before = expireSession ? entry.view.session(expireSession.sessionId ?? 0) : undefined;
     const session = before && { ...before };
-    const doomed = handle ? [handle] : session ? [...entry.view.handlesOfSession(session.id)] : [];
+    const toClose = handle ? [handle] : session ? [...entry.view.handlesOfSession(session.id)] : [];
     return (applied) => {
       this.note(entry);
       if (applied.result.error) return;
       if (handle) this.expired(entry, handle);
       if (session) this.sessionExpired(entry, session);
-      for (const one of doomed) deletes(entry, one);
+      for (const one of toClose) deletes(entry, one);
     };
   }
 

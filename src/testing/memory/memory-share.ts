@@ -156,9 +156,9 @@ export class MemoryShare {
 
 // Writes reach a disk in any order: each survives whole, in part, or not at all, whatever became of the others.
 function maybeTorn(write: MemoryWrite, random: Random): MemoryWrite | null {
-  const fate = random.below(3);
-  if (fate === 0) return null;
-  if (fate === 1 || write.data === null || write.data.length < 2) return write;
+  const outcome = random.below(3);
+  if (outcome === 0) return null;
+  if (outcome === 1 || write.data === null || write.data.length < 2) return write;
   return { ...write, data: write.data.slice(0, 1 + random.below(write.data.length - 1)) };
 }
 

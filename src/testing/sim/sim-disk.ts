@@ -149,14 +149,14 @@ export class SimDisk {
 
   /** The process is gone. With the power gone too, only a prefix of the unsynced batches is left. */
   crash(powerLost: boolean): void {
-    const underWay = this.engine?.die() ?? null;
+    const inFlight = this.engine?.die() ?? null;
     this.engine = null;
     this.hungUntilUs = 0;
     this.settleWitness();
     // What was handed over and not yet answered may have arrived or not.
-    const arrives = this.prng.below(underWay === null ? 1 : 2) === 1;
-    if (underWay !== null && arrives) this.log.push(underWay);
-    let lost = underWay !== null && !arrives ? 1 : 0;
+    const arrives = this.prng.below(inFlight === null ? 1 : 2) === 1;
+    if (inFlight !== null && arrives) this.log.push(inFlight);
+    let lost = inFlight !== null && !arrives ? 1 : 0;
     if (powerLost) lost += this.losePower();
     const { tornWriteRate } = this.faults;
     if (lost === 0 || tornWriteRate === 0 || !this.prng.chance(tornWriteRate)) return;

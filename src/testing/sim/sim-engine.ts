@@ -14,7 +14,7 @@ export interface Written {
 
 /** One opening of a simulated disk: the database that lies below an `EngineStore`, as RocksDB does in production. */
 export class SimEngine implements KvEngine {
-  private underWay: Written | null = null;
+  private inFlight: Written | null = null;
   private dead = false;
   /** After a write without space it takes no further one, like RocksDB. */
   private refuses: Error | null = null;
@@ -33,11 +33,11 @@ export class SimEngine implements KvEngine {
       key: hex(op.key),
       value: op.type === "put" ? Uint8Array.from(op.value) : null,
     }));
-    this.underWay = { batch, syncNumber };
+    this.inFlight = { batch, syncNumber };
     this.disk.sim.after(this.disk.delayUs(syncNumber > 0), () => {
       if (this.dead) return;
-      const written = this.underWay as Written;
-      this.underWay = null;
+      const written = this.inFlight as Written;
+      this.inFlight = null;
       const error = this.finish(written);
       this.bind(() => done(error))();
     });
@@ -86,9 +86,9 @@ export class SimEngine implements KvEngine {
   /** Nothing is called back any more. Answers what was under way. */
   die(): Written | null {
     this.dead = true;
-    const { underWay } = this;
-    this.underWay = null;
-    return underWay;
+    const { inFlight } = this;
+    this.inFlight = null;
+    return inFlight;
   }
 }
 

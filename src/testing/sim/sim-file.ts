@@ -25,9 +25,9 @@ export class SimFile {
   write(bytes: Uint8Array, at: number): void {
     this.size = Math.max(this.size, at + bytes.length);
     if (this.size > this.cache.length) {
-      const room = Math.ceil((this.size * 2) / SECTOR) * SECTOR;
-      this.cache = Buffer.concat([this.cache], room);
-      this.disk = Buffer.concat([this.disk], room);
+      const space = Math.ceil((this.size * 2) / SECTOR) * SECTOR;
+      this.cache = Buffer.concat([this.cache], space);
+      this.disk = Buffer.concat([this.disk], space);
     }
     this.cache.set(bytes, at);
     for (let sector = at - (at % SECTOR); sector < at + bytes.length; sector += SECTOR)

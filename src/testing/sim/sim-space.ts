@@ -1,10 +1,10 @@
 import type { DiskSpace } from "../../storage/disk-guard.js";
 
-const ROOM_BYTES = 2 ** 40;
+const SPACE_BYTES = 2 ** 40;
 
 /** The space of one simulated disk: another program may take all of it at once, and give it back later. */
 export class SimSpace implements DiskSpace {
-  free = ROOM_BYTES;
+  free = SPACE_BYTES;
   private reserved = 0;
 
   /** Another program takes all but this much; what is set aside stays set aside. */
@@ -14,7 +14,7 @@ export class SimSpace implements DiskSpace {
 
   /** It gives everything back. */
   empty(): void {
-    this.free = ROOM_BYTES;
+    this.free = SPACE_BYTES;
   }
 
   /** Takes room for a write, or gives back what a write frees (negative). False: there is none, the write fails. */

@@ -27,7 +27,7 @@ export interface PeerDoor {
 
 interface Endpoint {
   readonly id: number;
-  readonly door: PeerDoor;
+  readonly listener: PeerDoor;
   /** The processes that have welcomed this one, and the incarnation that each member had. */
   readonly welcomedBy: Set<Endpoint>;
   readonly incarnations: Map<number, number>;
@@ -55,10 +55,10 @@ export class SimPeerNetwork {
   }
 
   /** Makes the transport of one process of a member. */
-  join(id: number, life: number, process: SimProcess, events: PeerEvents, door: PeerDoor): Transport {
+  join(id: number, life: number, process: SimProcess, events: PeerEvents, listener: PeerDoor): Transport {
     const endpoint: Endpoint = {
       id,
-      door,
+      listener,
       welcomedBy: new Set(),
       incarnations: new Map(),
       life,
@@ -110,16 +110,16 @@ export class SimPeerNetwork {
    */
   private welcomed(from: Endpoint, to: Endpoint): boolean {
     if (from.welcomedBy.has(to)) return true;
-    const hello = makeHello(from.door.self, to.id, from.incarnations.get(to.id) ?? 0);
-    const refusal = refuseHello(hello, to.door.self, to.door.admit, () => null);
+    const hello = makeHello(from.listener.self, to.id, from.incarnations.get(to.id) ?? 0);
+    const refusal = refuseHello(hello, to.listener.self, to.listener.admit, () => null);
     if (refusal !== null) {
       this.sim.tally.situation("peer refused at the handshake");
       const tell = from.process.bind(() => from.events.onRefused?.(to.id, refusal));
       this.sim.after(1, tell);
       return false;
     }
-    const welcome = makeWelcome(to.door.self);
-    if (refuseWelcome(welcome, to.id, from.door.self, from.door.admit) !== null) return false;
+    const welcome = makeWelcome(to.listener.self);
+    if (refuseWelcome(welcome, to.id, from.listener.self, from.listener.admit) !== null) return false;
     from.incarnations.set(to.id, welcome.incarnation ?? 0);
     from.welcomedBy.add(to);
     return true;

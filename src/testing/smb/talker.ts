@@ -302,7 +302,7 @@ export class SmbTalker {
   }
 
   /** Opens a file, and makes it where there is none. */
-  async create(name: string, more: CreateWish = {}): Promise<Opened> {
+  async create(name: string, more: CreateOptions = {}): Promise<Opened> {
     const answer = await this.one(SMB2_CREATE, createBody(name, more));
     return { ...answer, file: Buffer.from(answer.body.subarray(64, 80)) };
   }
@@ -312,7 +312,7 @@ export interface Opened extends Answer {
   readonly file: Buffer;
 }
 
-export interface CreateWish {
+export interface CreateOptions {
   readonly access?: number;
   readonly sharing?: number;
   readonly disposition?: number;
@@ -322,9 +322,16 @@ export interface CreateWish {
   readonly contexts?: Buffer;
 }
 
-export function createBody(name: string, wish: CreateWish = {}): Buffer {
-  const { access = 0x12019f, sharing = 7, disposition = 3, options = 0, attributes = 0, oplock = 0 } = wish;
-  const contexts = wish.contexts ?? Buffer.alloc(0);
+export function createBody(name: string, request: CreateOptions = {}): Buffer {
+  const {
+    access = 0x12019f,
+    sharing = 7,
+    disposition = 3,
+    options = 0,
+    attributes = 0,
+    oplock = 0,
+  } = request;
+  const contexts = request.contexts ?? Buffer.alloc(0);
   const text = utf16(name);
   const fill = gap(text.length);
   const at = HEADER + 56;

@@ -40,7 +40,7 @@ export const ADOPT_ALWAYS = "always";
  * export, and the share of another cluster are not. The first to be registered is the one that most nodes
  * see.
  */
-export class Belonging {
+export class ShareOwnership {
   /** Under which id the directory that is in use was accepted; empty while nothing is committed. */
   accepted = "";
 

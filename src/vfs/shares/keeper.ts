@@ -6,7 +6,7 @@ import type { Vfs } from "../api.js";
 import { isDisconnected } from "../posix-errors.js";
 import { type GateNode, shareGate, ShareRoot } from "../share-gate.js";
 import type { ThreadBudget } from "../thread-budget.js";
-import type { Belonging } from "./belonging.js";
+import type { ShareOwnership } from "./belonging.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";
@@ -21,7 +21,7 @@ export interface OpenedShare extends Vfs {
 }
 
 /** The dependencies of a share keeper. */
-export interface ShareKeeperEnv {
+export interface ShareMonitorEnv {
   readonly node: string;
   readonly share: string;
   readonly path: string;
@@ -34,7 +34,7 @@ export interface ShareKeeperEnv {
   nodes(): readonly string[];
   /** Those of them that serve it at present. */
   serving(): readonly string[];
-  readonly belonging: Pick<Belonging, "check" | "known" | "accepted">;
+  readonly ownership: Pick<ShareOwnership, "check" | "known" | "accepted">;
   readonly fileIds: FileIdRegister;
   /** Of all shares of the node. */
   readonly budget: ThreadBudget;
@@ -65,7 +65,7 @@ const AGREE_ALONE_MS = 10_000;
  * Monitors one share of this node: that its storage is supported, and cache coherent between nodes. A late
  * mount or a remount is picked up automatically.
  */
-export class ShareKeeper {
+export class ShareMonitor {
   readonly share: string;
   /** Unbounded; clients' calls go through `forClients`. */
   readonly vfs: Vfs;
@@ -91,7 +91,7 @@ export class ShareKeeper {
   private told = "";
   private readonly begunMs: number;
 
-  constructor(private readonly env: ShareKeeperEnv) {
+  constructor(private readonly env: ShareMonitorEnv) {
     this.begunMs = env.runtime.clock.monotonicMs();
     this.share = env.share;
     this.root = new ShareRoot(env.share, () => env.fileIds.fileIds() === v1.FileIds.FILE_IDS_NUMBER);
@@ -201,15 +201,15 @@ export class ShareKeeper {
 
   /** Nodes that serve another directory under the share's name, as long as nothing is committed that tells which is right. */
   private apart(): string[] {
-    const { belonging, node } = this.env;
-    if (!belonging.known || belonging.accepted !== "" || this.rejection !== "" || !this.waited) return [];
+    const { ownership, node } = this.env;
+    if (!ownership.known || ownership.accepted !== "" || this.rejection !== "" || !this.waited) return [];
     const here = [node, ...this.coherence.present()];
     return this.env.serving().filter((name) => !here.includes(name));
   }
 
   private next(): void {
     if (this.stopped) return;
-    const isWell = this.place !== "" && this.told === "" && this.env.belonging.accepted !== "";
+    const isWell = this.place !== "" && this.told === "" && this.env.ownership.accepted !== "";
     const pauseMs = this.coherence.curious ? CURIOUS_MS : isWell ? REST_MS : POLL_MS;
     this.timer = this.env.runtime.scheduler.after(
       pauseMs,
@@ -249,7 +249,7 @@ export class ShareKeeper {
 
   /** Why the directory at the path is not served; empty if it is, and then operations go to it. */
   private async examine(): Promise<string> {
-    if (this.standing && !this.env.belonging.known) return "";
+    if (this.standing && !this.env.ownership.known) return "";
     const found = await this.env.open().catch((thrown: unknown) => HoldfastError.from(thrown));
     if (found instanceof HoldfastError) {
       if (!isDisconnected(found)) return `${found.message}; is the storage mounted?`;
@@ -263,7 +263,7 @@ export class ShareKeeper {
       // The nodes that are present were seen in the directory that is held; that says nothing of another one.
       const agreed = held && this.agreed();
       // Before anything is written: it may be another cluster's.
-      const stranger = await this.env.belonging.check(found, { held, agreed });
+      const stranger = await this.env.ownership.check(found, { held, agreed });
       if (stranger !== "") return stranger;
       // A node that serves and has not been met may be told birth times, and have an open with one in flight.
       const metAll = this.othersServing().every((name) => this.coherence.present().includes(name));

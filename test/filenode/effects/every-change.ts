@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import {
   cleanEffect,
-  cleanLeavings,
+  cleanLeftovers,
   performEffect,
   resolveEffect,
 } from "../../../src/filenode/effects/index.js";
@@ -45,7 +45,7 @@ const CUTS: readonly Cuts[] = [
 ];
 
 /** How far one node came: dead at this change, or null; `outcome`: what it could record, undefined: nothing. */
-interface Fate {
+interface Outcome {
   readonly died: string | null;
   readonly outcome?: ErrorCode | null;
 }
@@ -57,7 +57,7 @@ async function work(
   inPlace: boolean,
   known: KnownWorkspaces | undefined,
   run: () => Promise<unknown>,
-): Promise<Fate> {
+): Promise<Outcome> {
   let outcome: ErrorCode | null | undefined;
   try {
     outcome = await run().then(
@@ -85,8 +85,8 @@ async function threeNodes(
   hasNodeDirectories: boolean,
 ): Promise<{ readonly firstDied: boolean; readonly secondDied: boolean }> {
   const share = new MemoryShare(() => 1_700_000_000_000);
-  const door = (life: number, node: string) => withRealms(mortal(share, node, life));
-  const builder = door(Number.POSITIVE_INFINITY, "n0");
+  const mount = (life: number, node: string) => withRealms(mortal(share, node, life));
+  const builder = mount(Number.POSITIVE_INFINITY, "n0");
   await build(builder, operation.before);
   const record = { ...(await operation.record(builder)), id: 7 };
   const data = operation.data === undefined ? undefined : new TextEncoder().encode(operation.data);
@@ -100,29 +100,29 @@ async function threeNodes(
   };
   const known = { n1: await knownAt("n1"), n2: await knownAt("n2"), n3: await knownAt("n3") };
 
-  const one = door(first, "n1");
+  const one = mount(first, "n1");
   const [byFirst, byHeirs] = [operation.inPlace === "all", operation.inPlace !== undefined];
   const inherit = (vfs: MemoryVfs, node: "n2" | "n3") =>
     work(vfs, record, byHeirs, known[node], () => resolveEffect(vfs, record, known[node], byHeirs));
-  let fate = await work(one, record, byFirst, known.n1, () =>
+  let outcome = await work(one, record, byFirst, known.n1, () =>
     performEffect(one, record, data, "first", known.n1, byFirst),
   );
-  const firstDied = fate.died;
-  if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
+  const firstDied = outcome.died;
+  if (outcome.died !== null && cuts.atDeaths) share.powerCut(random);
   let secondDied: string | null = null;
-  if (fate.outcome === undefined) {
-    const two = door(second, "n2");
-    fate = await inherit(two, "n2");
-    secondDied = fate.died;
-    if (fate.died !== null && cuts.atDeaths) share.powerCut(random);
+  if (outcome.outcome === undefined) {
+    const two = mount(second, "n2");
+    outcome = await inherit(two, "n2");
+    secondDied = outcome.died;
+    if (outcome.died !== null && cuts.atDeaths) share.powerCut(random);
   }
-  const three = door(Number.POSITIVE_INFINITY, "n3");
-  if (fate.outcome === undefined) fate = await inherit(three, "n3");
+  const three = mount(Number.POSITIVE_INFINITY, "n3");
+  if (outcome.outcome === undefined) outcome = await inherit(three, "n3");
   if (cuts.atEnd) share.powerCut(random);
-  await cleanLeavings(three, async () => new Set());
+  await cleanLeftovers(three, async () => new Set());
   const where = `${operation.name}; first died at: ${firstDied ?? "its end"}; second: ${secondDied ?? "its end"}`;
-  assert.notEqual(fate.outcome, undefined, where);
-  await checkOnce(three, operation, fate.outcome ?? null, where);
+  assert.notEqual(outcome.outcome, undefined, where);
+  await checkOnce(three, operation, outcome.outcome ?? null, where);
   assert.deepEqual(hiddenNames(share), [], where);
   return { firstDied: firstDied !== null, secondDied: secondDied !== null };
 }

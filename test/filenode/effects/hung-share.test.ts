@@ -17,13 +17,13 @@ async function freezable() {
   const waiting: (() => void)[] = [];
   let frozen = false;
   let refusal: ErrorCode | null = null;
-  const door = (node: string) =>
+  const mount = (node: string) =>
     new MemoryVfs(share, node, (operation, path, phase) => {
       if (phase === "after" || READS.has(operation)) return undefined;
       if (refusal !== null && operation === "create") throw new HoldfastError(refusal, `${path}: refused`);
       return frozen ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined;
     });
-  const old = door("n1");
+  const old = mount("n1");
   const file = await old.create("f");
   const { fileId } = await file.stat();
   const data = new TextEncoder().encode(RECORD);
@@ -39,7 +39,7 @@ async function freezable() {
   });
   return {
     old,
-    next: door("n2"),
+    next: mount("n2"),
     data,
     effect,
     waiting,
@@ -54,7 +54,7 @@ async function freezable() {
     refuseCreates: (code: ErrorCode) => {
       refusal = code;
     },
-    leavings: async (vfs: Vfs) => (await vfs.list(".holdfast", "", 10).catch(() => ({ names: [] }))).names,
+    leftovers: async (vfs: Vfs) => (await vfs.list(".holdfast", "", 10).catch(() => ({ names: [] }))).names,
   };
 }
 
@@ -88,7 +88,7 @@ describe("an append whose first write hangs in a share that is frozen", () => {
       await performEffect(world.next, world.effect(8, offset), world.data);
     }
     assert.equal(await world.content(), RECORD);
-    assert.deepEqual(await world.leavings(world.next), []);
+    assert.deepEqual(await world.leftovers(world.next), []);
   });
 
   for (const code of [ErrorCode.DISK_FULL, ErrorCode.OBJECT_NAME_COLLISION])

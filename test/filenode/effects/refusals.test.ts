@@ -61,7 +61,7 @@ async function refusedAt(operation: Operation, refusal: Refusal, n: number): Pro
     told = await codeOf(resolveEffect(vfs, record));
   await cleanEffect(calm, 7, record);
   assert.deepEqual(await readTree(calm), told === null ? operation.after : operation.before, where());
-  assert.deepEqual(leavings(share), [], where());
+  assert.deepEqual(leftovers(share), [], where());
   for (const path of operation.readOnly ?? [])
     assert.equal((await calm.stat(path))?.readOnly ?? false, told === null, where());
   return refused !== "";
@@ -77,7 +77,7 @@ async function codeOf(run: Promise<unknown>): Promise<ErrorCode | null> {
   }
 }
 
-function leavings(share: MemoryShare): readonly string[] {
+function leftovers(share: MemoryShare): readonly string[] {
   // Content that found no place stays staged: its client may try again, and it goes with the session.
   return hiddenNames(share).filter((path) => path.split("/").every((name) => sessionOfStaged(name) === null));
 }

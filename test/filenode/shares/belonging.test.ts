@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Belonging, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
+import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
 import { readIdentities, readIdentity } from "../../../src/vfs/shares/identity.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
@@ -29,9 +29,9 @@ class Cluster implements ShareRegister {
     return "";
   }
 
-  node(name: string, adopt?: string): Belonging {
+  node(name: string, adopt?: string): ShareOwnership {
     const newId = () => `${this.uid}${++this.ids}`.padEnd(32, "0");
-    return new Belonging({ node: name, register: this, adopt, newId });
+    return new ShareOwnership({ node: name, register: this, adopt, newId });
   }
 }
 

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { Belonging, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
+import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
 import type { Mount } from "../../../src/vfs/shares/mounts.js";
-import { ShareKeeper } from "../../../src/vfs/shares/keeper.js";
+import { ShareMonitor } from "../../../src/vfs/shares/keeper.js";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ThreadBudget } from "../../../src/vfs/thread-budget.js";
 import { realClock, realRandom, realScheduler } from "../../../src/runtime/index.js";
@@ -15,19 +15,19 @@ import { TestTime } from "../world.js";
 describe("the keeper of a share", () => {
   let base = "";
   let path = "";
-  const keepers: ShareKeeper[] = [];
+  const monitors: ShareMonitor[] = [];
   let ids = 0;
   let lateMs = 0;
   let serving: string[] = [];
-  let noRoom = false;
+  let noSpace = false;
   let acceptIncoherent = false;
-  let refusedForRoom = 0;
+  let refusedForSpace = 0;
   let known: { uid: string; name: string; share: string } | null = null;
   const register: ShareRegister = {
     cluster: () => known,
     async register(id, replaces) {
-      if (noRoom) {
-        refusedForRoom += 1;
+      if (noSpace) {
+        refusedForSpace += 1;
         throw new HoldfastError(ErrorCode.DISK_FULL, "the leader's disk is nearly full");
       }
       if (known?.share === id) return "";
@@ -37,10 +37,10 @@ describe("the keeper of a share", () => {
     },
   };
 
-  const keep = async (node: string, mount: Mount | null = null, at = path): Promise<ShareKeeper> => {
+  const keep = async (node: string, mount: Mount | null = null, at = path): Promise<ShareMonitor> => {
     const runtime = new TestTime().runtime(1);
     const clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + lateMs };
-    const keeper = new ShareKeeper({
+    const monitor = new ShareMonitor({
       node,
       share: "demo",
       path: at,
@@ -49,14 +49,14 @@ describe("the keeper of a share", () => {
       mount: async () => mount,
       nodes: () => ["n1", "n2"],
       serving: () => serving,
-      belonging: new Belonging({ node, register, adopt: undefined, newId: () => `${++ids}` }),
+      ownership: new ShareOwnership({ node, register, adopt: undefined, newId: () => `${++ids}` }),
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
       acceptIncoherent,
     });
-    keepers.push(keeper);
-    await keeper.start();
-    return keeper;
+    monitors.push(monitor);
+    await monitor.start();
+    return monitor;
   };
 
   beforeEach(async () => {
@@ -64,36 +64,36 @@ describe("the keeper of a share", () => {
     path = join(base, "share");
     lateMs = 0;
     serving = [];
-    noRoom = false;
+    noSpace = false;
     acceptIncoherent = false;
     known = { uid: "c", name: "cluster", share: "" };
   });
 
   afterEach(async () => {
-    for (const keeper of keepers.splice(0)) keeper.stop();
+    for (const monitor of monitors.splice(0)) monitor.stop();
     await rm(base, { recursive: true, force: true, maxRetries: 10 });
   });
 
   it("says what is missing, and serves by itself once it is there", async () => {
-    const keeper = await keep("n1");
-    assert.match(keeper.unserved, /^share demo \(.*share\): .*ENOENT.*mounted\?$/);
-    await assert.rejects(keeper.vfs.stat("file"), /not there yet/);
+    const monitor = await keep("n1");
+    assert.match(monitor.unserved, /^share demo \(.*share\): .*ENOENT.*mounted\?$/);
+    await assert.rejects(monitor.vfs.stat("file"), /not there yet/);
     await mkdir(path);
     await writeFile(join(path, "file"), "1");
-    await until("the share is served", 20_000, () => keeper.unserved === "");
-    assert.equal((await keeper.vfs.stat("file"))?.size, 1);
+    await until("the share is served", 20_000, () => monitor.unserved === "");
+    assert.equal((await monitor.vfs.stat("file"))?.size, 1);
   });
 
   it("does not take the bare mount point for the share, and goes on once it is mounted again", async () => {
     await mkdir(path);
     await writeFile(join(path, "file"), "old");
-    const [keeper] = [await keep("n1"), await keep("n2")];
+    const [monitor] = [await keep("n1"), await keep("n2")];
     await until("the share is on record", 20_000, () => known?.share !== "");
-    const open = await keeper.vfs.open("file", { write: true });
+    const open = await monitor.vfs.open("file", { write: true });
     await rename(path, join(base, "away"));
     await mkdir(path);
-    await until("it is missed", 20_000, () => keeper.unserved !== "");
-    assert.match(keeper.unserved, /nothing of the share stands there: is the storage mounted\?/);
+    await until("it is missed", 20_000, () => monitor.unserved !== "");
+    assert.match(monitor.unserved, /nothing of the share stands there: is the storage mounted\?/);
     assert.deepEqual(await readdir(path), [], "nothing was written there");
     // What runs until the lease has ended goes where it belongs.
     await open.write(0, new TextEncoder().encode("OLD"));
@@ -101,44 +101,44 @@ describe("the keeper of a share", () => {
     assert.equal(await readFile(join(base, "away", "file"), "utf8"), "OLD");
     await rm(path, { recursive: true });
     await rename(join(base, "away"), path);
-    await until("it is served again", 20_000, () => keeper.unserved === "");
-    assert.equal((await keeper.vfs.stat("file"))?.size, 3);
+    await until("it is served again", 20_000, () => monitor.unserved === "");
+    assert.equal((await monitor.vfs.stat("file"))?.size, 3);
   });
 
   it("goes on serving while the cluster can put nothing on record", async () => {
     await mkdir(path);
-    noRoom = true;
-    const keeper = await keep("n1");
+    noSpace = true;
+    const monitor = await keep("n1");
     await keep("n2");
-    await until("the share was to be put on record", 20_000, () => refusedForRoom > 1);
-    assert.equal(keeper.unserved, "");
-    await keeper.vfs.makeDirectory("folder");
-    noRoom = false;
+    await until("the share was to be put on record", 20_000, () => refusedForSpace > 1);
+    assert.equal(monitor.unserved, "");
+    await monitor.vfs.makeDirectory("folder");
+    noSpace = false;
     await until("the share is on record", 20_000, () => known?.share !== "");
-    assert.equal(keeper.unserved, "");
+    assert.equal(monitor.unserved, "");
   });
 
   it("tells nodes apart that have different directories, as long as nobody knows the right one", async () => {
     await mkdir(path);
     serving = ["n1", "n2"];
-    const keeper = await keep("n1");
-    assert.deepEqual(keeper.doubts, []);
+    const monitor = await keep("n1");
+    assert.deepEqual(monitor.doubts, []);
     lateMs = 10_000;
-    assert.match(keeper.doubts.join(), /n2 has it, too, and is not seen in .*share: is it the same storage/);
+    assert.match(monitor.doubts.join(), /n2 has it, too, and is not seen in .*share: is it the same storage/);
     await keep("n2");
-    await until("they have met", 20_000, () => keeper.doubts.length === 0);
+    await until("they have met", 20_000, () => monitor.doubts.length === 0);
   });
 
   it("keeps what it has while the cluster has no identities", async () => {
     known = null;
     await mkdir(path);
     await writeFile(join(path, "file"), "old");
-    const keeper = await keep("n1");
+    const monitor = await keep("n1");
     await rename(path, join(base, "away"));
     await mkdir(path);
-    await keeper.start();
-    assert.equal(keeper.unserved, "");
-    assert.equal((await keeper.vfs.stat("file"))?.size, 3);
+    await monitor.start();
+    assert.equal(monitor.unserved, "");
+    assert.equal((await monitor.vfs.stat("file"))?.size, 3);
   });
 
   it("leaves the share to the others while its mount caches, and serves it once no other does", async () => {
@@ -160,20 +160,20 @@ describe("the keeper of a share", () => {
     await mkdir(path);
     acceptIncoherent = true;
     serving = ["n1", "n2"];
-    const keeper = await keep("n2", { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] });
-    assert.equal(keeper.unserved, "");
-    assert.match(keeper.doubts.join(), /mount it with noac,lookupcache=none$/);
+    const monitor = await keep("n2", { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] });
+    assert.equal(monitor.unserved, "");
+    assert.match(monitor.doubts.join(), /mount it with noac,lookupcache=none$/);
   });
 
   it("doubts a mount that caches only where other nodes use the share", async () => {
     await mkdir(path);
     const mount = { point: path, type: "nfs4", source: "nas:/x", options: ["rw"] };
-    const keeper = await keep("n1", mount);
-    assert.equal(keeper.unserved, "");
-    assert.deepEqual(keeper.doubts, []);
+    const monitor = await keep("n1", mount);
+    assert.equal(monitor.unserved, "");
+    assert.deepEqual(monitor.doubts, []);
     const other = await keep("n2");
-    await until("they know of each other", 20_000, () => keeper.doubts.length > 0);
-    assert.match(keeper.doubts.join(), /mount it with noac,lookupcache=none$/);
+    await until("they know of each other", 20_000, () => monitor.doubts.length > 0);
+    assert.match(monitor.doubts.join(), /mount it with noac,lookupcache=none$/);
     assert.deepEqual(other.doubts, []);
   });
 });

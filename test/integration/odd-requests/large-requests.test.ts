@@ -155,9 +155,9 @@ describe("large requests hold no event loop", function () {
       raw.close();
     }
     const open = async (raw: RawSession, path: string) => {
-      const wish = { share: "demo", path, desiredAccess: 3, shareMode: EVERYBODY };
+      const request = { share: "demo", path, desiredAccess: 3, shareMode: EVERYBODY };
       return (
-        (await raw.call({ open: { ...wish, disposition: v1.Disposition.OPEN_IF } })).open?.handle ?? null
+        (await raw.call({ open: { ...request, disposition: v1.Disposition.OPEN_IF } })).open?.handle ?? null
       );
     };
 

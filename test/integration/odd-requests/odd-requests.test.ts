@@ -17,7 +17,7 @@ const SEED = Number(process.env["SEED"] ?? 1);
 /** Of each protocol, between two failovers. */
 const REQUESTS = Number(process.env["REQUESTS"] ?? 200);
 /** A request may wait for a lock or a lease for ever: the next one goes out beside it. */
-const PATIENCE_MS = 30;
+const TIMEOUT_MS = 30;
 
 describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
   this.timeout(600_000);
@@ -55,7 +55,7 @@ describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
             seen.set(`${protocol} ${status}`, (seen.get(`${protocol} ${status}`) ?? 0) + 1);
           });
           // On a loaded machine it may only be late: a node that has answered a consistent read has caught up.
-          if ((await within(realScheduler, PATIENCE_MS, noted)) === "late")
+          if ((await within(realScheduler, TIMEOUT_MS, noted)) === "late")
             await Promise.race([noted, rig.caughtUp(node)]);
         }
       }),

@@ -33,7 +33,7 @@ const CONTROLS = [0x900c0, 0x11c017, 0x140078, 0x1401d4, 0x1401fc, 0x144064, 0x1
 type Maker = (odd: Odd, file: Buffer) => Asked;
 
 const nameOf = (odd: Odd) => odd.path().replaceAll("/", "\\");
-const room = (odd: Odd) => odd.mostly(65_536, () => odd.random.pick([0, 1, 8, 20, 100, odd.word()]));
+const space = (odd: Odd) => odd.mostly(65_536, () => odd.random.pick([0, 1, 8, 20, 100, odd.word()]));
 const raw = (length: number, values: Parameters<typeof fixed>[1]) => fixed(length + 2, values).subarray(2);
 const asked = (command: Command, ...parts: Buffer[]): Asked => ({ command, body: Buffer.concat(parts) });
 
@@ -104,7 +104,7 @@ const MAKERS: readonly Maker[] = [
   (_, file) => requests.closeRequest(file),
   (_, file) => requests.closeRequest(file),
   (_, file) => asked(SMB2_FLUSH, fixed(24, { b_8: file })),
-  (odd, file) => asked(SMB2_READ, fixed(49, { u32_4: room(odd), u64_8: odd.number(), b_16: file })),
+  (odd, file) => asked(SMB2_READ, fixed(49, { u32_4: space(odd), u64_8: odd.number(), b_16: file })),
   (odd, file) => {
     const data = odd.bytes();
     const head = { u16_2: 112, u32_4: data.length, u64_8: odd.position(), b_16: file, u32_44: odd.word() };
@@ -112,7 +112,7 @@ const MAKERS: readonly Maker[] = [
   },
   (odd, file) => {
     const what = { u8_2: odd.random.between(1, 4), u8_3: odd.random.below(64), u32_16: odd.word() };
-    return asked(SMB2_QUERY_INFO, fixed(41, { ...what, u32_4: room(odd), b_24: file }));
+    return asked(SMB2_QUERY_INFO, fixed(41, { ...what, u32_4: space(odd), b_24: file }));
   },
   (odd, file) => {
     const list = requests.listRequest(
@@ -121,10 +121,10 @@ const MAKERS: readonly Maker[] = [
       odd.random.below(32),
     );
     list.body.writeUInt8(odd.random.pick([1, 2, 3, 12, 37, 38, 60, 99]), 2);
-    list.body.writeUInt32LE(room(odd), 28);
+    list.body.writeUInt32LE(space(odd), 28);
     return list;
   },
-  (odd, file) => asked(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: room(odd), b_8: file, u32_24: odd.word() })),
+  (odd, file) => asked(SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: space(odd), b_8: file, u32_24: odd.word() })),
   (odd, file) => asked(SMB2_OPLOCK_BREAK, fixed(24, { u8_2: odd.random.below(10), b_8: file })),
   (odd) => asked(SMB2_OPLOCK_BREAK, fixed(36, { b_8: odd.guid(), u32_24: odd.random.below(9) })),
 ];

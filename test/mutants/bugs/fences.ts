@@ -1,7 +1,7 @@
 import type { Bugs } from "../bug.js";
 
 const FENCING = "coordinator/fencing.js";
-const STANDSTILL = "filenode/lease/standstill.js";
+const SELF_FENCE = "filenode/lease/standstill.js";
 
 /** Known bugs of fencing. */
 export const FENCE_BUGS = {
@@ -39,6 +39,6 @@ export const FENCE_BUGS = {
   stoppedWithWritesInKernel: {
     rule: "fences",
     breaks: "a node confirms its stop, and registers again, while changes are in its kernel",
-    patches: [[STANDSTILL, "this.changes.inFlight === 0 && ", ""]],
+    patches: [[SELF_FENCE, "this.changes.inFlight === 0 && ", ""]],
   },
 } as const satisfies Bugs;

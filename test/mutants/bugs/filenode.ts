@@ -125,7 +125,7 @@ export const FILENODE_BUGS = {
   deferredOvertaken: {
     rule: "C7",
     breaks: "a command of a session goes to the log without the deferred ones that came before it",
-    patches: [["filenode/commit/queue.js", "if (riders.length === 0)", "if (true)"]],
+    patches: [["filenode/commit/queue.js", "if (piggybacked.length === 0)", "if (true)"]],
   },
   soleAfterRecall: {
     rule: "C8",

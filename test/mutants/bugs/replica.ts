@@ -10,6 +10,6 @@ export const REPLICA_BUGS = {
   foundedByMajority: {
     rule: "founding",
     breaks: "a cluster is founded as soon as a majority of its founders is there",
-    patches: [["replica/meetings.js", "return missing > 0;", "return missing * 2 > founders.length;"]],
+    patches: [["replica/meetings.js", "return missing > 0;", "return missing * 2 > initialMembers.length;"]],
   },
 } as const satisfies Bugs;

@@ -9,15 +9,15 @@ export type Hold =
   | "caches its writes";
 
 /** What somebody else wants with it. */
-export const WISHES = ["read", "write", "lock", "delete", "rename"] as const;
-export type Wish = (typeof WISHES)[number];
+export const OPERATIONS = ["read", "write", "lock", "delete", "rename"] as const;
+export type Operation = (typeof OPERATIONS)[number];
 
 /** One way in to the files, with a client of its own at one node. */
-export interface Door {
+export interface ProtocolClient {
   /** How this protocol can have a file. */
   readonly holds: readonly Hold[];
   /** Takes the file so; answers what gives it back. */
   hold(file: string, how: Hold): Promise<() => Promise<unknown>>;
   /** Tries it, and answers what was read, "done", or the protocol's own word for why not. */
-  want(file: string, wish: Wish): Promise<string>;
+  want(file: string, operation: Operation): Promise<string>;
 }

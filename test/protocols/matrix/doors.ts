@@ -4,22 +4,22 @@ import type { Runtime } from "../../../src/runtime/api.js";
 import { services } from "../../../src/wire/services.js";
 import { client, smbServer } from "../smb/world.js";
 import type { DavNode } from "../webdav/dav-world.js";
-import type { Door } from "./door.js";
-import { grpcDoor } from "./grpc-door.js";
-import { smbDoor } from "./smb-door.js";
-import { webdavDoor } from "./webdav-door.js";
+import type { ProtocolClient } from "./door.js";
+import { grpcClient } from "./grpc-door.js";
+import { smbClient } from "./smb-door.js";
+import { webdavClient } from "./webdav-door.js";
 
 /** All ways in to one node. */
-export interface Doors {
-  readonly doors: Readonly<Record<"smb" | "grpc" | "webdav", Door>>;
+export interface ProtocolClients {
+  readonly clients: Readonly<Record<"smb" | "grpc" | "webdav", ProtocolClient>>;
   close(): Promise<void>;
 }
 
-export async function doorsOf(
+export async function clientsOf(
   { name, node, url }: DavNode,
   runtime: Runtime,
   number: number,
-): Promise<Doors> {
+): Promise<ProtocolClients> {
   const server = new Server();
   const service = fileServiceHandlers({ node, runtime, principalOf: () => "program", forwarder: null });
   server.addService(services.FileService, service.handlers);
@@ -28,10 +28,10 @@ export async function doorsOf(
       error === null ? resolve(bound) : reject(error),
     ),
   );
-  const grpc = await grpcDoor(`127.0.0.1:${port}`);
+  const grpc = await grpcClient(`127.0.0.1:${port}`);
   const smb = await client(smbServer({ name, runtime, node }, number), "anna", number + 1);
   return {
-    doors: { smb: smbDoor(smb), grpc, webdav: webdavDoor(url) },
+    clients: { smb: smbClient(smb), grpc, webdav: webdavClient(url) },
     async close() {
       smb.connection.end();
       await grpc.close();

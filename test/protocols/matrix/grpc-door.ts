@@ -1,7 +1,7 @@
 import { type AccessOption, connect, type Handle } from "../../../src/client/index.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
-import type { Door, Hold, Wish } from "./door.js";
+import type { ProtocolClient, Hold, Operation } from "./door.js";
 
 const BYTES = { offset: 0, length: 3 };
 const NOBODY = { read: false, write: false, delete: false };
@@ -12,7 +12,7 @@ const SHARED = new Map<Hold, v1.IShareMode>([
 ]);
 
 /** The client library, at one node. */
-export async function grpcDoor(address: string): Promise<Door & { close(): Promise<void> }> {
+export async function grpcClient(address: string): Promise<ProtocolClient & { close(): Promise<void> }> {
   const session = await connect({ nodes: [address], witness: false });
   const within = async <T>(file: string, access: AccessOption, run: (handle: Handle) => Promise<T>) => {
     const handle = await session.open(file, { access });
@@ -22,7 +22,7 @@ export async function grpcDoor(address: string): Promise<Door & { close(): Promi
       await handle.close();
     }
   };
-  const wishes: Readonly<Record<Wish, (file: string) => Promise<string | void>>> = {
+  const operations: Readonly<Record<Operation, (file: string) => Promise<string | void>>> = {
     read: (file) => within(file, "read", async (handle) => Buffer.from(await handle.read(0, 3)).toString()),
     write: (file) => within(file, "write", (handle) => handle.write(0, Buffer.from("new"))),
     lock: (file) =>
@@ -43,9 +43,9 @@ export async function grpcDoor(address: string): Promise<Door & { close(): Promi
       if (how === "deletes it on closing") await handle.setDeleteOnClose(true);
       return () => handle.close();
     },
-    async want(file, wish) {
+    async want(file, operation) {
       try {
-        return (await wishes[wish](`demo:/${file}`)) ?? "done";
+        return (await operations[operation](`demo:/${file}`)) ?? "done";
       } catch (thrown) {
         return thrown instanceof HoldfastError ? thrown.codeName : (thrown as Error).message;
       }

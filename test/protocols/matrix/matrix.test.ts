@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type DavNode, DavWorld } from "../webdav/dav-world.js";
-import { type Door, type Hold, WISHES } from "./door.js";
-import { doorsOf, type Doors } from "./doors.js";
+import { type ProtocolClient, type Hold, OPERATIONS } from "./door.js";
+import { clientsOf, type ProtocolClients } from "./doors.js";
 
 /**
  * One has a file, and another wants something with it, each through any door and at a node of its own. What comes does not depend on
@@ -33,16 +33,16 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
 
 describe("The same file through all doors", () => {
   let world: DavWorld;
-  let first: Doors;
-  let second: Doors;
+  let first: ProtocolClients;
+  let second: ProtocolClients;
 
   before(async () => {
     world = await DavWorld.start("n1", "n2");
-    first = await doorsOf(world.nodes[0] as DavNode, world.runtime, 0);
-    second = await doorsOf(world.nodes[1] as DavNode, world.runtime, 1);
+    first = await clientsOf(world.nodes[0] as DavNode, world.runtime, 0);
+    second = await clientsOf(world.nodes[1] as DavNode, world.runtime, 1);
   });
   after(async () => {
-    await Promise.all([first, second].map((doors) => doors.close()));
+    await Promise.all([first, second].map((clients) => clients.close()));
     await world.destroy();
   });
 
@@ -53,18 +53,18 @@ describe("The same file through all doors", () => {
   for (const [how, ...cells] of rows)
     it(`one ${how}`, async () => {
       const came: string[] = [];
-      for (const [holder, has] of Object.entries(first.doors) as [string, Door][]) {
+      for (const [holder, has] of Object.entries(first.clients) as [string, ProtocolClient][]) {
         if (!has.holds.includes(how as Hold)) continue;
-        for (const [asker, wants] of Object.entries(second.doors) as [string, Door][])
-          for (const [i, wish] of WISHES.entries()) {
-            const file = `${holder}-${asker}-${wish}-${how?.replace(/\W/g, "")}`;
+        for (const [asker, wants] of Object.entries(second.clients) as [string, ProtocolClient][])
+          for (const [i, operation] of OPERATIONS.entries()) {
+            const file = `${holder}-${asker}-${operation}-${how?.replace(/\W/g, "")}`;
             writeFileSync(join(world.share, file), "old");
             const release = await has.hold(file, how as Hold);
-            const answer = await wants.want(file, wish);
+            const answer = await wants.want(file, operation);
             await release();
             const wanted = cells[i] ?? "";
             if (!WORDS[wanted]?.includes(answer))
-              came.push(`${holder} has it, ${asker} wants to ${wish}: ${answer}, not ${wanted}`);
+              came.push(`${holder} has it, ${asker} wants to ${operation}: ${answer}, not ${wanted}`);
           }
       }
       assert.deepEqual(came, []);

@@ -12,8 +12,8 @@ import {
 } from "../../../src/protocols/smb/wire/header.js";
 import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { until } from "../../until.js";
-import { context, type CreateWish, fixed, leaseOf, type SmbClient } from "../smb/client.js";
-import type { Door, Hold, Wish } from "./door.js";
+import { context, type CreateOptions, fixed, leaseOf, type SmbClient } from "../smb/client.js";
+import type { ProtocolClient, Hold, Operation } from "./door.js";
 
 const READ = 0x120089;
 const WRITE = 0x120116;
@@ -27,7 +27,7 @@ const WITHIN_MS = 60_000;
 const RENAME = 10;
 const DISPOSITION = 13;
 
-const HOLDS: Readonly<Record<Hold, CreateWish>> = {
+const HOLDS: Readonly<Record<Hold, CreateOptions>> = {
   "reads it": { access: READ },
   "writes, others read": { access: BOTH, sharing: READERS },
   "has it alone": { access: BOTH, sharing: 0 },
@@ -43,14 +43,14 @@ const ACKNOWLEDGE = 1;
 class Refused extends Error {}
 
 /** An SMB client, at one node. */
-export function smbDoor(client: SmbClient): Door {
+export function smbClient(client: SmbClient): ProtocolClient {
   const step = async (command: Command, body: Buffer) => {
     const { status, body: answer } = await client.one(command, body);
     if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
     return answer;
   };
-  const open = async (name: string, wish: CreateWish) => {
-    const { status, file } = await client.create(name, { disposition: OPEN, ...wish });
+  const open = async (name: string, options: CreateOptions) => {
+    const { status, file } = await client.create(name, { disposition: OPEN, ...options });
     if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
     return file;
   };
@@ -90,7 +90,7 @@ export function smbDoor(client: SmbClient): Door {
     };
   };
   const asks: Readonly<
-    Record<Wish, readonly [CreateWish, (file: Buffer, name: string) => Promise<string | void>]>
+    Record<Operation, readonly [CreateOptions, (file: Buffer, name: string) => Promise<string | void>]>
   > = {
     read: [
       { access: READ },
@@ -116,8 +116,8 @@ export function smbDoor(client: SmbClient): Door {
       if (how === "deletes it on closing") await set(file, DISPOSITION, Buffer.from([1]));
       return () => close(file);
     },
-    async want(name, wish) {
-      const [access, act] = asks[wish];
+    async want(name, options) {
+      const [access, act] = asks[options];
       try {
         const file = await open(name, access);
         try {

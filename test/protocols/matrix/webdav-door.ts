@@ -1,10 +1,10 @@
 import { ask, type Ask, lock, LOCK_BODY } from "../webdav/ask.js";
-import type { Door, Wish } from "./door.js";
+import type { ProtocolClient, Operation } from "./door.js";
 
 /** A WebDAV client, at one node. */
-export function webdavDoor(url: string): Door {
+export function webdavClient(url: string): ProtocolClient {
   const at = (file: string) => `${url}/demo/${file}`;
-  const asks: Readonly<Record<Wish, (file: string) => readonly [string, Ask]>> = {
+  const asks: Readonly<Record<Operation, (file: string) => readonly [string, Ask]>> = {
     read: () => ["GET", {}],
     write: () => ["PUT", { body: "new" }],
     lock: () => ["LOCK", { body: LOCK_BODY }],
@@ -18,12 +18,12 @@ export function webdavDoor(url: string): Door {
       const token = await lock(at(file));
       return () => ask("UNLOCK", at(file), { headers: { "lock-token": `<${token}>` } });
     },
-    async want(file, wish) {
-      const [method, more] = asks[wish](file);
+    async want(file, operation) {
+      const [method, more] = asks[operation](file);
       const answer = await ask(method, at(file), { user: "ben", ...more }).catch(() => null);
       if (answer === null) return "no answer";
       const { status, headers, body } = answer;
-      if (wish === "read" && status === 200) return body;
+      if (operation === "read" && status === 200) return body;
       const token = headers["lock-token"];
       if (token !== undefined)
         await ask("UNLOCK", at(file), { user: "ben", headers: { "lock-token": token } });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parentPort, workerData } from "node:worker_threads";
 import { countBlocks } from "../../block-counts.js";
-import type { CreateWish, SmbClient as Client } from "./client.js";
+import type { CreateOptions, SmbClient as Client } from "./client.js";
 
 const blocksRun = await countBlocks();
 const { guidOf, quiet } = await import("../../filenode/world.js");
@@ -29,13 +29,13 @@ async function counted<T>(name: string, work: () => Promise<T>): Promise<T> {
 }
 
 /** Opens a persistent handle with a lease, or reclaims the one with the id `file`. */
-async function open(client: Client, user: string, name: string, wish: CreateWish, file?: Buffer) {
+async function open(client: Client, user: string, name: string, options: CreateOptions, file?: Buffer) {
   const guid = Buffer.from(guidOf(`${user} ${name}`));
   const durable: [string, Buffer] = file
     ? ["DH2C", Buffer.concat([file, guid, Buffer.of(PERSISTENT, 0, 0, 0)])]
     : ["DH2Q", fixed(32, { u32_4: PERSISTENT, b_16: guid }).fill(0, 0, 4)];
   const contexts = context.list(durable, ["RqLs", leaseOf(guid, LEASE_RH)]);
-  const response = await client.create(name, { ...wish, oplock: 0xff, contexts });
+  const response = await client.create(name, { ...options, oplock: 0xff, contexts });
   assert.equal(response.status, 0, name);
   return response.file;
 }
@@ -43,10 +43,10 @@ async function open(client: Client, user: string, name: string, wish: CreateWish
 /** A client that watches its home directory, and has a directory and a file open that all have. */
 async function arrive(user: string, run: typeof counted) {
   const client = await run("session setup", () => new SmbClient(n1, Buffer.from(guidOf(user))).ready());
-  const wishes = { [user]: DIRECTORY, common: DIRECTORY, program: { access: 0x120089 } };
+  const options = { [user]: DIRECTORY, common: DIRECTORY, program: { access: 0x120089 } };
   const files = new Map<string, Buffer>();
-  for (const [name, wish] of Object.entries(wishes))
-    files.set(name, await run(`open ${name}`, () => open(client, user, name, wish)));
+  for (const [name, request] of Object.entries(options))
+    files.set(name, await run(`open ${name}`, () => open(client, user, name, request)));
   void send(client, notifyRequest(files.get(user) ?? assert.fail())).catch(() => {});
   return { client, files };
 }

@@ -1,7 +1,7 @@
 import { ServerConnection } from "../../../src/protocols/smb/connection.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import { frameOf, Framer } from "../../../src/protocols/smb/wire/frames.js";
-import type { SimDoor, SimSocket } from "../../../src/testing/cluster-world/sim-socket.js";
+import type { SimListener, SimSocket } from "../../../src/testing/cluster-world/sim-socket.js";
 import { SmbTalker } from "../../../src/testing/smb/talker.js";
 
 export * from "../../../src/testing/smb/talker.js";
@@ -28,9 +28,9 @@ export class SmbClient extends SmbTalker {
 }
 
 /** A client with a socket, as from the network. */
-export async function overSocket(door: SimDoor, user = "anna"): Promise<[SmbTalker, SimSocket]> {
+export async function overSocket(listener: SimListener, user = "anna"): Promise<[SmbTalker, SimSocket]> {
   const framer = new Framer((message) => talker.receive(message));
-  const socket = door.enter({ send: (bytes) => framer.take(bytes), close: () => talker.end() });
+  const socket = listener.enter({ send: (bytes) => framer.take(bytes), close: () => talker.end() });
   const guid = Buffer.alloc(16, user);
   const talker: SmbTalker = new SmbTalker(
     (message) => void socket.emit("data", Buffer.concat([frameOf([message]), message])),

@@ -5,7 +5,7 @@ import {
   SMB2_QUERY_INFO,
   SMB2_SET_INFO,
 } from "../../../src/protocols/smb/wire/header.js";
-import { type Asked, context, createBody, type CreateWish, fixed, leaseOf } from "./client.js";
+import { type Asked, context, createBody, type CreateOptions, fixed, leaseOf } from "./client.js";
 import { closeRequest, MAY_DELETE, must, NO_FILE, related, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
@@ -13,9 +13,9 @@ const OPEN = 1;
 const READ_ATTRIBUTES = 0x80;
 const GUID = Buffer.alloc(16, 9);
 
-const create = (name: string, wish: CreateWish = {}): Asked => ({
+const create = (name: string, options: CreateOptions = {}): Asked => ({
   command: SMB2_CREATE,
-  body: createBody(name, wish),
+  body: createBody(name, options),
 });
 
 /** FileStandardInformation. */

@@ -18,17 +18,17 @@ const ALL = 7;
 
 /** Asks for a handle that outlives its server. */
 function persistent(): Buffer {
-  const wish = Buffer.alloc(32);
-  wish.writeUInt32LE(60_000);
-  wish.writeUInt32LE(PERSISTENT, 4);
-  GUID.copy(wish, 16);
-  return context.list(["DH2Q", wish], ["RqLs", leaseOf(KEY, ALL)]);
+  const durableRequest = Buffer.alloc(32);
+  durableRequest.writeUInt32LE(60_000);
+  durableRequest.writeUInt32LE(PERSISTENT, 4);
+  GUID.copy(durableRequest, 16);
+  return context.list(["DH2Q", durableRequest], ["RqLs", leaseOf(KEY, ALL)]);
 }
 
 /** Asks for it back. */
 function back(file: Buffer): Buffer {
-  const wish = Buffer.concat([file, GUID, Buffer.from([PERSISTENT, 0, 0, 0])]);
-  return context.list(["DH2C", wish], ["RqLs", leaseOf(KEY, ALL)]);
+  const durableRequest = Buffer.concat([file, GUID, Buffer.from([PERSISTENT, 0, 0, 0])]);
+  return context.list(["DH2C", durableRequest], ["RqLs", leaseOf(KEY, ALL)]);
 }
 
 const lockRequest = (file: Buffer, flags = 0x12) =>

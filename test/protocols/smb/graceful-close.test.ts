@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { onceAnswered } from "../../../src/node/health-checks.js";
 import { ADDRESS_LEAVES_WITHIN_MS, smbProtocol } from "../../../src/protocols/smb/server.js";
 import { STATUS_NOTIFY_ENUM_DIR } from "../../../src/protocols/smb/wire/status.js";
-import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
+import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
 import { quiet } from "../../filenode/world.js";
 import { overSocket, type SmbTalker } from "./client.js";
 import { list, notifyRequest, OPEN_DIRECTORY, send } from "./requests.js";
@@ -10,12 +10,12 @@ import { client, SmbWorld } from "./world.js";
 
 const MAKE_DIRECTORY = { disposition: 2, options: 1, access: 0x1200a9 };
 
-class Listener extends SimDoor {
+class Listener extends SimListener {
   isOpen = false;
   /** So many attempts to listen fail. */
   failures = 0;
 
-  override async listen(...handler: Parameters<SimDoor["listen"]>): Promise<void> {
+  override async listen(...handler: Parameters<SimListener["listen"]>): Promise<void> {
     if (this.failures-- > 0) throw new Error("the port is taken");
     await super.listen(...handler);
     this.isOpen = true;
@@ -29,11 +29,11 @@ class Listener extends SimDoor {
 async function served(isDrained = false) {
   const world = new SmbWorld();
   const server = await world.server();
-  const door = new Listener();
-  const protocol = smbProtocol({ ...server, isDrained: () => isDrained }, door);
+  const listener = new Listener();
+  const protocol = smbProtocol({ ...server, isDrained: () => isDrained }, listener);
   await protocol.start();
-  const [anna] = await overSocket(door);
-  return { world, server, protocol, anna, door };
+  const [anna] = await overSocket(listener);
+  return { world, server, protocol, anna, listener };
 }
 
 /** Makes one directory after the other until the connection ends; returns those whose response came. */
@@ -106,7 +106,7 @@ describe("SMB: a node that stops gracefully", () => {
 describe("SMB: the virtual IP of a node that stops or is drained", () => {
   /** The node has told its sessions that they move, and has closed their connections. */
   async function moved(isDrained: boolean) {
-    const { world, door, anna, protocol } = await served(isDrained);
+    const { world, listener, anna, protocol } = await served(isDrained);
     await world.server("n2");
     await world.until(world.nodes.get("n1")?.node.prepareStop(() => "n2") ?? assert.fail());
     assert.ok(anna.closed);
@@ -114,7 +114,7 @@ describe("SMB: the virtual IP of a node that stops or is drained", () => {
       world.time.advance(ms);
       await quiet();
     };
-    return { door, protocol, pass };
+    return { listener, protocol, pass };
   }
 
   it("stays until the requests in flight have their responses", async () => {
@@ -134,23 +134,23 @@ describe("SMB: the virtual IP of a node that stops or is drained", () => {
   });
 
   it("has left a drained node before that accepts clients again", async () => {
-    const { door, pass } = await moved(true);
+    const { listener, pass } = await moved(true);
     await pass(ADDRESS_LEAVES_WITHIN_MS - 100);
-    assert.equal(door.isOpen, false);
-    door.failures = 1;
+    assert.equal(listener.isOpen, false);
+    listener.failures = 1;
     await pass(100);
     await pass(ADDRESS_LEAVES_WITHIN_MS);
-    assert.equal(door.isOpen, true);
+    assert.equal(listener.isOpen, true);
   });
 
   it("a node that stops meanwhile does not listen again", async () => {
-    const { door, protocol, pass } = await moved(true);
+    const { listener, protocol, pass } = await moved(true);
     await protocol.drain();
     await pass(ADDRESS_LEAVES_WITHIN_MS);
-    assert.equal(door.isOpen, false);
+    assert.equal(listener.isOpen, false);
   });
 
   it("a transfer moves no address, and keeps no client out", async () => {
-    assert.equal((await moved(false)).door.isOpen, true);
+    assert.equal((await moved(false)).listener.isOpen, true);
   });
 });

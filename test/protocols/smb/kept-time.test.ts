@@ -9,7 +9,7 @@ import {
 import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { STATUS_ACCESS_DENIED } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
-import { context, type CreateWish, fixed, leaseOf, type SmbClient } from "./client.js";
+import { context, type CreateOptions, fixed, leaseOf, type SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
 const TIME = 126_000_000_123_456_789n;
@@ -18,8 +18,8 @@ const FREEZE = -1n;
 const THAW = -2n;
 const ALL_ACCESS = 0x1f01ff;
 
-async function open(who: SmbClient, wish: CreateWish = {}) {
-  const { file, status } = await who.create("book", wish);
+async function open(who: SmbClient, options: CreateOptions = {}) {
+  const { file, status } = await who.create("book", options);
   assert.equal(status, 0);
   const set = async (infoClass: number, data: Buffer) => {
     const head = fixed(33, { u8_2: 1, u8_3: infoClass, u32_4: data.length, u16_8: 96, b_16: file });
@@ -52,13 +52,13 @@ async function open(who: SmbClient, wish: CreateWish = {}) {
 }
 
 /** One file, open at two nodes. */
-async function scene(wish: CreateWish = {}) {
+async function scene(options: CreateOptions = {}) {
   const world = new SmbWorld();
   const server = await world.server();
   const anna = await client(server);
   const ben = await client(await world.server("n2"), "ben", 2);
   const theirs = await open(ben, { access: ALL_ACCESS });
-  return { server, anna, ben, theirs, mine: await open(anna, wish) };
+  return { server, anna, ben, theirs, mine: await open(anna, options) };
 }
 
 describe("SMB: a write time that a handle has set", () => {

@@ -10,7 +10,7 @@ import {
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_MORE_PROCESSING_REQUIRED,
 } from "../../../src/protocols/smb/wire/status.js";
-import { SimDoor } from "../../../src/testing/cluster-world/sim-socket.js";
+import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
 import { firstMessage } from "../../../src/testing/smb/ntlm-client.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
@@ -89,11 +89,11 @@ describe("SMB: limits hold at their edge", () => {
 
   it("bytes of answers that the client does not take", async () => {
     let unsent = 0;
-    const room = new Backpressure(() => unsent, { soon: (run) => run() });
+    const space = new Backpressure(() => unsent, { soon: (run) => run() });
     const piece = limits.smbBytesUnderWayMax / 4;
     let done = 0;
     const send = () =>
-      room.reserve(piece, async () => {
+      space.reserve(piece, async () => {
         unsent += piece;
         done += 1;
       });
@@ -101,7 +101,7 @@ describe("SMB: limits hold at their edge", () => {
     await quiet();
     assert.equal(done, 4);
     unsent = 0;
-    room.next();
+    space.next();
     await quiet();
     assert.equal(done, 6);
   });
@@ -120,9 +120,9 @@ describe("SMB: limits hold at their edge", () => {
   });
 
   it("bytes of requests that are not answered yet", async () => {
-    const door = new SimDoor();
-    await smbProtocol(await new SmbWorld().server(), door).start();
-    const [anna, socket] = await overSocket(door);
+    const listener = new SimListener();
+    await smbProtocol(await new SmbWorld().server(), listener).start();
+    const [anna, socket] = await overSocket(listener);
     const { file } = await anna.create("", { disposition: 1, access: 0x1200a9 });
     const rest = limits.smbBytesUnderWayMax / 32;
     const watch = (bytes: number) => {
@@ -135,7 +135,7 @@ describe("SMB: limits hold at their edge", () => {
     void watch(HEADER + 32);
     await quiet();
     assert.equal(socket.isPaused, true, "one more");
-    const [ben] = await overSocket(door, "ben");
+    const [ben] = await overSocket(listener, "ben");
     assert.equal(
       (await ben.create("new.txt")).status,
       0,
@@ -157,11 +157,11 @@ describe("SMB: limits hold at their edge", () => {
 
   it("connections of a node", async () => {
     let connect: (socket: Socket) => void = () => {};
-    const door = {
+    const listener = {
       listen: async (onConnection: typeof connect) => void (connect = onConnection),
       close() {},
     };
-    await smbProtocol(await new SmbWorld().server(), door).start();
+    await smbProtocol(await new SmbWorld().server(), listener).start();
     let refused = 0;
     const knock = () => {
       const idle = { setNoDelay() {}, setKeepAlive() {}, pause() {}, resume() {} };

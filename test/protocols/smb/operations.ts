@@ -6,7 +6,7 @@ import {
   type Asked,
   context,
   createBody,
-  type CreateWish,
+  type CreateOptions,
   fixed,
   leaseOf,
   type SmbClient,
@@ -28,7 +28,7 @@ const CLOSE: Asked = {
 };
 
 /** An RWH lease and a durable v2 context, as Windows sends them. */
-export function leased(name: string, persistent = true): CreateWish {
+export function leased(name: string, persistent = true): CreateOptions {
   const guid = Buffer.from(guidOf(name));
   const durable = fixed(32, { u32_4: persistent ? 2 : 0, b_16: guid }).fill(0, 0, 4);
   return { oplock: 0xff, contexts: context.list(["DH2Q", durable], ["RqLs", leaseOf(guid, 7)]) };
@@ -39,8 +39,8 @@ export function smbOperations(client: SmbClient) {
   const send = async (...asked: Asked[]) => {
     for (const { status } of await client.ask(...asked)) assert.equal(status, 0);
   };
-  const opening = (name: string, wish: CreateWish, ...more: Asked[]) =>
-    send({ command: SMB2_CREATE, body: createBody(name, wish) }, ...[...more, CLOSE].map(related));
+  const opening = (name: string, options: CreateOptions, ...more: Asked[]) =>
+    send({ command: SMB2_CREATE, body: createBody(name, options) }, ...[...more, CLOSE].map(related));
   return {
     create: (name) => opening(`${name}.new`, { disposition: Disposition.CREATE, ...leased(name) }),
     read: (name) =>

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PATIENCE_MS } from "../../../src/protocols/caller.js";
+import { RETRY_TIMEOUT_MS } from "../../../src/protocols/caller.js";
 import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
@@ -29,7 +29,7 @@ for (const lacking of ["quorum", "node lease"] as const)
     it("holds the NEGOTIATE, answers as soon as it serves, and leaves the full time for the login", async () => {
       const { smb, pass, recover } = await outage();
       const negotiated = smb.negotiate();
-      await pass(PATIENCE_MS - 2 * STEP_MS);
+      await pass(RETRY_TIMEOUT_MS - 2 * STEP_MS);
       assert.deepEqual([smb.messages.length, smb.closed], [0, false]);
       recover();
       await pass(STEP_MS);
@@ -44,7 +44,7 @@ for (const lacking of ["quorum", "node lease"] as const)
         const { smb, pass } = await outage();
         const smb1 = Buffer.from(`${"\xffSMB\x72".padEnd(35, "\0")}\x02SMB 2.002\0`, "latin1");
         void (isSmb1 ? smb.connection.receive(smb1) : smb.negotiate());
-        await pass(PATIENCE_MS);
+        await pass(RETRY_TIMEOUT_MS);
         assert.deepEqual([smb.messages.length, smb.closed], [0, true]);
       }
     });

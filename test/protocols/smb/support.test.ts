@@ -7,7 +7,7 @@ import {
   STATUS_NOT_SUPPORTED,
 } from "../../../src/protocols/smb/wire/status.js";
 import { quiet } from "../../filenode/world.js";
-import { type Asked, createBody, type CreateWish, fixed } from "./client.js";
+import { type Asked, createBody, type CreateOptions, fixed } from "./client.js";
 import {
   closeRequest,
   ioctlRequest,
@@ -24,7 +24,10 @@ import { client, SmbWorld } from "./world.js";
 /** Makes the request that carries a value. */
 type Maker<V = number> = (value: V, file: Buffer, directory: Buffer) => Asked;
 
-const creating = (wish: CreateWish): Asked => ({ command: SMB2_CREATE, body: createBody("f", wish) });
+const creating = (options: CreateOptions): Asked => ({
+  command: SMB2_CREATE,
+  body: createBody("f", options),
+});
 
 function withField({ command, body }: Asked, at: number, bytes: number, value: number): Asked {
   body.writeUIntLE(value, at, bytes);

@@ -20,7 +20,7 @@ import {
   type Asked,
   context,
   createBody,
-  type CreateWish,
+  type CreateOptions,
   fixed,
   leaseOf,
 } from "../../../src/testing/smb/talker.js";
@@ -43,7 +43,7 @@ export interface Open {
   isClosing: boolean;
 }
 
-export interface OpenWish extends Omit<CreateWish, "contexts" | "oplock"> {
+export interface OpenOptions extends Omit<CreateOptions, "contexts" | "oplock"> {
   readonly leased?: boolean;
   readonly contexts?: readonly CreateContext[];
 }
@@ -52,7 +52,7 @@ export function assertSuccess(status: number, what: string): void {
   assert.ok(status === 0, `${what}: ${statusName(status)} (0x${status.toString(16)})`);
 }
 
-const withContexts = ({ lease }: Pick<Open, "lease">, ...more: CreateContext[]): CreateWish => ({
+const withContexts = ({ lease }: Pick<Open, "lease">, ...more: CreateContext[]): CreateOptions => ({
   oplock: lease.length > 0 ? SMB2_OPLOCK_LEVEL_LEASE : 0,
   contexts: context.list(...lease, ...more),
 });
@@ -71,12 +71,12 @@ export class PersistentSession {
     private readonly share = "demo",
   ) {}
 
-  async create(name: string, { leased = false, contexts = [], ...wish }: OpenWish): Promise<Open> {
+  async create(name: string, { leased = false, contexts = [], ...options }: OpenOptions): Promise<Open> {
     const createGuid = randomBytes(16);
     const lease: CreateContext[] = leased ? [["RqLs", leaseOf(randomBytes(16), READ_WRITE_HANDLE)]] : [];
     const durable = Buffer.concat([Buffer.alloc(4), PERSISTENT, Buffer.alloc(8), createGuid]);
     const { status, body } = await this.ask(SMB2_CREATE, () =>
-      createBody(name, { ...wish, ...withContexts({ lease }, ["DH2Q", durable], ...contexts) }),
+      createBody(name, { ...options, ...withContexts({ lease }, ["DH2Q", durable], ...contexts) }),
     );
     assertSuccess(status, `CREATE of ${name}`);
     const open = { name, createGuid, lease, fileId: Buffer.from(body.subarray(64, 80)), isClosing: false };

@@ -8,7 +8,7 @@ import {
   STATUS_OBJECT_NAME_NOT_FOUND,
 } from "../../../src/protocols/smb/wire/status.js";
 import { windowsTime } from "../../../src/protocols/smb/wire/times.js";
-import { type Answer, type Asked, createBody, type CreateWish } from "../../../src/testing/smb/talker.js";
+import { type Answer, type Asked, createBody, type CreateOptions } from "../../../src/testing/smb/talker.js";
 import {
   closeRequest,
   NO_FILE,
@@ -47,13 +47,18 @@ function assertReadable(answers: readonly Answer[]): void {
 export function finder({ session, directory }: Setting): Program {
   const pathOf = (number: number) => `${directory}\\${nameOf(number)}`;
   /** After a reconnect it sends a compound again, not as a replay. `ifDone`: what that gets if the first was done. */
-  const byPath = async (path: string, wish: CreateWish, middle: readonly Asked[], ifDone: number[] = []) => {
+  const byPath = async (
+    path: string,
+    options: CreateOptions,
+    middle: readonly Asked[],
+    ifDone: number[] = [],
+  ) => {
     let wasRepeated = false;
     const answers = await session.compound((isRepeat) => {
       wasRepeated = isRepeat;
       const create: Asked = {
         command: SMB2_CREATE,
-        body: createBody(path, { disposition: FILE_OPEN, ...wish }),
+        body: createBody(path, { disposition: FILE_OPEN, ...options }),
       };
       return [create, ...[...middle, closeRequest(NO_FILE)].map(related)];
     });

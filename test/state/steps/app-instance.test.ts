@@ -37,7 +37,7 @@ describe("application takeover", () => {
 
   beforeEach(() => {
     world = new World();
-    world.closesTails = false;
+    world.raisesBarriers = false;
     old = world.client("old", "n1");
     heir = world.client("heir", "n2");
     world.file("f");
@@ -112,7 +112,7 @@ describe("application takeover", () => {
   it("waits for the answer of the old handle's node, over a restart and the end of its own owner, and not for a dead one", () => {
     for (const dead of [false, true]) {
       world = new World();
-      world.closesTails = false;
+      world.raisesBarriers = false;
       old = world.client("old", "n1");
       heir = world.client("heir", "n2");
       world.file("f");

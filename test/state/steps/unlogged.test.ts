@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { v1 } from "../../../src/wire/index.js";
-import { asCrowded, type Client, READ, RH, RWH, SHARE_ALL, World } from "../harness.js";
+import { asIndexed, type Client, READ, RH, RWH, SHARE_ALL, World } from "../harness.js";
 
 describe("a read that bypasses the log", () => {
   type Change = (world: World, client: Client) => unknown;
@@ -24,6 +24,6 @@ describe("a read that bypasses the log", () => {
       const fileId = world.file("file");
       change(world, world.client("a"));
       const ask = () => world.machine.obstructsReader("ca", fileId, tolerates);
-      assert.deepEqual([ask(), asCrowded(ask)], [obstructed, obstructed]);
+      assert.deepEqual([ask(), asIndexed(ask)], [obstructed, obstructed]);
     });
 });

@@ -28,9 +28,9 @@ const numRuns = Number(process.env["RUNS"] ?? 100);
 
 describe(`compact map (SEED=${seed})`, () => {
   // Half of the keys collide, more than may stand behind one slot; so few that each is set and deleted again and again.
-  const crowd = colliding(200);
+  const index = colliding(200);
   const keys = [
-    ...crowd,
+    ...index,
     ...Array.from({ length: 200 }, (_, i) => `other/${i}`),
     "",
     "\u00ff\u0000",

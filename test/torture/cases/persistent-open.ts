@@ -367,8 +367,8 @@ function contended(): Case[] {
         await a.back();
         const resumed = await a.resume(held);
         assert.equal(resumed.lease?.state ?? 0, cell.held, "it keeps what it had until it is told");
-        const underWay = resumed.lease?.breakInProgress ?? false;
-        assert.equal(underWay, cell.stored !== undefined, "the answer to a resume says what is to follow");
+        const inFlight = resumed.lease?.breakInProgress ?? false;
+        assert.equal(inFlight, cell.stored !== undefined, "the answer to a resume says what is to follow");
         if (cell.stored === undefined) {
           await a.must({ ping: {} });
           assert.equal(a.breaks.length, 0, "no break without a cause");
