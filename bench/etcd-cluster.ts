@@ -41,7 +41,7 @@ export interface EtcdCluster {
 }
 
 /** Starts three etcd members with their defaults (fsync on) and finds the leader. */
-export async function startEtcd(folder: string): Promise<EtcdCluster> {
+export async function startEtcd(directory: string): Promise<EtcdCluster> {
   const base = await freeBasePort([0, 1, 2, 10, 11, 12]);
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
@@ -52,7 +52,7 @@ export async function startEtcd(folder: string): Promise<EtcdCluster> {
   const children = members.map(
     (member) =>
       new Child(member.name, "etcd", [
-        ...["--name", member.name, "--data-dir", join(folder, member.name)],
+        ...["--name", member.name, "--data-dir", join(directory, member.name)],
         ...["--listen-client-urls", `http://${member.client}`],
         ...["--advertise-client-urls", `http://${member.client}`],
         ...["--listen-peer-urls", member.peer, "--initial-advertise-peer-urls", member.peer],

@@ -27,10 +27,10 @@ export async function h2load(options: {
   readonly clients: number;
   readonly streams: number;
 }): Promise<H2LoadResult> {
-  const folder = mkdtempSync(join(tmpdir(), "h2load-"));
+  const directory = mkdtempSync(join(tmpdir(), "h2load-"));
   try {
-    const body = join(folder, "body");
-    const log = join(folder, "log");
+    const body = join(directory, "body");
+    const log = join(directory, "log");
     const frame = Buffer.alloc(5 + options.message.length);
     frame.writeUInt32BE(options.message.length, 1);
     frame.set(options.message, 5);
@@ -42,7 +42,7 @@ export async function h2load(options: {
     ]);
     return { ...parse(text), times: durations(readFileSync(log, "utf8")) };
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 

@@ -36,16 +36,16 @@ const bin = fileURLToPath(new URL("../../bin/holdfast.js", import.meta.url));
  * come over SMB and WebDAV; `more`: further shares.
  */
 export async function startHoldfast(
-  folder: string,
+  directory: string,
   profile: string | null,
   users?: string,
   more: readonly { readonly name: string }[] = [],
 ): Promise<HoldfastCluster> {
   const offsets = [0, 100, 200, 300].flatMap((offset) => [offset, offset + 1, offset + 2]);
-  const nodes = localNodes(folder, await freeBasePort(offsets));
-  const share = join(folder, "share");
+  const nodes = localNodes(directory, await freeBasePort(offsets));
+  const share = join(directory, "share");
   const office = { name: "office", continuouslyAvailable: false };
-  const others = [office, ...more].map((other) => ({ ...other, path: join(folder, other.name) }));
+  const others = [office, ...more].map((other) => ({ ...other, path: join(directory, other.name) }));
   for (const path of [share, ...others.map((other) => other.path)]) mkdirSync(path, { recursive: true });
   for (const node of nodes) {
     mkdirSync(node.data, { recursive: true });

@@ -38,7 +38,7 @@ const plan: Plan = {
   value: Buffer.alloc(256, 7),
 };
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-bench-"));
+const directory = mkdtempSync(join(tmpdir(), "holdfast-bench-"));
 const profile = values.profile === undefined ? null : resolve(values.profile);
 if (profile !== null) mkdirSync(profile, { recursive: true });
 const rows: Row[] = [];
@@ -59,13 +59,13 @@ try {
   if (rows.length > 0) print(rows, where);
   throw error;
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 
 async function measure(): Promise<void> {
-  const cluster = await startHoldfast(join(folder, "holdfast"), profile);
+  const cluster = await startHoldfast(join(directory, "holdfast"), profile);
   const keys = keyServer(cluster);
-  const etcd = values["no-etcd"] || !isInstalled("etcd") ? null : await startEtcd(join(folder, "etcd"));
+  const etcd = values["no-etcd"] || !isInstalled("etcd") ? null : await startEtcd(join(directory, "etcd"));
   if (etcd === null) console.log("etcd is not measured: it is not installed, or was left out");
   if (!isInstalled("h2load")) console.log("h2load is not installed (nghttp2-client): no figures from it");
   const withUnary = !values["no-unary"] && !values["stream-only"];

@@ -42,8 +42,8 @@ function puts(first: number, count: number, place = (number: number) => number):
 }
 
 /** Synced batches of `size` entries, one after the other, as a member appends to its log. */
-async function append(folder: string, kind: StoreKind, size: number): Promise<Figures> {
-  const store = await openStore(folder, { store: kind });
+async function append(directory: string, kind: StoreKind, size: number): Promise<Figures> {
+  const store = await openStore(directory, { store: kind });
   await write(store, []);
   const samples = new Samples();
   const [startMs, cpu] = [performance.now(), process.cpuUsage()];
@@ -66,8 +66,8 @@ async function append(folder: string, kind: StoreKind, size: number): Promise<Fi
 }
 
 /** A state that was written in no order, and is read whole as at a start. */
-async function restart(folder: string, kind: StoreKind): Promise<Figures> {
-  const filled = await openStore(folder, { store: kind });
+async function restart(directory: string, kind: StoreKind): Promise<Figures> {
+  const filled = await openStore(directory, { store: kind });
   for (let first = 0; first < RECORDS; first += 1000)
     await write(
       filled,
@@ -75,7 +75,7 @@ async function restart(folder: string, kind: StoreKind): Promise<Figures> {
     );
   await filled.close();
   const startMs = performance.now();
-  const store = await openStore(folder);
+  const store = await openStore(directory);
   const view = store.iterate(keyOf(0), keyOf(RECORDS));
   let read = 0;
   for (let part = await view.next(1000, 1e6); part.length > 0; part = await view.next(1000, 1e6))
@@ -84,7 +84,7 @@ async function restart(folder: string, kind: StoreKind): Promise<Figures> {
   await view.close();
   await store.close();
   if (read !== RECORDS) throw new Error(`${kind} gave back ${read} of ${RECORDS} records`);
-  const bytes = readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
+  const bytes = readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
   const name = `${RECORDS.toLocaleString("en-US")} records`;
   return { [`${name}: open and read, ms`]: ms, [`${name}: files, MiB`]: bytes / 2 ** 20 };
 }

@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { credentials, loadPackageDefinition, type Client, type GrpcObject } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 
-const [node = "", incarnation = "", port = "", folder = "", list = ""] = process.argv.slice(2);
+const [node = "", incarnation = "", port = "", directory = "", list = ""] = process.argv.slice(2);
 const me = { node, nodeIncarnation: Number(incarnation) };
 const coordinators = list.split(",");
 
@@ -22,10 +22,10 @@ type KeyRecord = { key: string; epoch: number; state: Buffer };
 type Result = { key?: KeyRecord; effect?: { effect: Effect }; effects?: Effect[] };
 type Done = (error: Error | null, result: Result) => void;
 type Call = (request: object, options: { deadline: number }, done: Done) => void;
-type Answer = { sequence: number; granted: boolean; error: { code: number } | null };
+type Response = { sequence: number; granted: boolean; error: { code: number } | null };
 interface Beats {
   write(beat: object): void;
-  on(event: string, run: (answer: Answer) => void): void;
+  on(event: string, run: (response: Response) => void): void;
 }
 
 const definition = loadSync("holdfast/v1/coordinator.proto", { includeDirs: ["proto"], longs: Number });
@@ -100,12 +100,12 @@ async function own(key: string): Promise<KeyRecord> {
 async function perform(record: KeyRecord, effect: Effect): Promise<number> {
   const plan = JSON.parse(effect.description.toString()) as { request: string; file: string; value: number };
   mustHoldLease();
-  const file = await open(join(folder, `${plan.file}.new`), "w");
+  const file = await open(join(directory, `${plan.file}.new`), "w");
   await file.writeFile(String(plan.value));
   await file.sync();
   await file.close();
   mustHoldLease();
-  await rename(join(folder, `${plan.file}.new`), join(folder, plan.file));
+  await rename(join(directory, `${plan.file}.new`), join(directory, plan.file));
   const state = Buffer.from(JSON.stringify({ request: plan.request, value: plan.value }));
   await call("storeKey", { key: record.key, ...me, epoch: record.epoch, state });
   await call("finishEffect", { ...me, effectId: effect.id });
@@ -119,7 +119,7 @@ async function add(client: string, request: string, name: string, by: number): P
   const last = JSON.parse(record.state.toString()) as { request?: string; value: number };
   if (last.request === request) return last.value;
   const file = `${client}.${name}`;
-  const before = Number(await readFile(join(folder, file), "utf8").catch(() => "0"));
+  const before = Number(await readFile(join(directory, file), "utf8").catch(() => "0"));
   const description = Buffer.from(JSON.stringify({ request, file, value: before + by }));
   mustHoldLease();
   const fence = { ...me, epoch: record.epoch };

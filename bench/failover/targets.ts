@@ -94,7 +94,7 @@ export async function etcdTarget(
   electionMs: number,
 ): Promise<Target | null> {
   const ports = await freePorts(6);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-etcd-"));
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-etcd-"));
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
     client: `127.0.0.1:${ports[i]}`,
@@ -108,7 +108,7 @@ export async function etcdTarget(
       "--name",
       member.name,
       "--data-dir",
-      join(folder, member.name),
+      join(directory, member.name),
       "--initial-cluster",
       initial,
     ];
@@ -140,7 +140,7 @@ export async function etcdTarget(
       child.kill("SIGCONT");
       if (child.exitCode === null && child.kill("SIGKILL")) await gone;
     }
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   };
   try {
     await until("etcd answers", 20_000, () => store.put(members[0]?.client ?? "", "first", 1_000));

@@ -37,13 +37,13 @@ for (const part of parts)
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
 if (profile !== null) mkdirSync(profile, { recursive: true });
 
-const FOLDERS = 10;
+const DIRECTORIES = 10;
 const FILE_BYTES = 4_096;
 const holdfast = fileURLToPath(new URL("../../../bin/holdfast.js", import.meta.url));
 const plainStream = fileURLToPath(new URL("./plain-stream.js", import.meta.url));
 
 const where = machine();
-let folder: string;
+let dir: string;
 let cluster: HoldfastCluster;
 if (LOOPBACK_PARTS.some((part) => parts.has(part))) await onLoopback();
 // Last, because this process stays in the network of a lab.
@@ -62,16 +62,16 @@ function report(part: string, ...tables: string[][]): void {
 }
 
 async function onLoopback(): Promise<void> {
-  folder = mkdtempSync(join(tmpdir(), "holdfast-files-"));
+  dir = mkdtempSync(join(tmpdir(), "holdfast-files-"));
   cluster = await startHoldfast(
-    join(folder, "holdfast"),
+    join(dir, "holdfast"),
     profile,
-    await usersFile(folder),
+    await usersFile(dir),
     parts.has("acls") ? ACL_SHARES : [],
   );
   let samba: Samba | null = null;
   try {
-    samba = await startSamba(join(folder, "samba"));
+    samba = await startSamba(join(dir, "samba"));
     if (samba === null)
       console.log("Samba is not measured: it is not installed, or this user may not start it");
     if (parts.has("large")) await largeFile();
@@ -79,7 +79,7 @@ async function onLoopback(): Promise<void> {
     if (samba !== null && parts.has("smb")) await overSmb(samba);
     if (samba !== null && parts.has("windows")) {
       const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
-      const places = { share: samba.path, directory: folder };
+      const places = { share: samba.path, directory: dir };
       report("windows", ...(await windowsAndFloor(rounds, targets, filesOr(1_000), places)));
     }
     if (parts.has("acls")) publish("acls", [[machineText(where)], table(ACL_HEAD, await aclRows(cluster))]);
@@ -91,7 +91,7 @@ async function onLoopback(): Promise<void> {
   } finally {
     await samba?.stop();
     await cluster.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 }
 
@@ -104,8 +104,8 @@ function cli(...args: string[]) {
 async function largeFile(): Promise<void> {
   const server = new Child("plain stream", process.execPath, [plainStream, "server"]);
   const port = await waitFor("the plain stream", [server], 10_000, async () => server.tail.trim() || null);
-  const local = join(folder, "large");
-  const back = join(folder, "back");
+  const local = join(dir, "large");
+  const back = join(dir, "back");
   writeLarge(local);
   const add = (target: string, work: string, once: () => Promise<Run>) =>
     rounds.add(target, `${work} ${megabytes} MB`, megabytes, "MB", () => {
@@ -155,17 +155,17 @@ function writeLarge(path: string): void {
 
 function writeSmall(local: string): void {
   for (let i = 0; i < files; i++) {
-    const into = join(local, `folder-${i % FOLDERS}`);
-    if (i < FOLDERS) mkdirSync(into, { recursive: true });
+    const into = join(local, `folder-${i % DIRECTORIES}`);
+    if (i < DIRECTORIES) mkdirSync(into, { recursive: true });
     writeFileSync(join(into, `file-${i}`), randomBytes(FILE_BYTES));
   }
 }
 
 async function smallFiles(beside: Samba): Promise<void> {
-  const local = join(folder, "small");
+  const local = join(dir, "small");
   writeSmall(local);
   const back = (who: string, round: number) => {
-    const into = join(folder, `${who}-${round}`);
+    const into = join(dir, `${who}-${round}`);
     mkdirSync(into);
     return into;
   };
@@ -192,8 +192,8 @@ async function smallFiles(beside: Samba): Promise<void> {
 
 /** smbclient at a node and at Samba. */
 async function overSmb(samba: Samba): Promise<void> {
-  const large = join(folder, "large-smb");
-  const small = join(folder, "small-smb");
+  const large = join(dir, "large-smb");
+  const small = join(dir, "small-smb");
   writeLarge(large);
   writeSmall(small);
   const both = (

@@ -44,14 +44,14 @@ export function smbclient(
 
 /** Writes the configuration and the one user of a server that shares `path`. */
 export function configureSamba(
-  folder: string,
+  directory: string,
   host: string,
   port: number,
   path: string,
 ): Pick<Samba, "config" | "durable"> {
   const at = (name: string) => {
-    mkdirSync(join(folder, name), { recursive: true });
-    return join(folder, name);
+    mkdirSync(join(directory, name), { recursive: true });
+    return join(directory, name);
   };
   const config = join(at("."), "smb.conf");
   const places = ["private", "lock", "state", "cache", "pid"].map(
@@ -71,7 +71,7 @@ export function configureSamba(
       "map to guest = Bad User",
       ...places,
       `ncalrpc dir = ${at("ncalrpc")}`,
-      `log file = ${join(folder, "log")}`,
+      `log file = ${join(directory, "log")}`,
       "[share]",
       `path = ${path}`,
       "read only = no",
@@ -90,12 +90,12 @@ export function configureSamba(
 }
 
 /** Null where Samba is not installed, or this user may not start it. */
-export async function startSamba(folder: string): Promise<Samba | null> {
+export async function startSamba(directory: string): Promise<Samba | null> {
   if (process.getuid?.() !== 0 || !isInstalled("smbd") || !isInstalled("smbclient")) return null;
   const port = await freeBasePort([0]);
-  const path = join(folder, "share");
+  const path = join(directory, "share");
   mkdirSync(path, { recursive: true });
-  const { config, durable } = configureSamba(folder, "127.0.0.1", port, path);
+  const { config, durable } = configureSamba(directory, "127.0.0.1", port, path);
   const server = new Child("smbd", "smbd", ["--foreground", "-s", config]);
   const client = (commands: string) =>
     run("smbclient", ["-s", config, "-p", String(port), "-N", "//127.0.0.1/share", "-c", commands]);

@@ -12,7 +12,7 @@ import {
   SMB2_WRITE,
 } from "../../src/protocols/smb/wire/header.js";
 import {
-  type Answer,
+  type Response,
   type Asked,
   context,
   createBody,
@@ -134,8 +134,8 @@ export class WindowsClient {
   async reclaim(file: SmbFile): Promise<void> {
     const reconnect = Buffer.concat([file.id, file.createGuid, Buffer.from([this.durableFlags, 0, 0, 0])]);
     const contexts = context.list(["DH2C", reconnect], ["RqLs", leaseFor(file.name)]);
-    const answer = await this.talker.create(file.name, { oplock: OPLOCK_LEVEL_LEASE, contexts });
-    file.id = succeeded(`reclaim ${file.name}`, answer).file;
+    const response = await this.talker.create(file.name, { oplock: OPLOCK_LEVEL_LEASE, contexts });
+    file.id = succeeded(`reclaim ${file.name}`, response).file;
   }
 
   async close(file: SmbFile): Promise<void> {
@@ -212,7 +212,7 @@ export class WindowsClient {
     const related = requests.map((request, i) =>
       i === 0 ? request : { ...request, flags: SMB2_FLAGS_RELATED_OPERATIONS },
     );
-    for (const answer of await this.talker.ask(...related)) succeeded(what, answer);
+    for (const response of await this.talker.ask(...related)) succeeded(what, response);
   }
 }
 
@@ -225,7 +225,7 @@ function leaseFor(name: string): Buffer {
   return leaseOf(createHash("sha256").update(name).digest().subarray(0, 16), LEASE_RWH);
 }
 
-function succeeded<T extends Pick<Answer, "status">>(what: string, answer: T): T {
-  if (answer.status !== 0) throw new StatusError(what, answer.status);
-  return answer;
+function succeeded<T extends Pick<Response, "status">>(what: string, response: T): T {
+  if (response.status !== 0) throw new StatusError(what, response.status);
+  return response;
 }

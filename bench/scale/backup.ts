@@ -9,7 +9,7 @@ import { Child } from "../processes.js";
 import { holdsSince, longestOf, printHolds } from "./holds.js";
 import type { Note } from "./live.js";
 import { bin, ScaleNode, schedule } from "./nodes.js";
-import { prepareFolders } from "./prepare.js";
+import { prepareDirectories } from "./prepare.js";
 import { Probe } from "./probe.js";
 import type { ScaleOptions } from "./state.js";
 
@@ -22,14 +22,14 @@ const TOLD_MS = 40;
 
 /** `holdfast snapshot save` from a node that others work with: how long they wait for it. */
 export async function backupScale(
-  folder: string,
+  directory: string,
   options: ScaleOptions,
   note: Note,
   flags: readonly string[],
 ) {
-  const [node] = localNodes(folder, await freeBasePort([0, 100]), 1) as [LocalNode];
-  if (!existsSync(join(node.data, "db"))) await prepareFolders([node], options);
-  const share = join(folder, "share");
+  const [node] = localNodes(directory, await freeBasePort([0, 100]), 1) as [LocalNode];
+  if (!existsSync(join(node.data, "db"))) await prepareDirectories([node], options);
+  const share = join(directory, "share");
   mkdirSync(share, { recursive: true });
   const loaded = new ScaleNode(node, localConfig(node, [node], share), flags);
   loaded.start();
@@ -43,16 +43,16 @@ export async function backupScale(
     longest();
     await sleep(BEFORE_MS);
     note("longest wait of others before", longest(), "ms");
-    const file = process.env["BACKUP_TO"] || join(folder, "snapshot");
+    const file = process.env["BACKUP_TO"] || join(directory, "snapshot");
     // It waits for a word: making a process holds this one, and the clients in it.
-    const waiting = ["-c", 'read -r _ < "$0"; exec "$@"', join(folder, "go"), process.execPath, bin];
-    rmSync(join(folder, "go"), { force: true });
-    execFileSync("mkfifo", [join(folder, "go")]);
+    const waiting = ["-c", 'read -r _ < "$0"; exec "$@"', join(directory, "go"), process.execPath, bin];
+    rmSync(join(directory, "go"), { force: true });
+    execFileSync("mkfifo", [join(directory, "go")]);
     const save = new Child("save", "sh", [...waiting, "--endpoints", node.grpc, "snapshot", "save", file]);
     await sleep(QUIET_MS);
     longest();
     const [began, beganAt] = [performance.now(), Date.now()];
-    await writeFile(join(folder, "go"), "\n");
+    await writeFile(join(directory, "go"), "\n");
     const waits: string[] = [];
     let worst = 0;
     const sampling = setInterval(() => {

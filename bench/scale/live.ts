@@ -6,7 +6,7 @@ import { freeBasePort } from "../ports.js";
 import { waitFor } from "../processes.js";
 import { holdsSince, longestOf, printHolds } from "./holds.js";
 import { operator, ScaleNode, scaleNodes, schedule } from "./nodes.js";
-import { prepareFolders } from "./prepare.js";
+import { prepareDirectories } from "./prepare.js";
 import { Probe } from "./probe.js";
 import type { ScaleOptions } from "./state.js";
 
@@ -26,15 +26,20 @@ const STALL_MS = 300;
  * The same size with real processes: start from a full disk, takeover while others work, restart, and a snapshot to an
  * empty member.
  */
-export async function liveScale(folder: string, options: ScaleOptions, note: Note, flags: readonly string[]) {
-  const all = localNodes(folder, await freeBasePort([0, 1, 2, 3, 100, 101, 102, 103]), 4);
+export async function liveScale(
+  directory: string,
+  options: ScaleOptions,
+  note: Note,
+  flags: readonly string[],
+) {
+  const all = localNodes(directory, await freeBasePort([0, 1, 2, 3, 100, 101, 102, 103]), 4);
   const nodes = all.slice(0, 3);
-  const share = join(folder, "share");
+  const share = join(directory, "share");
   const cluster = scaleNodes(nodes, share, flags);
   const joiner = all[3] as LocalNode;
   const joining = localConfig(joiner, all, share).replace("cluster:\n", "cluster:\n  join: true\n");
   const newcomer = new ScaleNode(joiner, joining, flags);
-  await prepareFolders(nodes, options);
+  await prepareDirectories(nodes, options);
   try {
     await startAll(cluster, options, note);
     await takeover(cluster, options.sessions, note);

@@ -40,16 +40,16 @@ if (only !== "state") {
   global.gc?.();
   const keep = process.env["KEEP"] || "";
   if (keep !== "") mkdirSync(keep, { recursive: true });
-  const folder = keep === "" ? mkdtempSync(join(tmpdir(), "holdfast-scale-")) : resolve(keep);
+  const directory = keep === "" ? mkdtempSync(join(tmpdir(), "holdfast-scale-")) : resolve(keep);
   const flags = profile === "" ? [] : ["--cpu-prof", `--cpu-prof-dir=${resolve(profile)}`];
   try {
-    if (only === "snapshot") await snapshotScale(folder, options, note);
-    else if (only === "backup") await backupScale(folder, options, note, flags);
+    if (only === "snapshot") await snapshotScale(directory, options, note);
+    else if (only === "backup") await backupScale(directory, options, note, flags);
     else if (only === "restart") {
-      await restartScale(folder, options, Number(process.env["TIMES"] || 3), note, flags);
-    } else await liveScale(folder, options, note, flags);
+      await restartScale(directory, options, Number(process.env["TIMES"] || 3), note, flags);
+    } else await liveScale(directory, options, note, flags);
   } finally {
-    if (keep === "") rmSync(folder, { recursive: true, force: true });
+    if (keep === "") rmSync(directory, { recursive: true, force: true });
   }
 }
 if (process.env["JSON"])

@@ -22,13 +22,13 @@ function group(nodes: readonly LocalNode[]) {
  * Writes the data folders of a cluster whose first node owns everything: what its members would have on disk after as
  * many sessions and opens, without the hour that the clients would take. Each node starts from there as after a stop.
  */
-export async function prepareFolders(nodes: readonly LocalNode[], options: ScaleOptions): Promise<void> {
+export async function prepareDirectories(nodes: readonly LocalNode[], options: ScaleOptions): Promise<void> {
   const slices: DirtyRecord[][] = [];
   const state = fill({ ...options, nodes }, (records) => slices.push(records));
-  for (const node of nodes) await prepareFolder(node, nodes, slices, state.index);
+  for (const node of nodes) await prepareDirectory(node, nodes, slices, state.index);
 }
 
-async function prepareFolder(
+async function prepareDirectory(
   node: LocalNode,
   nodes: readonly LocalNode[],
   slices: readonly DirtyRecord[][],

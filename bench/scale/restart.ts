@@ -4,7 +4,7 @@ import { localConfig, localNodes, type LocalNode } from "../../src/cli/local-clu
 import { freeBasePort } from "../ports.js";
 import { type Note, snapshot } from "./live.js";
 import { operator, ScaleNode } from "./nodes.js";
-import { prepareFolders } from "./prepare.js";
+import { prepareDirectories } from "./prepare.js";
 import type { ScaleOptions } from "./state.js";
 
 const READY_LIMIT_MS = 120_000;
@@ -14,19 +14,19 @@ const READY_LIMIT_MS = 120_000;
  * short form of two parts of the whole, for whoever looks for what they spend their time on.
  */
 export async function restartScale(
-  folder: string,
+  directory: string,
   options: ScaleOptions,
   times: number,
   note: Note,
   flags: readonly string[],
 ): Promise<void> {
   // A member that was removed never comes back under its number, so each run in a kept folder adds another one.
-  const joined = kept(folder, "joined", 0) + 1;
-  const all = localNodes(folder, await portsOf(folder), 1 + joined);
+  const joined = kept(directory, "joined", 0) + 1;
+  const all = localNodes(directory, await portsOf(directory), 1 + joined);
   const node = all[0] as LocalNode;
   const joiner = all[joined] as LocalNode;
-  if (!existsSync(join(node.data, "db"))) await prepareFolders([node], options);
-  const share = join(folder, "share");
+  if (!existsSync(join(node.data, "db"))) await prepareDirectories([node], options);
+  const share = join(directory, "share");
   mkdirSync(share, { recursive: true });
   const loaded = new ScaleNode(node, localConfig(node, [node], share), flags);
   rmSync(joiner.data, { recursive: true, force: true });
@@ -43,7 +43,7 @@ export async function restartScale(
       note("resident memory, by handle", bytes / (options.sessions * options.handlesPerSession), "B", 1024);
       if (i < times) await loaded.stop();
     }
-    writeFileSync(join(folder, "joined"), String(joined));
+    writeFileSync(join(directory, "joined"), String(joined));
     await snapshot([loaded], newcomer, note);
     operator([node.grpc], "members", "remove", joiner.name);
   } finally {
@@ -52,13 +52,13 @@ export async function restartScale(
 }
 
 /** A folder that is kept has its addresses in its records. */
-async function portsOf(folder: string): Promise<number> {
-  const port = kept(folder, "port", 0) || (await freeBasePort([0, 1, 100, 101]));
-  writeFileSync(join(folder, "port"), String(port));
+async function portsOf(directory: string): Promise<number> {
+  const port = kept(directory, "port", 0) || (await freeBasePort([0, 1, 100, 101]));
+  writeFileSync(join(directory, "port"), String(port));
   return port;
 }
 
-function kept(folder: string, name: string, otherwise: number): number {
-  const file = join(folder, name);
+function kept(directory: string, name: string, otherwise: number): number {
+  const file = join(directory, name);
   return existsSync(file) ? Number(readFileSync(file, "utf8")) : otherwise;
 }

@@ -7,7 +7,7 @@ import { createStateMachine } from "../../src/state/index.js";
 import { NodeStorage, openStore } from "../../src/storage/index.js";
 import { v1 } from "../../src/wire/index.js";
 import type { Note } from "./live.js";
-import { prepareFolders } from "./prepare.js";
+import { prepareDirectories } from "./prepare.js";
 import type { ScaleOptions } from "./state.js";
 
 /** As a replica sends it (`snapshotChunkBytes`). */
@@ -17,10 +17,10 @@ const CHUNK_BYTES = 64 * 1024;
  * The sender's part of a snapshot alone, in one process without a network: state in memory, the records read from the disk
  * and encoded chunk by chunk. What holds the loop here would hold a leader's.
  */
-export async function snapshotScale(folder: string, options: ScaleOptions, note: Note): Promise<void> {
-  const [node] = localNodes(folder, 1, 1);
+export async function snapshotScale(directory: string, options: ScaleOptions, note: Note): Promise<void> {
+  const [node] = localNodes(directory, 1, 1);
   if (node === undefined) throw new Error("no node");
-  await prepareFolders([node], options);
+  await prepareDirectories([node], options);
   global.gc?.();
   const handles = options.sessions * options.handlesPerSession;
   const began = performance.now();

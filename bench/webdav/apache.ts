@@ -18,29 +18,30 @@ export interface Apache {
 }
 
 /** Null where Apache is not installed. */
-export async function startApache(folder: string): Promise<Apache | null> {
+export async function startApache(directory: string): Promise<Apache | null> {
   if (!existsSync(`${MODULES}/mod_dav.so`)) return null;
   const port = await freeBasePort([0]);
-  const share = join(folder, "share");
+  const share = join(directory, "share");
   mkdirSync(share, { recursive: true });
   const modules = ["mpm_event", "authz_core", "dav", "dav_fs"].map(
     (name) => `LoadModule ${name}_module ${MODULES}/mod_${name}.so`,
   );
   // It refuses to serve as root.
   const user = process.getuid?.() === 0 ? [`User ${OTHER}`, `Group ${OTHER}`] : [];
-  if (user.length > 0) for (const path of [folder, share]) execFileSync("chown", [`${OTHER}:${OTHER}`, path]);
-  const config = join(folder, "apache.conf");
+  if (user.length > 0)
+    for (const path of [directory, share]) execFileSync("chown", [`${OTHER}:${OTHER}`, path]);
+  const config = join(directory, "apache.conf");
   writeFileSync(
     config,
     [
-      `ServerRoot ${folder}`,
+      `ServerRoot ${directory}`,
       "ServerName localhost",
       `Listen 127.0.0.1:${port}`,
-      `PidFile ${join(folder, "pid")}`,
-      `ErrorLog ${join(folder, "log")}`,
+      `PidFile ${join(directory, "pid")}`,
+      `ErrorLog ${join(directory, "log")}`,
       ...modules,
       ...user,
-      `DAVLockDB ${join(folder, "locks")}`,
+      `DAVLockDB ${join(directory, "locks")}`,
       `DocumentRoot ${share}`,
       `<Directory ${share}>`,
       "Dav On",

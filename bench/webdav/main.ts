@@ -30,19 +30,19 @@ const rounds = Number(process.env["ROUNDS"] || 3);
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
 if (profile !== null) mkdirSync(profile, { recursive: true });
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-webdav-"));
+const directory = mkdtempSync(join(tmpdir(), "holdfast-webdav-"));
 // Apache's user has to get to its part.
-chmodSync(folder, 0o711);
-const users = await usersFile(folder);
+chmodSync(directory, 0o711);
+const users = await usersFile(directory);
 const where = machine();
-const apache = await startApache(join(folder, "apache"));
-const holdfast = await startHoldfast(join(folder, "holdfast"), profile, users);
-const large = join(folder, "large");
+const apache = await startApache(join(directory, "apache"));
+const holdfast = await startHoldfast(join(directory, "holdfast"), profile, users);
+const large = join(directory, "large");
 
 try {
   if (apache === null) throw new Error("Apache is not installed (Debian: apt-get install apache2)");
   writeLarge();
-  for (const share of [apache.share, join(folder, "holdfast", "share")]) {
+  for (const share of [apache.share, join(directory, "holdfast", "share")]) {
     mkdirSync(join(share, "many"));
     for (let i = 0; i < entries; i++) writeFileSync(join(share, "many", `file-${i}`), "");
   }
@@ -96,7 +96,7 @@ try {
 } finally {
   await apache?.stop();
   await holdfast.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 
 /** Chance, a piece of it over and over: no zeros that a file system might leave out. */

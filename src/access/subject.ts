@@ -61,7 +61,7 @@ export class Subject {
   /** Why it may not use `what`, which is for `who`; null when it may. */
   refusal(who: Who, what: string): HoldfastError | null {
     if (this.is(who)) return null;
-    const error = refusalOf(who, what, JSON.stringify(this.principal));
+    const error = rejectionOf(who, what, JSON.stringify(this.principal));
     this.refused(what, error.message);
     return error;
   }
@@ -73,7 +73,7 @@ export class Subject {
   }
 }
 
-function refusalOf(who: Who, what: string, name: string): HoldfastError {
+function rejectionOf(who: Who, what: string, name: string): HoldfastError {
   // On a Raft link, PERMISSION_DENIED means that the node's disk is refused, and ends it. A new member may only be unknown here yet.
   const code = who === "peer" ? ErrorCode.ACCESS_DENIED : ErrorCode.PERMISSION_DENIED;
   const denied = (text: string, next: string) => new HoldfastError(code, `${what} ${text}`, { next });

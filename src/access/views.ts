@@ -87,14 +87,14 @@ export class View {
     return event;
   };
 
-  answer(answer: v1.IStateAnswer): v1.IStateAnswer {
-    const { sessions, handles, leases, effects, pending, nodes, cluster } = answer;
+  answer(response: v1.IStateAnswer): v1.IStateAnswer {
+    const { sessions, handles, leases, effects, pending, nodes, cluster } = response;
     // A definition names paths and users. Operators get it from ListShares.
     const shares = (cluster?.shares ?? [])
       .filter(({ name }) => this.subject.lists(name ?? ""))
       .map((share) => (share.definition ? { ...share, definition: "" } : share));
     return {
-      ...answer,
+      ...response,
       sessions: sessions?.map(this.session) ?? [],
       handles: handles?.filter(this.has).map(this.handle) ?? [],
       leases: leases?.filter(this.has).map(this.lease) ?? [],

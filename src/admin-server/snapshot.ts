@@ -3,7 +3,7 @@ import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { Replica } from "../replica/api.js";
 import type { Clock } from "../runtime/api.js";
 import { closing } from "../runtime/closing.js";
-import { levelOf } from "../state/index.js";
+import { clusterVersionOf } from "../state/index.js";
 import type { NodeStorage, StateSnapshot } from "../storage/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
@@ -67,7 +67,7 @@ async function send(
     clusterUid: uid,
     node: nodeName,
     build,
-    level: levelOf(replica.state.cluster()),
+    level: clusterVersionOf(replica.state.cluster()),
     position: toSnapshotMeta(view),
     takenAt: new Date(clock.wallMs()).toISOString(),
   };

@@ -17,7 +17,7 @@ export function within({ endpoints, timeoutMs }: AskedCluster, mostMs: number): 
 const STAGGER_MS = 250;
 
 /** What one node said, or why it did not. */
-export type Answer<T> =
+export type Response<T> =
   | { readonly address: string; readonly value: T }
   | { readonly address: string; readonly error: HoldfastError };
 
@@ -26,8 +26,8 @@ export function askEach<M extends keyof AdminCalls>(
   { endpoints, timeoutMs }: AskedCluster,
   method: M,
   request: AdminCalls[M][0] = {},
-): Promise<Answer<AdminCalls[M][1]>[]> {
-  return answersOf(endpoints, (address) => askOne(address, method, request, timeoutMs));
+): Promise<Response<AdminCalls[M][1]>[]> {
+  return responsesOf(endpoints, (address) => askOne(address, method, request, timeoutMs));
 }
 
 /** Asks one node, over a connection of its own. */
@@ -41,10 +41,10 @@ export function askOne<M extends keyof AdminCalls>(
   return endpoint.call(method, request, timeoutMs).finally(() => endpoint.close());
 }
 
-function answersOf<T>(
+function responsesOf<T>(
   addresses: readonly string[],
   ask: (address: string) => Promise<T>,
-): Promise<Answer<T>[]> {
+): Promise<Response<T>[]> {
   return Promise.all(
     addresses.map((address) =>
       ask(address).then(
@@ -62,20 +62,20 @@ function answersOf<T>(
 export async function askAllNodes<T extends { readonly name?: string | null }>(
   cluster: AskedCluster,
   ask: (address: string) => Promise<T>,
-): Promise<(Answer<T> & { readonly name: string })[]> {
+): Promise<(Response<T> & { readonly name: string })[]> {
   const { endpoints } = cluster;
-  const asked = await answersOf(endpoints, ask);
-  const reached = asked.filter((answer) => "value" in answer);
+  const asked = await responsesOf(endpoints, ask);
+  const reached = asked.filter((response) => "value" in response);
   const known = await knownNodes({ ...cluster, endpoints: reached.map(({ address }) => address) });
   const names = new Set(reached.map(({ value }) => value.name));
   const further = [...known].filter(([address, name]) => !names.has(name) && !endpoints.includes(address));
-  const more = await answersOf(
+  const more = await responsesOf(
     further.map(([address]) => address),
     ask,
   );
-  return [...asked, ...more].map((answer) => ({
-    ...answer,
-    name: ("value" in answer && answer.value.name) || (known.get(answer.address) ?? ""),
+  return [...asked, ...more].map((response) => ({
+    ...response,
+    name: ("value" in response && response.value.name) || (known.get(response.address) ?? ""),
   }));
 }
 
@@ -198,7 +198,7 @@ export async function askInTurn<M extends keyof AdminCalls>(
 ): Promise<AdminCalls[M][1]> {
   const errors: { address: string; error: HoldfastError }[] = [];
   let silent: string | undefined;
-  const answered = new Set<string>();
+  const responded = new Set<string>();
   const deadline = Date.now() + timeoutMs;
   let queue = [...endpoints];
   for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
@@ -219,9 +219,9 @@ export async function askInTurn<M extends keyof AdminCalls>(
       }
       errors.push({ address, error });
       if (error.code !== ErrorCode.NOT_LEADER) continue;
-      answered.add(address);
+      responded.add(address);
       const leader = error.extras.leader?.grpcAddress ?? "";
-      if (leader !== "" && !answered.has(leader))
+      if (leader !== "" && !responded.has(leader))
         queue = [leader, ...queue.filter((each) => each !== leader)];
     } finally {
       endpoint.close();

@@ -3,7 +3,7 @@ import type { Decoded } from "../wire/decoded.js";
 import type { ServiceError } from "@grpc/grpc-js";
 import { fromServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
-import { type Answer, type AskedCluster, askAllNodes, within } from "./ask.js";
+import { type Response, type AskedCluster, askAllNodes, within } from "./ask.js";
 import { AdminEndpoint, plain } from "./endpoint.js";
 import { type EventRow, type Kept, toRow } from "./merge-events.js";
 
@@ -15,7 +15,7 @@ interface Events extends Kept {
 }
 
 /** The same, or why it told nothing. */
-export type Told = Answer<Events> & { readonly name: string };
+export type Told = Response<Events> & { readonly name: string };
 
 /** A node that has said nothing for this long is told as one that cannot be reached. */
 const NODE_TIMEOUT_MS = 3_000;

@@ -1,6 +1,6 @@
 import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
-import { type Answer, type AskedCluster, askAllNodes, askAny, askOne, within } from "./ask.js";
+import { type Response, type AskedCluster, askAllNodes, askAny, askOne, within } from "./ask.js";
 
 /** Longest wait for a node to say how it is. */
 const LOOK_MS = 3_000;
@@ -9,13 +9,13 @@ const LOOK_MS = 3_000;
 export type StatusRow = ReturnType<typeof rowOf>;
 
 /** What a node answered, or that it did not: then most figures are null. */
-function rowOf(answer: Answer<v1.INodeState> & { readonly name: string }) {
-  const error = "error" in answer ? answer.error.message : null;
-  const state: v1.INodeState = "value" in answer ? answer.value : { role: "-", health: "unreachable" };
+function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
+  const error = "error" in response ? response.error.message : null;
+  const state: v1.INodeState = "value" in response ? response.value : { role: "-", health: "unreachable" };
   const figure = (value: number | bigint | null | undefined) => (error === null ? num(value) : null);
   return {
-    node: answer.name,
-    address: answer.address,
+    node: response.name,
+    address: response.address,
     role: state.role ?? "",
     health: state.health ?? "",
     leader: state.leader ?? "",
@@ -86,8 +86,8 @@ function pauseOf({ pause, clusterTimeMs }: v1.INodeState) {
 /** A row for each endpoint and for each further node that the cluster knows. */
 export async function collectStatus(cluster: AskedCluster): Promise<StatusRow[]> {
   const asked = within(cluster, LOOK_MS);
-  const answers = await askAllNodes(asked, (address) => askOne(address, "GetStatus", {}, asked.timeoutMs));
-  return answers.map(rowOf).sort(byNode);
+  const responses = await askAllNodes(asked, (address) => askOne(address, "GetStatus", {}, asked.timeoutMs));
+  return responses.map(rowOf).sort(byNode);
 }
 
 /** In the order of names; what has none comes last. */

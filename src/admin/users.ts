@@ -24,10 +24,10 @@ export function newToken(): string {
 
 /** The first node whose users file has this user. Each node knows only its own file. */
 export async function nodeWithUserInFile(cluster: AskedCluster, user: string): Promise<string | undefined> {
-  const answers = await askAllNodes(cluster, async (address) => {
+  const responses = await askAllNodes(cluster, async (address) => {
     const { name } = await askOne(address, "GetStatus", {}, Math.min(cluster.timeoutMs, STATUS_MS));
     const { users } = await askOne(address, "ListUsers", { id: user, stale: true }, cluster.timeoutMs);
     return { name, inFile: users.some(({ inFile }) => inFile) };
   });
-  return answers.find((answer) => "value" in answer && answer.value.inFile)?.name;
+  return responses.find((response) => "value" in response && response.value.inFile)?.name;
 }

@@ -12,8 +12,8 @@ export async function consent(question: string, yes: boolean): Promise<void> {
     );
   const ask = createInterface({ input: process.stdin, output: process.stderr });
   try {
-    const answer = await ask.question(`${question} [y/N] `);
-    if (!/^y(es)?$/i.test(answer.trim()))
+    const response = await ask.question(`${question} [y/N] `);
+    if (!/^y(es)?$/i.test(response.trim()))
       throw new HoldfastError(ErrorCode.CANCELLED, "nothing was done", { next: "holdfast status" });
   } finally {
     ask.close();

@@ -8,7 +8,7 @@ export const SCHEMA_VERSION = 1;
 const load = createRequire(import.meta.url);
 
 /** Prints one answer: a document for programs, lines for people. */
-export function printAnswer(
+export function printResponse(
   context: CliContext,
   document: Readonly<Record<string, unknown>>,
   text: string,

@@ -35,7 +35,7 @@ export const CONSOLE_OFFSET = 400;
 export function localNodes(data: string, basePort: number, count = 3): LocalNode[] {
   return Array.from({ length: count }, (_, i) => {
     const name = `n${i + 1}`;
-    const folder = join(data, name);
+    const directory = join(data, name);
     return {
       name,
       raftId: i + 1,
@@ -44,8 +44,8 @@ export function localNodes(data: string, basePort: number, count = 3): LocalNode
       smb: `127.0.0.1:${basePort + i + SMB_OFFSET}`,
       dav: `127.0.0.1:${basePort + i + DAV_OFFSET}`,
       console: `127.0.0.1:${basePort + i + CONSOLE_OFFSET}`,
-      data: folder,
-      config: join(folder, "node.yaml"),
+      data: directory,
+      config: join(directory, "node.yaml"),
     };
   });
 }

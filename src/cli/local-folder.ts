@@ -12,14 +12,14 @@ const SHARE = "share";
 const NAMED = 3;
 
 /** Makes the folder of `holdfast up` with a configuration for each node; throws where it is not ours to use. */
-export function prepareFolder(
+export function prepareDirectory(
   data: string,
   basePort: number,
   nodes: readonly LocalNode[],
   shares: readonly LocalShare[] = [],
 ): void {
-  refuseOtherPorts(data, basePort);
-  refuseStrangers(data, nodes);
+  rejectOtherPorts(data, basePort);
+  rejectStrangers(data, nodes);
   try {
     mkdirSync(join(data, SHARE), { recursive: true });
     // What a cluster writes for a trial has no place in a repository around it.
@@ -49,7 +49,7 @@ export function prepareFolder(
  * Members find each other by the addresses that the cluster has stored, so under other ports they never would. What never
  * served has stored none: after a port that was taken another one may be tried.
  */
-function refuseOtherPorts(data: string, basePort: number): void {
+function rejectOtherPorts(data: string, basePort: number): void {
   let former: string;
   try {
     former = readFileSync(join(data, BASE_PORT_FILE), "utf8").trim();
@@ -72,7 +72,7 @@ export function noteBasePort(data: string, basePort: number): void {
 }
 
 /** Many projects have a folder `data` of their own, which is no place for ours. Hidden files, as `.gitkeep`, do not count. */
-function refuseStrangers(data: string, nodes: readonly LocalNode[]): void {
+function rejectStrangers(data: string, nodes: readonly LocalNode[]): void {
   if (!existsSync(data) || nodes.some((node) => existsSync(node.config))) return;
   const ours = new Set([SHARE, USERS_FILE, DEMO_PASSWORD_FILE, ...nodes.map((node) => node.name)]);
   const strangers = readdirSync(data).filter((name) => !name.startsWith(".") && !ours.has(name));

@@ -4,7 +4,7 @@ import { printable } from "../wire/format.js";
 import { fitted, wrapped } from "./fit.js";
 import { textWidth } from "./text-width.js";
 
-export { isForPrograms, printAnswer, printDocument, SCHEMA_VERSION } from "./document.js";
+export { isForPrograms, printResponse, printDocument, SCHEMA_VERSION } from "./document.js";
 
 /** One column: its heading and what it shows of a row. `wide` ones show only with -o wide. */
 export interface Column<Row> {

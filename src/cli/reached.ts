@@ -1,6 +1,6 @@
 import type { v1 } from "../wire/index.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import { type Answer, askEach, within } from "../admin/ask.js";
+import { type Response, askEach, within } from "../admin/ask.js";
 import type { CliContext } from "./context.js";
 
 /** Longest wait for a node to say to which cluster it belongs. */
@@ -29,21 +29,21 @@ export function clusterLabel({ clusterId, clusterUid }: v1.INodeState): string {
  * out; where there is no "most", nothing is done. A node that knows no random id yet belongs to any.
  */
 export async function reach(context: CliContext): Promise<Reached> {
-  const answers = await askEach(within(context, ASK_MS), "GetStatus");
-  return chosen(context, answers);
+  const responses = await askEach(within(context, ASK_MS), "GetStatus");
+  return chosen(context, responses);
 }
 
 /** The choice that `reach` makes by these answers. */
-export function chosen(context: CliContext, answers: readonly Answer<v1.INodeState>[]): Reached {
+export function chosen(context: CliContext, responses: readonly Response<v1.INodeState>[]): Reached {
   const groups = new Map<string, Group>();
   let unnamed = "";
-  for (const answer of answers) {
-    if (!("value" in answer)) continue;
-    const cluster = clusterLabel(answer.value);
-    const uid = answer.value.clusterUid;
+  for (const response of responses) {
+    if (!("value" in response)) continue;
+    const cluster = clusterLabel(response.value);
+    const uid = response.value.clusterUid;
     if (!uid) unnamed = cluster;
-    else if (groups.has(uid)) groups.get(uid)?.addresses.push(answer.address);
-    else groups.set(uid, { cluster, addresses: [answer.address] });
+    else if (groups.has(uid)) groups.get(uid)?.addresses.push(response.address);
+    else groups.set(uid, { cluster, addresses: [response.address] });
   }
   const [most, next] = [...groups.values()].sort((a, b) => b.addresses.length - a.addresses.length);
   if (most === undefined || next === undefined) return { context, cluster: most?.cluster ?? unnamed };

@@ -9,7 +9,7 @@ import {
   type CallTaker,
   handleGone,
   outcomeOf,
-  refusal,
+  rejection,
   retryAfter,
   tooLate,
 } from "./call.js";
@@ -166,7 +166,7 @@ export class CallBook implements CallTaker, QueueOwner {
     const call = this.queue.answered(response.id as number);
     if (call === undefined) return;
     if (response.resolve) this.#resolved(call, response.resolve);
-    else if (response.error) this.#refused(call, HoldfastError.fromDetail(response.error));
+    else if (response.error) this.#rejected(call, HoldfastError.fromDetail(response.error));
     else {
       this.#unwellSinceMs = null;
       this.#owner.answered();
@@ -176,7 +176,7 @@ export class CallBook implements CallTaker, QueueOwner {
     this.queue.pump();
   }
 
-  #refused(call: Call, error: HoldfastError): void {
+  #rejected(call: Call, error: HoldfastError): void {
     call.lastError = error;
     const handle = call.spec.handle;
     const asked = this.#isElsewhere(call);
@@ -300,7 +300,7 @@ export class CallBook implements CallTaker, QueueOwner {
   #giveUp(call: Call, why: HoldfastError): void {
     if (call.stage === "settled" || call.abandoned) return;
     const mayHaveHappened = call.changesSomething && (call.stage === "sent" || call.uncertain);
-    if (!mayHaveHappened) return void this.#settle(call, refusal(call, why));
+    if (!mayHaveHappened) return void this.#settle(call, rejection(call, why));
     if (call.stage === "sent" && call.cancelling === null) {
       call.cancelling = why;
       // What comes of it the call's own answer tells.

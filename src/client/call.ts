@@ -140,7 +140,7 @@ export function tooLate({ spec }: Call): string {
 }
 
 /** What a caller gets whose call has not happened: at the deadline the reason says more than the deadline itself. */
-export function refusal(call: Call, why: HoldfastError): HoldfastError {
+export function rejection(call: Call, why: HoldfastError): HoldfastError {
   const last = call.lastError;
   if (last === null) return new HoldfastError(why.code, `${why.message}; it was not done`);
   const extras = { ...last.extras, cause: why };

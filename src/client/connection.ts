@@ -12,7 +12,7 @@ import type { FileLink } from "./link.js";
 import { Links, type LinksOwner } from "./links.js";
 import type { ClientSettings } from "./options.js";
 import { Nowhere } from "./race.js";
-import { Backoff, isFatal, refusesOpening, sessionIsGone } from "./retry.js";
+import { Backoff, isFatal, rejectsOpen, sessionIsGone } from "./retry.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** The session that stands on a connection: its handles, and what its program hears. */
@@ -20,10 +20,10 @@ export interface ConnectionOwner {
   /** Handles that go with the session step, so that they cost no round of their own. */
   takeAlong(): v1.IReconnectRequest[];
   /**
-   * Attached: takes up the handles, before any call goes out. `answered`: what the session step has said of those that went
+   * Attached: takes up the handles, before any call goes out. `responded`: what the session step has said of those that went
    * along. Throws when the node is not the owner (any more).
    */
-  takeUp(first: boolean, answered: readonly v1.IFileResponse[]): Promise<void>;
+  takeUp(first: boolean, responded: readonly v1.IFileResponse[]): Promise<void>;
   /** Takes up one handle that the node did not have, and tells whether that worked; rejects when the link ends first. */
   reclaim(handle: CallHandle): Promise<boolean>;
   handleMoved(handle: CallHandle, error: HoldfastError): void;
@@ -169,12 +169,12 @@ export class Connection implements CallBookOwner, LinksOwner {
     const gone = errors.find((error) => sessionIsGone(error.code) || isFatal(error.code));
     if (this.#info !== null && gone !== undefined) return this.#gone(gone);
     const waitedMs = this.#runtime.clock.monotonicMs() - this.#lostAtMs;
-    const refused = errors.find((error) => refusesOpening(error.code));
-    if (this.#opened !== null && (refused !== undefined || waitedMs >= this.#settings.deadlineMs)) {
+    const rejected = errors.find((error) => rejectsOpen(error.code));
+    if (this.#opened !== null && (rejected !== undefined || waitedMs >= this.#settings.deadlineMs)) {
       const opened = this.#opened;
       this.#opened = null;
       this.stop();
-      return opened.reject(refused ?? nowhere);
+      return opened.reject(rejected ?? nowhere);
     }
     this.#move("round-failed");
     const adviceMs = Math.max(0, ...errors.map((error) => error.extras.retryAfterMs ?? 0));
@@ -379,13 +379,13 @@ export class Connection implements CallBookOwner, LinksOwner {
  * failover: how long it was is known only here.
  */
 class Silence {
-  #answeredAtMs = Number.NEGATIVE_INFINITY;
+  #respondedAtMs = Number.NEGATIVE_INFINITY;
   /** When the pause began that the next answer ends. */
   #pausedSinceMs: number | null = null;
 
   /** Since when, given that a call has been waiting since then; null: none waits. */
   since(waitingSinceMs: number | null): number | null {
-    return waitingSinceMs === null ? null : Math.max(waitingSinceMs, this.#answeredAtMs);
+    return waitingSinceMs === null ? null : Math.max(waitingSinceMs, this.#respondedAtMs);
   }
 
   /** The next answer ends a pause that began then. */
@@ -395,13 +395,13 @@ class Silence {
 
   /** A call goes on here whose handle has left another session: the first answer ends the pause that the move was. */
   continues(begunAtMs: number): void {
-    if (this.#answeredAtMs < begunAtMs) this.#pausedSinceMs ??= begunAtMs;
+    if (this.#respondedAtMs < begunAtMs) this.#pausedSinceMs ??= begunAtMs;
   }
 
   /** An answer came; gives the length of the pause that it has ended, if there was one. */
   answered(nowMs: number): number | null {
     const sinceMs = this.#pausedSinceMs;
-    this.#answeredAtMs = nowMs;
+    this.#respondedAtMs = nowMs;
     this.#pausedSinceMs = null;
     return sinceMs === null ? null : nowMs - sinceMs;
   }

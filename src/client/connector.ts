@@ -5,7 +5,7 @@ import type { Endpoints } from "./endpoints.js";
 import { FileLink } from "./link.js";
 import type { ClientSettings } from "./options.js";
 import { firstGood, Nowhere, orAborted, type Search } from "./race.js";
-import { isFatal, refusesOpening, sessionIsGone } from "./retry.js";
+import { isFatal, rejectsOpen, sessionIsGone } from "./retry.js";
 import type { ClientNetwork } from "./transport-api.js";
 
 /** A node that has taken the session on this link. */
@@ -88,7 +88,7 @@ export class Connector {
       } catch (thrown) {
         const error = HoldfastError.from(thrown);
         errors.set(link.address, error);
-        if (refusesOpening(error.code)) throw new Nowhere(errors);
+        if (rejectsOpen(error.code)) throw new Nowhere(errors);
         addresses = addresses.filter((address) => address !== link.address);
       }
     }
@@ -217,10 +217,10 @@ export async function greet(
       over.signal,
       (tooLate) => tooLate.close(),
     );
-    const answer = await orAborted(link.ask(first()), over.signal);
-    if (answer.error) throw HoldfastError.fromDetail(answer.error);
+    const response = await orAborted(link.ask(first()), over.signal);
+    if (response.error) throw HoldfastError.fromDetail(response.error);
     const greeted = link;
-    return { link: greeted, answer, close: () => greeted.close() };
+    return { link: greeted, answer: response, close: () => greeted.close() };
   } catch (thrown) {
     link?.close(thrown === late);
     throw thrown;

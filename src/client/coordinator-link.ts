@@ -12,7 +12,7 @@ import { Backoff, reactionTo } from "./retry.js";
 import type { ClientNetwork, ClientStream } from "./transport-api.js";
 
 /** An answer, and whether an earlier copy of the request may have been carried out as well. */
-export interface CoordinatorAnswer {
+export interface CoordinatorResponse {
   readonly response: v1.ICoordinatorResponse;
   readonly uncertain: boolean;
 }
@@ -21,7 +21,7 @@ interface Waiting {
   readonly id: number;
   readonly request: v1.ICoordinatorRequest;
   readonly deadlineAtMs: number;
-  readonly resolve: (answer: CoordinatorAnswer) => void;
+  readonly resolve: (response: CoordinatorResponse) => void;
   readonly reject: (error: HoldfastError) => void;
   uncertain: boolean;
   sent: boolean;
@@ -74,7 +74,10 @@ export class CoordinatorLink {
    * Resolves with the answer, errors that are final included; rejects when the deadline comes first: OUTCOME_UNKNOWN if
    * the request may have been carried out.
    */
-  call(request: v1.ICoordinatorRequest, deadlineMs = this.#settings.deadlineMs): Promise<CoordinatorAnswer> {
+  call(
+    request: v1.ICoordinatorRequest,
+    deadlineMs = this.#settings.deadlineMs,
+  ): Promise<CoordinatorResponse> {
     if (this.#closed)
       return Promise.reject(new HoldfastError(ErrorCode.CANCELLED, "the connection was closed"));
     const id = this.#nextId++;
@@ -207,11 +210,11 @@ export class CoordinatorLink {
     this.#liveness?.heard();
     if (message.frameCallsMax) this.#frames?.otherTakes(message.frameCallsMax);
     const { answers } = message;
-    if (!answers?.length) return this.#onAnswer(message);
-    for (let i = 0; i < answers.length; i++) this.#onAnswer(answers[i] as v1.ICoordinatorResponse);
+    if (!answers?.length) return this.#onResponse(message);
+    for (let i = 0; i < answers.length; i++) this.#onResponse(answers[i] as v1.ICoordinatorResponse);
   }
 
-  #onAnswer(message: v1.ICoordinatorResponse): void {
+  #onResponse(message: v1.ICoordinatorResponse): void {
     const call = this.#waiting.get(message.id ?? 0);
     if (call === undefined) return;
     const detail = message.error ?? message.result?.error ?? message.answer?.error;

@@ -107,7 +107,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     return this.#asked.map((handle) => ({ ...handle.reconnectBody(), writing: written.has(handle) }));
   }
 
-  async takeUp(first: boolean, answers: readonly v1.IFileResponse[]): Promise<void> {
+  async takeUp(first: boolean, responses: readonly v1.IFileResponse[]): Promise<void> {
     // The node tells again which breaks wait for an answer.
     this.#breaksHeard.clear();
     for (const handle of this.handles) {
@@ -118,14 +118,14 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
           new HoldfastError(ErrorCode.FILE_CLOSED, "a non-durable handle closes with its connection"),
         );
     }
-    const answered = new Map<HandleState, v1.IFileResponse>();
-    for (const [i, answer] of answers.entries()) {
+    const responded = new Map<HandleState, v1.IFileResponse>();
+    for (const [i, response] of responses.entries()) {
       const handle = this.#asked[i];
-      if (handle !== undefined) answered.set(handle, answer);
+      if (handle !== undefined) responded.set(handle, response);
     }
     this.#asked = [];
     const stale = [...this.handles].filter((handle) => handle.status === "stale");
-    await reclaimAll(this.#runtime, stale, answered, this);
+    await reclaimAll(this.#runtime, stale, responded, this);
   }
 
   ask(body: v1.IFileRequest): Promise<v1.IFileResponse> {
@@ -137,9 +137,9 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
     const { open, error } = await this.ask({ reconnect: handle.reconnectBody() });
     if (open) handle.reconnected(open);
     else if (error) {
-      const refusal = HoldfastError.fromDetail(error);
-      if (refusal.extras.sessionId !== undefined) this.handleMoved(handle, refusal);
-      else if (reactionTo(refusal.code) === "settle") this.loseHandle(handle, refusal);
+      const rejection = HoldfastError.fromDetail(error);
+      if (rejection.extras.sessionId !== undefined) this.handleMoved(handle, rejection);
+      else if (reactionTo(rejection.code) === "settle") this.loseHandle(handle, rejection);
     }
     return Boolean(open);
   }

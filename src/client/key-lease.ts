@@ -79,7 +79,7 @@ export class KeyLease {
   #dial(coordinator: Coordinator): void {
     coordinator.dialling = true;
     const events = {
-      onMessage: (answer: v1.IHeartbeatResponse) => this.#answered(coordinator.address, answer),
+      onMessage: (response: v1.IHeartbeatResponse) => this.#responded(coordinator.address, response),
       onClosed: () => (coordinator.stream = null),
     };
     this.#network.openHeartbeat(coordinator.address, this.#options.dialTimeoutMs, events).then(
@@ -92,7 +92,7 @@ export class KeyLease {
     );
   }
 
-  #answered(address: string, { sequence, coordinators, granted }: v1.IHeartbeatResponse): void {
+  #responded(address: string, { sequence, coordinators, granted }: v1.IHeartbeatResponse): void {
     if (coordinators) this.#term.reported(address, sequence ?? 0, coordinators);
     if (granted) this.#term.granted(address, sequence ?? 0);
   }

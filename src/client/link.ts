@@ -11,7 +11,7 @@ export interface LinkReceiver {
 }
 
 interface Question {
-  resolve(answer: v1.IFileResponse): void;
+  resolve(response: v1.IFileResponse): void;
   reject(error: HoldfastError): void;
 }
 

@@ -16,14 +16,14 @@ export interface NewFile {
 }
 
 /** What a new folder is to be. Nodes of an earlier version take no notice of it. */
-export interface FolderOptions {
+export interface DirectoryOptions {
   /** Permission bits, less what its parent does not allow. The owner keeps all rights. */
   readonly mode?: number;
   readonly modifiedMs?: number;
 }
 
 /** What making a folder needs: a session's engine, and what one message may carry. */
-export interface FolderMaker {
+export interface DirectoryMaker {
   readonly engine: SessionEngine;
   readonly runtime: Runtime;
   readonly chunkBytesMax: number;
@@ -33,13 +33,13 @@ export interface FolderMaker {
 const AHEAD = 4;
 
 /** Makes a folder with all its files, which stand there at once, or not at all. Each file fits into one message. */
-export async function makeFilledFolder(
-  { engine, runtime, chunkBytesMax }: FolderMaker,
-  folder: string,
+export async function makeFilledDirectory(
+  { engine, runtime, chunkBytesMax }: DirectoryMaker,
+  directory: string,
   files: Iterable<NewFile>,
-  options: CallOptions & FolderOptions & { readonly parentLeaseKey?: Uint8Array | null } = {},
+  options: CallOptions & DirectoryOptions & { readonly parentLeaseKey?: Uint8Array | null } = {},
 ): Promise<void> {
-  const at = parsePath(folder);
+  const at = parsePath(directory);
   const staged = runtime.random.bytes(16);
   const stage = (body: v1.IStageRequest, bytes = 0) =>
     engine.call({
@@ -49,7 +49,7 @@ export async function makeFilledFolder(
       bytes,
       options: callOptions(options),
     });
-  const attributes = stagedFolder(options);
+  const attributes = stagedDirectory(options);
   const inFlight = new Set<Promise<unknown>>();
   const errors: unknown[] = [];
   let isStaged = false;
@@ -82,7 +82,7 @@ export async function makeFilledFolder(
   }
 }
 
-function stagedFolder({ mode, modifiedMs }: FolderOptions): v1.IStagedFolder | null {
+function stagedDirectory({ mode, modifiedMs }: DirectoryOptions): v1.IStagedFolder | null {
   if (mode === undefined && modifiedMs === undefined) return null;
   const ms = Math.round(modifiedMs ?? 0);
   return {

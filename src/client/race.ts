@@ -41,9 +41,9 @@ export function firstGood<T extends { close(): void }>(
   const attempts = new AbortController();
   let stagger: Timer | null = null;
   let timer: Timer | null = null;
-  let answer!: { resolve(found: { address: string; result: T }): void; reject(reason: unknown): void };
+  let response!: { resolve(found: { address: string; result: T }): void; reject(reason: unknown): void };
   const found = new Promise<{ address: string; result: T }>(
-    (resolve, reject) => (answer = { resolve, reject }),
+    (resolve, reject) => (response = { resolve, reject }),
   );
 
   const end = (): void => {
@@ -54,13 +54,13 @@ export function firstGood<T extends { close(): void }>(
   };
   const calledOff = (): void => {
     end();
-    answer.reject(signal.reason);
+    response.reject(signal.reason);
   };
   const nobody = (): void => {
     for (const address of running)
       errors.set(address, new HoldfastError(ErrorCode.NOT_READY, "no response yet"));
     end();
-    answer.reject(new Nowhere(errors));
+    response.reject(new Nowhere(errors));
   };
 
   const launch = (address: string): void => {
@@ -69,7 +69,7 @@ export function firstGood<T extends { close(): void }>(
       (result) => {
         if (attempts.signal.aborted) return result.close();
         end();
-        answer.resolve({ address, result });
+        response.resolve({ address, result });
       },
       (thrown: unknown) => {
         if (attempts.signal.aborted) return;

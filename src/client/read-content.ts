@@ -69,11 +69,11 @@ export interface SmallFile {
 /** Small files of one directory in one call; what is large, open, or gone is left out. */
 export async function readTogether(
   engine: SessionEngine,
-  folder: string,
+  directory: string,
   names: readonly string[],
   options?: CallOptions,
 ): Promise<Map<string, SmallFile>> {
-  const body = { fetch: { ...parsePath(folder), names: [...names] } };
+  const body = { fetch: { ...parsePath(directory), names: [...names] } };
   const { fetched } = await engine.call({ body, mutating: false, options });
   const came = new Map<string, SmallFile>();
   for (const [i, { whole, info, content }] of (fetched?.files ?? []).entries())

@@ -21,20 +21,20 @@ const PAUSE_FIRST_MS = 10;
 const PAUSE_MAX_MS = 250;
 
 /**
- * Takes up every handle on a new link (semantics.md A6), which has to be done before any call goes out on it. `answered`: what the
+ * Takes up every handle on a new link (semantics.md A6), which has to be done before any call goes out on it. `responded`: what the
  * session step has said about handles already. Throws when the node is not the owner (any more), or the link ends.
  */
 export async function reclaimAll(
   runtime: Runtime,
   handles: readonly HandleState[],
-  answered: ReadonlyMap<HandleState, v1.IFileResponse>,
+  responded: ReadonlyMap<HandleState, v1.IFileResponse>,
   owner: ReclaimOwner,
 ): Promise<void> {
   const left = handles.values();
   // Each further window would wait for a commit of its own.
   const unrecorded = handles.length > WINDOW;
   const some = async () => {
-    for (const handle of left) await reclaim(runtime, handle, answered.get(handle), owner, unrecorded);
+    for (const handle of left) await reclaim(runtime, handle, responded.get(handle), owner, unrecorded);
   };
   await Promise.all(Array.from({ length: Math.min(WINDOW, handles.length) }, some));
 }
@@ -43,12 +43,12 @@ export async function reclaimAll(
 async function reclaim(
   runtime: Runtime,
   handle: HandleState,
-  answer: v1.IFileResponse | undefined,
+  result: v1.IFileResponse | undefined,
   owner: ReclaimOwner,
   unrecorded: boolean,
 ): Promise<void> {
   const pauses = new Backoff(runtime.random, PAUSE_FIRST_MS, PAUSE_MAX_MS);
-  for (let response = answer; ; response = undefined) {
+  for (let response = result; ; response = undefined) {
     response ??= await owner.ask({
       reconnect: { ...handle.reconnectBody(), ...(unrecorded && { unrecorded }) },
     });

@@ -67,7 +67,7 @@ export function isFatal(code: ErrorCode): boolean {
  * The same for the opening of a session: the leader has no room for a new one, whichever node passes the call on. A
  * caller told at once can do something about it; one that waits out its deadline learns the same ten seconds later.
  */
-export function refusesOpening(code: ErrorCode): boolean {
+export function rejectsOpen(code: ErrorCode): boolean {
   return isFatal(code) || code === ErrorCode.DISK_FULL;
 }
 

@@ -12,7 +12,7 @@ import type { SessionEvents } from "./events.js";
 import { type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
-import { type FolderOptions, makeFilledFolder, type NewFile } from "./new-folder.js";
+import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-folder.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
 import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";
@@ -196,11 +196,11 @@ export class Session {
    */
   async mkdir(
     directory: string,
-    options: CallOptions & InDirectory & FolderOptions & { readonly files?: Iterable<NewFile> } = {},
+    options: CallOptions & InDirectory & DirectoryOptions & { readonly files?: Iterable<NewFile> } = {},
   ): Promise<void> {
     const { parentLeaseKey = null, files = [] } = options;
     const maker = { engine: this.#engine, runtime: this.#runtime, chunkBytesMax: this.chunkBytesMax };
-    if (this.putsWhole) return makeFilledFolder(maker, directory, files, options);
+    if (this.putsWhole) return makeFilledDirectory(maker, directory, files, options);
     await this.#call({ makeDirectory: { ...parsePath(directory), parentLeaseKey } }, true, options);
     for (const { name, content, ...attributes } of files)
       await this.writeFile(`${directory}/${name}`, content, { ...callOptions(options), ...attributes });

@@ -16,7 +16,7 @@ import { shareViews } from "./shares.js";
 const MOVES_SHOWN = 8;
 const EVENTS_MAX = 2_000;
 /** Longest wait for an answer of one look. */
-const ANSWER_MS = 2_000;
+const RESPONSE_TIMEOUT_MS = 2_000;
 /** Between two readings of the events when nothing seems to have happened. */
 const EVENTS_EVERY_MS = 30_000;
 /** A move whose clients are not back after so long is over: they have gone for good. */
@@ -39,10 +39,10 @@ export class Collector {
 
   async picture(): Promise<Picture> {
     const { context } = this;
-    const answers = await collectStatus(context);
-    const rows = answers.filter(({ node }) => node !== "");
+    const responses = await collectStatus(context);
+    const rows = responses.filter(({ node }) => node !== "");
     const reachable = rows.filter(({ error }) => error === null).map(({ address }) => address);
-    const asked = within({ ...context, endpoints: reachable }, ANSWER_MS);
+    const asked = within({ ...context, endpoints: reachable }, RESPONSE_TIMEOUT_MS);
     const ask = { stale: true };
     const none = { nodes: [], failovers: [] };
     const [quorum, listed, failovers, waits] = await Promise.all([
@@ -79,7 +79,7 @@ export class Collector {
         waits: waits.length,
         moves,
         underWay: inFlight,
-        silence: answers[0]?.error ?? "",
+        silence: responses[0]?.error ?? "",
       }),
       nodes,
       virtualIp: virtualIpOf(rows),
@@ -108,12 +108,12 @@ export class Collector {
 
   /** Of all nodes: each knows whom it has refused. */
   private async waits(asked: AskedCluster): Promise<WaitView[]> {
-    const answers = await askEach(asked, "ListWaits", { stale: true });
+    const responses = await askEach(asked, "ListWaits", { stale: true });
     const found = new Map<string, WaitView>();
     const nowMs = Date.now();
-    for (const answer of answers) {
-      if (!("value" in answer)) continue;
-      for (const wait of answer.value.waits) {
+    for (const response of responses) {
+      if (!("value" in response)) continue;
+      for (const wait of response.value.waits) {
         const key = `${wait.sessionId} ${wait.share}:${wait.path}`;
         if (!this.waitingSince.has(key)) this.waitingSince.set(key, nowMs);
         const seenMs = nowMs - (this.waitingSince.get(key) ?? nowMs);
@@ -141,9 +141,11 @@ export class Collector {
 
 /** The origins at which nodes serve a console; none when nobody answers. */
 export async function consolesOf(context: AskedCluster): Promise<string[]> {
-  const { nodes } = await askAny(within(context, ANSWER_MS), "ListNodes", { stale: true }).catch(() => ({
-    nodes: [],
-  }));
+  const { nodes } = await askAny(within(context, RESPONSE_TIMEOUT_MS), "ListNodes", { stale: true }).catch(
+    () => ({
+      nodes: [],
+    }),
+  );
   return nodes
     .map(consoleOf)
     .filter((address) => address !== "")

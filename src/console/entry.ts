@@ -80,7 +80,7 @@ export class PrintedAddress implements Entry {
 
   admit(request: IncomingMessage, response: ServerResponse, url: URL): Visitor | null {
     if (!this.hosts.includes(request.headers.host ?? "")) {
-      refuse(response, `open http://${this.hosts[0]}`);
+      reject(response, `open http://${this.hosts[0]}`);
       return null;
     }
     const given = url.searchParams.get("key");
@@ -91,7 +91,7 @@ export class PrintedAddress implements Entry {
     }
     const cookie = new RegExp(`(?:^|; )${COOKIE}=([^;]*)`).exec(request.headers.cookie ?? "")?.[1] ?? "";
     if (this.isKey(cookie)) return { ...KEY_HOLDER, person: this.person, fromOwnPage: isOwnPage(request) };
-    refuse(response, "open the address that holdfast console printed");
+    reject(response, "open the address that holdfast console printed");
     return null;
   }
 
@@ -102,6 +102,6 @@ export class PrintedAddress implements Entry {
   }
 }
 
-export function refuse(response: ServerResponse, next: string): void {
+export function reject(response: ServerResponse, next: string): void {
   response.writeHead(403, { "content-type": "text/plain; charset=utf-8" }).end(`Forbidden. Next: ${next}\n`);
 }

@@ -11,7 +11,7 @@ import type { AskedCluster } from "../admin/ask.js";
 import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
-import { type Entry, refuse, setPolicy, type Visitor } from "./entry.js";
+import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
 import { OpenFiles } from "./open-files.js";
 import type { Change, Picture, UserChange } from "./picture.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
@@ -72,7 +72,7 @@ export class ConsoleServer {
 
   /** Answers a request that came to whatever HTTP server. */
   readonly serve = (request: IncomingMessage, response: ServerResponse): void => {
-    this.answer(request, response).catch((error: unknown) => failed(response, error));
+    this.respond(request, response).catch((error: unknown) => failed(response, error));
   };
 
   async close(): Promise<void> {
@@ -93,7 +93,7 @@ export class ConsoleServer {
     return files;
   }
 
-  private async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private async respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? "/", "http://console");
     setPolicy(response);
     const visitor = await this.parts.entry.admit(request, response, url);
@@ -101,7 +101,7 @@ export class ConsoleServer {
     const isPart = this.page.has(url.pathname) && (request.method === "GET" || request.method === "HEAD");
     const route = isPart ? "GET /" : `${request.method} ${url.pathname}`;
     if (request.method !== "GET" && request.method !== "HEAD" && !visitor.fromOwnPage)
-      return refuse(response, "changes are made from the console's own page");
+      return reject(response, "changes are made from the console's own page");
     if (!isRoute(route))
       return void response.writeHead(404, { "content-type": "text/plain" }).end("Not found.\n");
     const served: Served = {

@@ -4,7 +4,7 @@ import type { v1 } from "../wire/index.js";
 export { EventKind } from "../state/index.js";
 
 /** Takes an answer in. Must not throw. */
-export type Take = (answer: v1.ICommandResult) => void;
+export type Take = (response: v1.ICommandResult) => void;
 
 /** The coordinator as the file node in the same process sees it: the calls and checks of the public gRPC service. */
 export interface CoordinatorClient {

@@ -5,7 +5,7 @@ import { FrameGather } from "../wire/frame-gather.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
-import { refuseCommand } from "./caller-gate.js";
+import { rejectCommand } from "./caller-gate.js";
 import type { Coordinator } from "./coordinator.js";
 
 type Call = ServerDuplexStream<v1.ICoordinatorRequest, v1.ICoordinatorResponse>;
@@ -17,7 +17,7 @@ const NO_COMMAND: v1.ICommand = {};
  * Reading stops while too many calls are under way; what a frame has beyond that waits here.
  */
 export class CallStream {
-  private readonly answers: FrameGather<v1.ICoordinatorResponse>;
+  private readonly responses: FrameGather<v1.ICoordinatorResponse>;
   private readonly max: number;
   private readonly subject: Subject;
   private waiting: v1.ICoordinatorRequest[] = [];
@@ -34,9 +34,9 @@ export class CallStream {
   ) {
     this.subject = subjectOf(call);
     this.max = coordinator.config.streamInFlightMax;
-    this.answers = new FrameGather<v1.ICoordinatorResponse>({
+    this.responses = new FrameGather<v1.ICoordinatorResponse>({
       one: (response) => this.write(response),
-      many: (answers) => this.write({ answers }),
+      many: (responses) => this.write({ answers: responses }),
     });
     call.on("data", (frame: v1.ICoordinatorRequest) => this.frame(frame));
     call.on("end", () => {
@@ -50,15 +50,15 @@ export class CallStream {
   private frame(frame: v1.ICoordinatorRequest): void {
     if (frame.frameCallsMax) {
       this.framed = true;
-      this.answers.otherTakes(frame.frameCallsMax);
+      this.responses.otherTakes(frame.frameCallsMax);
     }
     const { calls } = frame;
     if (!calls?.length) return this.begin(frame);
-    if (calls.length > limits.frameCallsMax) return this.refuse(calls.length);
+    if (calls.length > limits.frameCallsMax) return this.reject(calls.length);
     for (const request of calls) this.begin(request);
   }
 
-  private refuse(calls: number): void {
+  private reject(calls: number): void {
     const text = `a frame carries ${calls} calls; at most ${limits.frameCallsMax} are allowed`;
     this.call.emit("error", toServiceError(new HoldfastError(ErrorCode.LIMIT_EXCEEDED, text)));
   }
@@ -77,16 +77,16 @@ export class CallStream {
     if (request.query)
       return void this.coordinator
         .queryFor(this.subject, request.query)
-        .then((answer) => this.answer({ id, answer }));
+        .then((response) => this.respond({ id, answer: response }));
     const command = request.command ?? NO_COMMAND;
-    const stranger = refuseCommand(this.subject, command);
-    if (stranger !== null) return this.answer({ id, result: { error: stranger } });
-    this.coordinator.executeWith(command, undefined, (result) => this.answer({ id, result }));
+    const stranger = rejectCommand(this.subject, command);
+    if (stranger !== null) return this.respond({ id, result: { error: stranger } });
+    this.coordinator.executeWith(command, undefined, (result) => this.respond({ id, result }));
   }
 
-  private answer(response: v1.ICoordinatorResponse): void {
+  private respond(response: v1.ICoordinatorResponse): void {
     this.inFlight--;
-    if (this.open) this.answers.push(response);
+    if (this.open) this.responses.push(response);
     const next = this.waiting.shift();
     if (next !== undefined) return this.begin(next);
     if (this.paused) {
@@ -107,13 +107,13 @@ export class CallStream {
 
   private endIfDone(): void {
     if (!this.ended || this.inFlight > 0 || this.waiting.length > 0) return;
-    this.answers.flush();
+    this.responses.flush();
     this.call.end();
   }
 
   private gone(): void {
     this.open = false;
     this.waiting = [];
-    this.answers.close();
+    this.responses.close();
   }
 }

@@ -7,13 +7,13 @@ import { v1 } from "../wire/index.js";
 import { bodyOf } from "./command-gate.js";
 
 /** Why this caller may not send the command: it is not for callers of its kind, or speaks in the name of another. */
-export function refuseCommand(subject: Subject, command: v1.ICommand): v1.IErrorDetail | null {
+export function rejectCommand(subject: Subject, command: v1.ICommand): v1.IErrorDetail | null {
   const body = bodyOf(command);
   // The command gate says what is wrong with it.
   if (body === undefined) return null;
   if (body === "batch") {
     for (const inner of command.batch?.commands ?? []) {
-      const problem = bodyOf(inner) === "batch" ? null : refuseCommand(subject, inner);
+      const problem = bodyOf(inner) === "batch" ? null : rejectCommand(subject, inner);
       if (problem !== null) return problem;
     }
     return null;
@@ -21,7 +21,7 @@ export function refuseCommand(subject: Subject, command: v1.ICommand): v1.IError
   const who = isAboutOurFiles(command) ? "member" : whoMay(COMMANDS, body);
   const said = spokenFor(command[body as keyof v1.ICommand] as Fields);
   return (
-    (said === undefined ? null : refuseOtherName(subject, said, body)) ??
+    (said === undefined ? null : rejectOtherName(subject, said, body)) ??
     subject.refusal(who, body)?.toDetail() ??
     null
   );
@@ -39,17 +39,17 @@ export function viewOf(subject: Subject, replica: Pick<Replica, "state">): View 
 }
 
 /** Why this caller may not ask it. */
-export function refuseQuery(subject: Subject, query: v1.IStateQuery): v1.IErrorDetail | null {
+export function rejectQuery(subject: Subject, query: v1.IStateQuery): v1.IErrorDetail | null {
   const { body } = query as v1.StateQuery;
   if (body === undefined) return null;
   return subject.refusal(whoMay(QUERIES, body), `the query ${body}`)?.toDetail() ?? null;
 }
 
 /** Without it, any certificate could declare any node stopped, keep its lease alive, or write under its sessions and keys. */
-export function refuseOtherName(subject: Subject, said: string, action: string): v1.IErrorDetail | null {
+export function rejectOtherName(subject: Subject, said: string, action: string): v1.IErrorDetail | null {
   const { proven } = subject;
   if (proven === null || said === proven) return null;
-  const problem = refusal(proven, said);
+  const problem = rejection(proven, said);
   subject.refused(action, problem.message ?? "");
   return problem;
 }
@@ -67,7 +67,7 @@ function spokenFor(fields: Fields): string | undefined {
   return node?.name ?? undefined;
 }
 
-function refusal(proven: string, said: string): v1.IErrorDetail {
+function rejection(proven: string, said: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.ACCESS_DENIED,
     `the certificate is ${JSON.stringify(proven)}'s, but the call is made as ${JSON.stringify(said)}`,

@@ -8,14 +8,14 @@ import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { ErrorCode, errorDetail } from "../wire/errors.js";
 import type { Take } from "./api.js";
-import { refuseQuery, viewOf } from "./caller-gate.js";
+import { rejectQuery, viewOf } from "./caller-gate.js";
 import { gate } from "./command-gate.js";
 import type { CoordinatorConfig } from "./config.js";
 import { Departures } from "./departures.js";
 import { FailureDetector } from "./failure-detector.js";
 import { Fencing, type FencingHost } from "./fencing.js";
 import { LeasePromises, type Revocation } from "./lease-promises.js";
-import { answerQuery } from "./state-queries.js";
+import { respondToQuery } from "./state-queries.js";
 import { WatchHub } from "./watch-hub.js";
 
 /** How often nodes that have registered, and departures, are looked at. */
@@ -202,7 +202,7 @@ export class Coordinator {
   async query(query: v1.IStateQuery, deadlineMs?: number): Promise<v1.IStateAnswer> {
     try {
       if (!query.stale) await this.replica.readBarrier(deadlineMs ?? this.defaultDeadline());
-      return answerQuery(query, this.replica.state, this.replica.appliedIndex);
+      return respondToQuery(query, this.replica.state, this.replica.appliedIndex);
     } catch (error) {
       return { error: HoldfastError.from(error).toDetail() };
     }
@@ -210,7 +210,7 @@ export class Coordinator {
 
   /** The same for a caller from outside this process. */
   async queryFor(subject: Subject, query: v1.IStateQuery, deadlineMs?: number): Promise<v1.IStateAnswer> {
-    const error = refuseQuery(subject, query);
+    const error = rejectQuery(subject, query);
     return error === null ? this.viewOf(subject).answer(await this.query(query, deadlineMs)) : { error };
   }
 
@@ -226,8 +226,8 @@ export class Coordinator {
 
   /** A node's companion says that the node's process has ended. Answers why it is not believed, or null. */
   processEnded(node: string, secret: Uint8Array): v1.IErrorDetail | null {
-    const refused = this.promises.ended(node, secret);
-    if (refused !== null) return refused;
+    const rejected = this.promises.ended(node, secret);
+    if (rejected !== null) return rejected;
     this.runtime.log.warn({ about: node }, "the process of a node has ended");
     this.toldMs = -Infinity;
     this.tell(this.promises.revoked(false));

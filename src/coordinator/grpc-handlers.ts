@@ -13,7 +13,7 @@ import { HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import { CallStream } from "./call-stream.js";
-import { refuseCommand, refuseOtherName } from "./caller-gate.js";
+import { rejectCommand, rejectOtherName } from "./caller-gate.js";
 import type { Coordinator } from "./coordinator.js";
 
 type Unary<Request, Response> = handleUnaryCall<Request, Response>;
@@ -26,7 +26,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     <Request>(wrap: (request: Request) => v1.ICommand): Unary<Request, v1.ICommandResult> =>
     (call: ServerUnaryCall<Request, v1.ICommandResult>, callback: sendUnaryData<v1.ICommandResult>) => {
       const wrapped = wrap(call.request);
-      const stranger = refuseCommand(subjectOf(call), wrapped);
+      const stranger = rejectCommand(subjectOf(call), wrapped);
       if (stranger !== null) return callback(toServiceError(HoldfastError.fromDetail(stranger)));
       coordinator.executeWith(wrapped, deadline(call), (result) => {
         if (result.error) callback(toServiceError(HoldfastError.fromDetail(result.error)));
@@ -42,19 +42,19 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     beginEffect: command((beginEffect: v1.IBeginEffect) => ({ beginEffect })),
     finishEffect: command((finishEffect: v1.IFinishEffect) => ({ finishEffect })),
     query: ((call, callback) => {
-      void coordinator.queryFor(subjectOf(call), call.request, deadline(call)).then((answer) => {
-        if (answer.error) callback(toServiceError(HoldfastError.fromDetail(answer.error)));
-        else callback(null, answer);
+      void coordinator.queryFor(subjectOf(call), call.request, deadline(call)).then((response) => {
+        if (response.error) callback(toServiceError(HoldfastError.fromDetail(response.error)));
+        else callback(null, response);
       });
     }) satisfies Unary<v1.IStateQuery, v1.IStateAnswer>,
     getKey: ((call, callback) => {
-      void coordinator.query({ key: call.request.key ?? "" }, deadline(call)).then((answer) => {
-        const key = answer.keys?.[0];
-        if (answer.error || key === undefined)
+      void coordinator.query({ key: call.request.key ?? "" }, deadline(call)).then((response) => {
+        const key = response.keys?.[0];
+        if (response.error || key === undefined)
           callback(
-            toServiceError(HoldfastError.fromDetail(answer.error ?? { message: "the key is missing" })),
+            toServiceError(HoldfastError.fromDetail(response.error ?? { message: "the key is missing" })),
           );
-        else callback(null, { revision: answer.revision ?? 0, key });
+        else callback(null, { revision: response.revision ?? 0, key });
       });
     }) satisfies Unary<v1.IGetKeyRequest, v1.ICommandResult>,
     stream: ((call) => void new CallStream(coordinator, call)) satisfies handleBidiStreamingCall<
@@ -65,7 +65,7 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
       const subject = subjectOf(call);
       let last: v1.IHeartbeatRequest | null = null;
       call.on("data", (request: v1.IHeartbeatRequest) => {
-        const stranger = refuseOtherName(subject, request.node ?? "", "Heartbeat");
+        const stranger = rejectOtherName(subject, request.node ?? "", "Heartbeat");
         if (stranger !== null) {
           call.emit("error", toServiceError(HoldfastError.fromDetail(stranger)));
           return;
@@ -86,11 +86,11 @@ export function coordinatorHandlers(coordinator: Coordinator, clock: Clock): Unt
     }) satisfies handleBidiStreamingCall<v1.IHeartbeatRequest, v1.IHeartbeatResponse>,
     reportEnd: ((call, callback) => {
       const { node, secret } = call.request;
-      const refused =
-        refuseOtherName(subjectOf(call), node ?? "", "ReportEnd") ??
+      const rejected =
+        rejectOtherName(subjectOf(call), node ?? "", "ReportEnd") ??
         coordinator.processEnded(node ?? "", secret ?? new Uint8Array(0));
-      if (refused === null) callback(null, {});
-      else callback(toServiceError(HoldfastError.fromDetail(refused)));
+      if (rejected === null) callback(null, {});
+      else callback(toServiceError(HoldfastError.fromDetail(rejected)));
     }) satisfies Unary<v1.IEndReport, v1.IEndReply>,
     watch: ((call) => serveWatch(coordinator, call)) satisfies handleServerStreamingCall<
       v1.IWatchRequest,

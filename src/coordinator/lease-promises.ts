@@ -65,17 +65,17 @@ export class LeasePromises {
 
   /** Answers a heartbeat: a promise from its receipt, or why not. */
   heartbeat(request: v1.IHeartbeatRequest, coordinators: number): v1.IHeartbeatResponse {
-    const answer: v1.IHeartbeatResponse = {
+    const response: v1.IHeartbeatResponse = {
       sequence: request.sequence ?? 0,
       granted: false,
       coordinator: this.config.name,
       coordinators,
     };
     if (request.node !== this.config.name) this.contact();
-    const error = this.refusal(request);
-    if (error !== null) answer.error = error;
-    else answer.granted = true;
-    return answer;
+    const error = this.rejection(request);
+    if (error !== null) response.error = error;
+    else response.granted = true;
+    return response;
   }
 
   /** Another member was heard. After a whole lease without any, the silence may have been this coordinator's partition. */
@@ -90,7 +90,7 @@ export class LeasePromises {
     this.graceEndMs = this.clock.monotonicMs() + REJOIN_LEASES * this.config.leaseMs;
   }
 
-  private refusal(request: v1.IHeartbeatRequest): v1.IErrorDetail | null {
+  private rejection(request: v1.IHeartbeatRequest): v1.IErrorDetail | null {
     const name = request.node ?? "";
     const incarnation = (request.incarnation as number | undefined) ?? 0;
     const leaseMs = request.leaseMs ?? 0;

@@ -9,16 +9,16 @@ import { isBelow, parentOf } from "../wire/paths.js";
  * it changes when the state does. A file node beside its coordinator gets it without a wire in between, and keeps sessions
  * and effects from it to compare later events with.
  */
-export function answerQuery(query: v1.IStateQuery, state: StateView, revision: number): v1.IStateAnswer {
-  const answer = liveAnswer(query, state, revision);
-  if (answer.sessions) answer.sessions = copies(answer.sessions);
-  if (answer.effects) answer.effects = copies(answer.effects);
-  if (answer.pending) answer.pending = copies(answer.pending);
-  if (answer.nodes) answer.nodes = copies(answer.nodes);
-  if (answer.members) answer.members = copies(answer.members);
-  if (answer.operations) answer.operations = copies(answer.operations);
-  if (answer.cluster) answer.cluster = { ...answer.cluster };
-  return answer;
+export function respondToQuery(query: v1.IStateQuery, state: StateView, revision: number): v1.IStateAnswer {
+  const response = liveResponse(query, state, revision);
+  if (response.sessions) response.sessions = copies(response.sessions);
+  if (response.effects) response.effects = copies(response.effects);
+  if (response.pending) response.pending = copies(response.pending);
+  if (response.nodes) response.nodes = copies(response.nodes);
+  if (response.members) response.members = copies(response.members);
+  if (response.operations) response.operations = copies(response.operations);
+  if (response.cluster) response.cluster = { ...response.cluster };
+  return response;
 }
 
 function copies<T extends object>(records: readonly T[]): T[] {
@@ -26,25 +26,25 @@ function copies<T extends object>(records: readonly T[]): T[] {
 }
 
 // Small records are the state's own.
-function liveAnswer(query: v1.IStateQuery, state: StateView, revision: number): v1.IStateAnswer {
-  if (query.sessionId) return sessionAnswer(state, Number(query.sessionId), revision);
-  if (query.handleId && query.handleId.length > 0) return handleAnswer(state, query.handleId, revision);
+function liveResponse(query: v1.IStateQuery, state: StateView, revision: number): v1.IStateAnswer {
+  if (query.sessionId) return sessionResponse(state, Number(query.sessionId), revision);
+  if (query.handleId && query.handleId.length > 0) return handleResponse(state, query.handleId, revision);
   if (query.preview) return { revision, preview: state.previewOpen(query.preview) };
   if (query.reclaim) return { revision, preview: state.previewReclaim(query.reclaim) };
   if (query.changedBy?.length) return { revision, listingCached: state.isListingCached(query.changedBy) };
   if (query.fileOf?.length) return { revision, deletePending: state.isDeletePending(query.fileOf) };
-  if (query.key) return keyAnswer(state, query.key, revision);
-  if (query.file) return fileAnswer(state, query.file, revision);
+  if (query.key) return keyResponse(state, query.key, revision);
+  if (query.file) return fileResponse(state, query.file, revision);
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };
-  if (query.owned) return ownedAnswer(state, query.owned, revision);
-  if (query.slot) return slotAnswer(state, query.slot, revision);
+  if (query.owned) return ownedResponse(state, query.owned, revision);
+  if (query.slot) return slotResponse(state, query.slot, revision);
   if (query.effects) {
     const { share, directory } = query.effects;
     const isDelegated = !!share && state.isDelegated(share, `${directory ?? ""}/`);
     return { revision, effects: effectsAt(state, query.effects), ...(isDelegated && { delegated: true }) };
   }
   if (query.cluster) return { revision, cluster: state.cluster(), members: [...state.members()] };
-  if (query.operation) return operationAnswer(state, query.operation, revision);
+  if (query.operation) return operationResponse(state, query.operation, revision);
   if (query.handlesAwaiting?.length)
     return { revision, handles: [...state.handlesAwaiting(query.handlesAwaiting)] };
   if (query.nameChangesBy?.length)
@@ -61,14 +61,14 @@ function effectsAt(state: StateView, { share, directory, sessionId }: v1.IEffect
   return all.filter((effect) => effect.share === share && (meets(effect.path) || meets(effect.targetPath)));
 }
 
-function operationAnswer(state: StateView, id: string, revision: number): v1.IStateAnswer {
+function operationResponse(state: StateView, id: string, revision: number): v1.IStateAnswer {
   for (const operation of state.operations())
     if (operation.id === id) return { revision, operations: [operation] };
   return { revision, error: errorDetail(ErrorCode.UNKNOWN_OPERATION, `there is no operation ${id}`) };
 }
 
 /** All that a new owner of the session has to know. */
-function sessionAnswer(state: StateView, id: number, revision: number): v1.IStateAnswer {
+function sessionResponse(state: StateView, id: number, revision: number): v1.IStateAnswer {
   const session = state.session(id);
   if (session === undefined)
     return { revision, error: errorDetail(ErrorCode.UNKNOWN_SESSION, `there is no session ${id}`) };
@@ -107,7 +107,7 @@ export function leasesOf(state: StateView, handles: readonly HandleRecord[]): Le
   return [...leases.values()];
 }
 
-function handleAnswer(state: StateView, id: Uint8Array, revision: number): v1.IStateAnswer {
+function handleResponse(state: StateView, id: Uint8Array, revision: number): v1.IStateAnswer {
   const handle = state.handle(id);
   if (handle === undefined)
     return { revision, error: errorDetail(ErrorCode.UNKNOWN_HANDLE, `there is no handle ${hex(id)}`) };
@@ -115,14 +115,14 @@ function handleAnswer(state: StateView, id: Uint8Array, revision: number): v1.IS
   return { revision, handles: [handle], sessions: session === undefined ? [] : [session] };
 }
 
-function keyAnswer(state: StateView, key: string, revision: number): v1.IStateAnswer {
+function keyResponse(state: StateView, key: string, revision: number): v1.IStateAnswer {
   const record = state.key(key);
   if (record !== undefined)
     return { revision, keys: [record], effects: [...state.effects()].filter((effect) => effect.key === key) };
   return { revision, error: errorDetail(ErrorCode.UNKNOWN_KEY, `there is no key ${key}`) };
 }
 
-function fileAnswer(state: StateView, file: v1.IFileQuery, revision: number): v1.IStateAnswer {
+function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): v1.IStateAnswer {
   const share = file.share ?? "";
   const path = file.path ?? "";
   return {
@@ -165,7 +165,7 @@ function fileLocks(state: StateView, share: string, file: string): v1.IFileLock[
 }
 
 /** What a node incarnation has to look after, with the questions that it has not answered yet. */
-function ownedAnswer(state: StateView, owned: v1.IOwnedQuery, revision: number): v1.IStateAnswer {
+function ownedResponse(state: StateView, owned: v1.IOwnedQuery, revision: number): v1.IStateAnswer {
   const node = owned.node ?? "";
   const incarnation = Number(owned.incarnation ?? 0);
   const of = (record: { ownerIncarnation?: number | null }): boolean =>
@@ -186,7 +186,7 @@ function ownedAnswer(state: StateView, owned: v1.IOwnedQuery, revision: number):
 const NO_BYTES = new Uint8Array(0);
 
 /** What is known of the latest call in a slot of a session; nothing when the slot was never used. */
-function slotAnswer(state: StateView, query: v1.ISlotQuery, revision: number): v1.IStateAnswer {
+function slotResponse(state: StateView, query: v1.ISlotQuery, revision: number): v1.IStateAnswer {
   const slot = state.slot(Number(query.sessionId ?? 0), query.slot ?? 0);
   return { revision, slots: slot === undefined ? [] : [slot] };
 }

@@ -200,7 +200,7 @@ function judge(
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map((node) => {
       const owns = sessions.length > 0 && sessions.every((session) => session.owner === node.name);
-      const reason = owns ? "already owns it" : refusal(node, shares, request);
+      const reason = owns ? "already owns it" : rejection(node, shares, request);
       return { node: node.name, accepted: reason === "", reason };
     });
 }
@@ -215,7 +215,7 @@ function servedBySome(state: StateView): string[] {
   return [...new Set(known)].filter((share) => !nodes.every(({ shares }) => shares.includes(share)));
 }
 
-function refusal(node: NodeRecord, shares: readonly string[], request: v1.ITransferRequest): string {
+function rejection(node: NodeRecord, shares: readonly string[], request: v1.ITransferRequest): string {
   if (node.foreign) return "an external file server";
   if (node.status !== v1.NodeStatus.NODE_UP) return `not up${node.reason ? `: ${node.reason}` : ""}`;
   if (node.name === request.node) return "it is the source node";

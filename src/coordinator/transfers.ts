@@ -133,23 +133,23 @@ export class Transfers {
   }
 
   #checkExpectations(request: v1.ITransferRequest, plan: v1.ITransferPlan): void {
-    const refuse = (code: ErrorCode, message: string, next: string) => {
+    const reject = (code: ErrorCode, message: string, next: string) => {
       throw new HoldfastError(code, message, { next });
     };
     if (request.planHash && request.planHash !== plan.hash)
-      refuse(
+      reject(
         ErrorCode.PRECONDITION_FAILED,
         `the plan is now ${plan.hash}, not ${request.planHash}`,
         "run --dry-run again",
       );
     if ((plan.blockers ?? []).length > 0)
-      refuse(
+      reject(
         ErrorCode.PRECONDITION_FAILED,
         (plan.blockers ?? []).join("; "),
         "resolve the blockers, then try again",
       );
     if (plan.noChange)
-      refuse(
+      reject(
         ErrorCode.NO_CHANGE,
         request.drain ? `${request.node} is already drained` : "everything is already at its target",
         "nothing to do",

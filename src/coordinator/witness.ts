@@ -94,8 +94,8 @@ export class WitnessRegistration {
 
   /** Called once by the witness. */
   start(): void {
-    const refusal = this.#refusal();
-    if (refusal !== null) return this.#fail(refusal);
+    const rejection = this.#rejection();
+    if (rejection !== null) return this.#fail(rejection);
     const { hub } = this.#deps;
     const filter = { node: "", kinds: KINDS, session: this.#request.sessionId ?? 0 };
     this.#send({ registrationId: this.#id() });
@@ -131,7 +131,7 @@ export class WitnessRegistration {
     return `${this.#deps.node}-${this.#request.sessionId ?? 0}-${tag}`;
   }
 
-  #refusal(): v1.IErrorDetail | null {
+  #rejection(): v1.IErrorDetail | null {
     const session = this.#deps.state().session(this.#request.sessionId ?? 0);
     if (session === undefined || !sameBytes(session.clientGuid, this.#request.clientGuid))
       return errorDetail(

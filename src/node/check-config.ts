@@ -9,7 +9,7 @@ import { errnoOf } from "../wire/errno.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
-import { dataFolderProblem, storeProblem } from "./data-folder.js";
+import { dataDirectoryProblem, storeProblem } from "./data-folder.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
@@ -42,7 +42,7 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       certificates.problem() || `its certificates expire in ${Math.floor(certificates.daysLeft())} days`,
     );
   // Only a warning: the node may run as another user than this check.
-  const data = dataFolderProblem(config.data) ?? storeProblem(config.data, config.store);
+  const data = dataDirectoryProblem(config.data) ?? storeProblem(config.data, config.store);
   const warnings = [
     ...(data === null ? [] : [`data directory ${config.data}: ${data}`]),
     ...withheld.map(({ why }) => why),

@@ -29,7 +29,7 @@ export interface ConfigSources {
 
 const NEXT = "see docs/configuration.md for every field, deploy/n1.yaml for an example";
 
-function refuse(what: string, next = NEXT): never {
+function reject(what: string, next = NEXT): never {
   throw new NodeExitError(NODE_EXIT.usage, what, next);
 }
 
@@ -42,7 +42,7 @@ export function loadConfig(sources: ConfigSources, content?: Buffer): NodeConfig
   for (const [key, value] of Object.entries(sources.env)) applyEnvironment(raw, key, value);
   for (const setting of sources.settings) applySetting(raw, setting);
   if (sources.file === undefined && Object.keys(raw).length === 0)
-    refuse(
+    reject(
       "a node requires a configuration",
       "holdfast node --config FILE, with deploy/n1.yaml as an example",
     );
@@ -54,7 +54,7 @@ function readYaml(file: string, content?: Buffer): Record<string, unknown> {
     return readYamlFile(file, "give its path with --config; deploy/n1.yaml is an example", content);
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error;
-    return refuse(`configuration file ${error.message}`, error.extras.next);
+    return reject(`configuration file ${error.message}`, error.extras.next);
   }
 }
 
@@ -66,11 +66,11 @@ function applyEnvironment(raw: Record<string, unknown>, key: string, value: stri
     (each) => each.replaceAll(".", "_").toUpperCase() === key.slice(prefix.length),
   );
   if (path === undefined) {
-    refuse(`environment variable ${key} names no setting`, settingsLike(key.slice(prefix.length)));
+    reject(`environment variable ${key} names no setting`, settingsLike(key.slice(prefix.length)));
   }
   const unquoted = /^(["'])(.*)\1$/s.exec(value)?.[2];
   if (unquoted !== undefined)
-    refuse(
+    reject(
       `environment variable ${key} is ${value}: the quotes are part of the value`,
       `write ${key}=${unquoted}`,
     );
@@ -91,10 +91,10 @@ function isOfService(key: string, value: string): boolean {
 
 function applySetting(raw: Record<string, unknown>, setting: string): void {
   const equals = setting.indexOf("=");
-  if (equals < 1) refuse(`--set ${setting}: expected path=value`, "for example --set options.leaseMs=2000");
+  if (equals < 1) reject(`--set ${setting}: expected path=value`, "for example --set options.leaseMs=2000");
   const path = setting.slice(0, equals);
   if (!settablePaths().includes(path)) {
-    refuse(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
+    reject(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
   }
   setPath(raw, path, setting.slice(equals + 1));
 }
@@ -140,13 +140,13 @@ function settablePaths(): string[] {
 function setPath(raw: Record<string, unknown>, path: string, text: string): void {
   const parts = path.split(".");
   const last = parts.pop() as string;
-  let folder = raw;
+  let directory = raw;
   for (const part of parts) {
-    const next = folder[part];
-    if (typeof next !== "object" || next === null) folder[part] = {};
-    folder = folder[part] as Record<string, unknown>;
+    const next = directory[part];
+    if (typeof next !== "object" || next === null) directory[part] = {};
+    directory = directory[part] as Record<string, unknown>;
   }
-  folder[last] = /^-?\d+$/.test(text) && parts[0] === "options" ? Number(text) : scalar(text, last);
+  directory[last] = /^-?\d+$/.test(text) && parts[0] === "options" ? Number(text) : scalar(text, last);
 }
 
 function scalar(text: string, field: string): unknown {
@@ -156,16 +156,16 @@ function scalar(text: string, field: string): unknown {
   return text === "true" ? true : text === "false" ? false : text;
 }
 
-/** Checks a configuration that was read; relative paths count from `folder`. */
-export function checkConfig(raw: unknown, folder: string): NodeConfig {
+/** Checks a configuration that was read; relative paths count from `directory`. */
+export function checkConfig(raw: unknown, directory: string): NodeConfig {
   const parsed = configSchema.safeParse(raw);
-  if (!parsed.success) return refuse(describe(parsed.error.issues, raw));
+  if (!parsed.success) return reject(describe(parsed.error.issues, raw));
   const config = parsed.data;
   if ((raw as { options?: { leaseMarginMs?: number } }).options?.leaseMarginMs === undefined)
     config.options.leaseMarginMs = defaultLeaseMarginMs(config.options.leaseMs);
   const crossed = crossCheckOptions(config.options);
   if (crossed !== null)
-    refuse(
+    reject(
       `configuration: ${crossed.path}: ${crossed.message}`,
       "change one of the two options, or remove those that you have set",
     );
@@ -177,13 +177,13 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
     config.domain.administrators = withPrincipals(config.domain.administrators, true);
   const member = config.cluster.members.find((each) => each.name === config.name);
   if (!config.roles.includes("coordinator")) {
-    refuse(
+    reject(
       "configuration: roles has no coordinator: a node that only serves files cannot be started by this version",
       "set roles: [coordinator, file-node], and let it join as a learner: holdfast members add, without promote",
     );
   }
   if (member === undefined) {
-    refuse(
+    reject(
       `configuration: name is ${config.name}, which is not in cluster.members (${config.cluster.members.map((each) => each.name).join(", ")})`,
       "correct name, or add this node to cluster.members",
     );
@@ -195,7 +195,7 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   if (config.tls === undefined && !config.insecure) {
     for (const [field, value] of Object.entries(listen)) {
       if (!isLoopback(value)) {
-        refuse(
+        reject(
           `configuration: listen.${field} is ${value}, beyond loopback, without tls`,
           "set tls.cert, tls.key and tls.ca, or insecure: true if the network is trusted",
         );
@@ -204,10 +204,10 @@ export function checkConfig(raw: unknown, folder: string): NodeConfig {
   }
   checkLogins({ ...config, listen });
   const absolute = (path: string, field: string) => {
-    const found = findPath(path, folder);
+    const found = findPath(path, directory);
     return "path" in found
       ? found.path
-      : refuse(`configuration: ${field} is ${JSON.stringify(path)}: ${found.why}`, found.next);
+      : reject(`configuration: ${field} is ${JSON.stringify(path)}: ${found.why}`, found.next);
   };
   config.data = absolute(config.data, "data");
   for (const share of config.shares) share.path = absolute(share.path, `path of share ${share.name}`);
@@ -246,7 +246,7 @@ function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
     config.domain === undefined ? (["smb", "dav", "console"] as const) : (["console"] as const);
   const section = forLocalUsers.find((field) => config[field] !== undefined);
   if (section === undefined || config.users !== undefined || unguardedAddress(config) === undefined) return;
-  refuse(
+  reject(
     `configuration: ${section} is set without users or tls: no user could log in, since beyond loopback only a cluster with tls stores users`,
     "set tls.cert, tls.key and tls.ca, or name a users file: users: FILE",
   );
@@ -255,9 +255,9 @@ function checkLogins(config: ParsedConfig & Pick<NodeConfig, "listen">): void {
 function checkDav({ dav, insecure }: ParsedConfig): void {
   if (dav === undefined) return;
   if ((dav.certificate === undefined) !== (dav.key === undefined))
-    refuse("configuration: dav has only one of certificate and key", "set both, or neither on loopback");
+    reject("configuration: dav has only one of certificate and key", "set both, or neither on loopback");
   if (dav.certificate === undefined && !insecure && !isLoopback(dav.listen))
-    refuse(
+    reject(
       `configuration: dav.listen is ${dav.listen}, beyond loopback, without a certificate: passwords would be sent in clear text`,
       "set dav.certificate and dav.key, or insecure: true behind a proxy with TLS",
     );
@@ -266,7 +266,7 @@ function checkDav({ dav, insecure }: ParsedConfig): void {
 function checkConsole({ console, tls, insecure }: ParsedConfig): void {
   if (console === undefined) return;
   if (tls === undefined && !insecure && !isLoopback(console.listen))
-    refuse(
+    reject(
       `configuration: console.listen is ${console.listen}, beyond loopback, without tls: passwords would be sent in clear text`,
       "set tls.cert, tls.key and tls.ca, or insecure: true if the network is trusted",
     );
@@ -275,7 +275,7 @@ function checkConsole({ console, tls, insecure }: ParsedConfig): void {
 function checkMembers(config: ParsedConfig): void {
   for (const { name, grpc } of config.cluster.members)
     if (config.cluster.members.length > 1 && isUnspecified(parseAddress(grpc)?.host ?? ""))
-      refuse(
+      reject(
         `configuration: cluster.members: ${name} has the address ${grpc}, which no other host can dial`,
         "give the address by which the others reach it; to listen on all addresses set listen.grpc",
       );
@@ -285,7 +285,7 @@ function checkMembers(config: ParsedConfig): void {
       const value = member[field];
       const many = field === "grpc" && String(value).endsWith(":0");
       if (seen.has(value) && !many) {
-        refuse(`configuration: cluster.members: ${field} ${value} appears twice`, "give each member its own");
+        reject(`configuration: cluster.members: ${field} ${value} appears twice`, "give each member its own");
       }
       seen.add(value);
     }
@@ -299,7 +299,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = fa
     const { name } = share;
     // `Docs` beside `docs` is accepted, as earlier releases did: the exact name wins.
     if (names.has(name))
-      refuse(`configuration: shares: ${name} appears twice`, "give each share its own name");
+      reject(`configuration: shares: ${name} appears twice`, "give each share its own name");
     names.add(name);
     for (const field of ["users", "writers"] as const) {
       const entries = share[field];
@@ -315,7 +315,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = fa
         ? undefined
         : writers?.find((writer) => !isGroup(writer) && !users.includes(principalOf(writer, false)));
     if (stranger !== undefined)
-      refuse(
+      reject(
         `configuration: shares: ${name}: ${stranger} is among its writers, but not among its users`,
         "list every user of the share in users",
       );

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Credential } from "../access/table.js";
-import { type Entry, isOwnPage, refuse, type Visitor } from "../console/entry.js";
+import { type Entry, isOwnPage, reject, type Visitor } from "../console/entry.js";
 import { plainName } from "../auth/users/users-file.js";
 import type { LoggedIn, Users } from "../auth/users/users.js";
 import { DavError } from "../protocols/webdav/errors.js";
@@ -28,12 +28,12 @@ export class SignIn implements Entry {
     try {
       const user = await this.authenticator.of(request, response);
       if (user.by !== "password") {
-        this.noteRefusal(request, user.name, "a token is for WebDAV only");
+        this.noteRejection(request, user.name, "a token is for WebDAV only");
         throw new DavError(401, "a token is for WebDAV only: sign in with the password", null, CHALLENGE);
       }
       if (this.isOperator(user)) return this.visitor(user, "password", isOwnPage(request), Infinity);
-      this.noteRefusal(request, user.name, "not in console.operators");
-      refuse(response, `ask an administrator to add ${user.name} to console.operators of every node`);
+      this.noteRejection(request, user.name, "not in console.operators");
+      reject(response, `ask an administrator to add ${user.name} to console.operators of every node`);
     } catch (error) {
       if (!(error instanceof DavError)) throw error;
       response.writeHead(error.status, { ...error.headers, "content-type": "text/plain; charset=utf-8" });
@@ -54,12 +54,12 @@ export class SignIn implements Entry {
     const purpose = isDownload ? (`file ${url.searchParams.get("path") ?? ""}` as const) : "page";
     const holder = holderOf(pass, purpose, this.users, this.clock.wallMs());
     if (holder === null || !this.isOperator(holder.user)) {
-      this.noteRefusal(
+      this.noteRejection(
         request,
         holder?.user.name ?? "",
         "the access token has expired, or is not valid for this request",
       );
-      refuse(response, "open this node's own console");
+      reject(response, "open this node's own console");
       return null;
     }
     response.setHeader("access-control-allow-origin", "*");
@@ -94,7 +94,7 @@ export class SignIn implements Entry {
     return this.operators().some((operator) => plainName(operator) === plainName(name));
   }
 
-  private noteRefusal({ socket }: IncomingMessage, user: string, reason: string): void {
+  private noteRejection({ socket }: IncomingMessage, user: string, reason: string): void {
     this.users.rejections.note({ protocol: "console", address: socket.remoteAddress ?? "", user, reason });
   }
 }

@@ -22,7 +22,7 @@ const LABEL = "console";
 /** A connection on which nothing moves; pages that are open hear something each second. */
 const SILENCE_MS = 60_000;
 /** Longest wait for what is asked of the cluster; of a file operation: long enough for several failovers. */
-const ANSWER_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 const FILE_MS = 120_000;
 const RENEW_EVERY_MS = 60_000;
 
@@ -51,7 +51,7 @@ export async function startConsole(
   useSecurity(security);
   const own = config.advertise.grpc;
   const others = config.cluster.members.map(({ grpc }) => grpc).filter((grpc) => grpc !== own);
-  const context = { endpoints: [own, ...others], timeoutMs: ANSWER_MS };
+  const context = { endpoints: [own, ...others], timeoutMs: RESPONSE_TIMEOUT_MS };
   const entry = new SignIn(users, () => rights?.consoleOperators ?? operators, runtime.clock);
   const openSession = (person: string, address: string): Promise<Session> => {
     const behalf = new Metadata();

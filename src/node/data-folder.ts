@@ -11,38 +11,38 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { lockDirectory, rocksProblem, type StoreKind, storeOf } from "../storage/index.js";
-import { makeFolder } from "../storage/journal/files.js";
+import { makeDirectory } from "../storage/journal/files.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { quoted } from "../wire/shell.js";
 import { storageExit } from "./storage-exits.js";
 
 /** Makes the folder of a node and checks that it can be written. */
-export function prepareDataFolder(folder: string): void {
+export function prepareDataDirectory(directory: string): void {
   try {
-    makeFolder(folder, 0o750);
-    accessSync(folder, constants.R_OK | constants.W_OK | constants.X_OK);
+    makeDirectory(directory, 0o750);
+    accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
     // A file system that the kernel has made read-only after an error still grants access; only opening a file tells.
-    closeSync(openSync(join(folder, "log"), "a"));
+    closeSync(openSync(join(directory, "log"), "a"));
   } catch (error) {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,
-      `data directory ${folder} cannot be used: ${(error as Error).message}`,
+      `data directory ${directory} cannot be used: ${(error as Error).message}`,
       "make the directory writable for this user, or set data in the configuration to another",
     );
   }
 }
 
 /** Makes this process the only node on the folder; answers what gives it back. Before ports and reserve are touched. */
-export function lockDataFolder(folder: string): Promise<() => void> {
-  return lockDirectory(folder).catch((thrown: unknown) => {
-    throw storageExit(folder, thrown);
+export function lockDataDirectory(directory: string): Promise<() => void> {
+  return lockDirectory(directory).catch((thrown: unknown) => {
+    throw storageExit(directory, thrown);
   });
 }
 
 /** Why the store that a start would open cannot run here; null if it can. */
-export function storeProblem(folder: string, preferred?: StoreKind): string | null {
+export function storeProblem(directory: string, preferred?: StoreKind): string | null {
   try {
-    const problem = storeOf(join(folder, "db"), preferred) === "rocksdb" ? rocksProblem() : null;
+    const problem = storeOf(join(directory, "db"), preferred) === "rocksdb" ? rocksProblem() : null;
     return problem && `its store is RocksDB, and ${problem.why}; ${problem.next}`;
   } catch (error) {
     return (error as Error).message;
@@ -50,8 +50,8 @@ export function storeProblem(folder: string, preferred?: StoreKind): string | nu
 }
 
 /** Why this user could not use the folder or make it, as far as that shows without writing; null if nothing is wrong. */
-export function dataFolderProblem(folder: string): string | null {
-  let nearest = folder;
+export function dataDirectoryProblem(directory: string): string | null {
+  let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
   if (!statSync(nearest).isDirectory()) return `${nearest} is not a directory`;
   try {
@@ -63,8 +63,8 @@ export function dataFolderProblem(folder: string): string | null {
 }
 
 /** `data/<node>/pid`, for scripts. To be written once the folder's lock is held; answers what removes it. */
-export function writePidFile(folder: string): () => void {
-  const file = join(folder, "pid");
+export function writePidFile(directory: string): () => void {
+  const file = join(directory, "pid");
   try {
     // One that a run of another user left behind may be replaced where it may not be written.
     rmSync(file, { force: true });
@@ -73,7 +73,7 @@ export function writePidFile(folder: string): () => void {
     throw new NodeExitError(
       NODE_EXIT.dataUnwritable,
       `${file} cannot be written: ${(error as Error).message}`,
-      `remove it, or make this user the directory's owner: chown -R USER ${quoted(folder)}`,
+      `remove it, or make this user the directory's owner: chown -R USER ${quoted(directory)}`,
     );
   }
   return () => {

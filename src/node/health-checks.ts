@@ -21,7 +21,7 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
     };
   });
   health.add("ready", "not-stopping", () =>
-    onceAnswered(view, { ok: !view.stopping(), text: view.stopping() ? "stopping" : "running" }),
+    afterResponse(view, { ok: !view.stopping(), text: view.stopping() ? "stopping" : "running" }),
   );
   health.add("ready", "takes-part", () => {
     const { waitsFor } = replica.status();
@@ -57,12 +57,12 @@ export function addHealthChecks(health: HealthChecks, view: NodeView): void {
     return { ok, text: ok ? "up" : "not registered as up" };
   });
   health.add("ready", "not-cordoned", () =>
-    onceAnswered(view, cordonCheck(view.config.name, [...replica.state.nodes()])),
+    afterResponse(view, cordonCheck(view.config.name, [...replica.state.nodes()])),
   );
 }
 
 /** A planned departure sends the virtual IP away only when the graceful close of connections has ended, which takes seconds at most. */
-export function onceAnswered(view: Pick<NodeView, "needsAddress">, result: CheckResult): CheckResult {
+export function afterResponse(view: Pick<NodeView, "needsAddress">, result: CheckResult): CheckResult {
   if (result.ok || !view.needsAddress()) return result;
   return { ok: true, warns: true, text: `closing SMB connections; ${result.text}` };
 }

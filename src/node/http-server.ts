@@ -21,7 +21,7 @@ export async function startHttpServer(address: string, sources: HttpSources): Pr
     throw new NodeExitError(NODE_EXIT.usage, `listen.http is ${address}`, "write host:port");
   const server = createServer(
     limitPipelining(
-      (request, response) => void answer(request, response, sources).catch(() => response.destroy()),
+      (request, response) => void respond(request, response, sources).catch(() => response.destroy()),
     ),
   );
   server.requestTimeout = 10_000;
@@ -54,7 +54,7 @@ function listen(server: Server, host: string, port: number): Promise<void> {
   });
 }
 
-async function answer(
+async function respond(
   request: IncomingMessage,
   response: ServerResponse,
   sources: HttpSources,

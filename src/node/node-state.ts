@@ -1,6 +1,6 @@
 import type { Replica } from "../replica/api.js";
 import { DISK_LOW, NO_LEADER } from "../replica/health.js";
-import { levelOf, NEWEST_LEVEL } from "../state/index.js";
+import { clusterVersionOf, NEWEST_LEVEL } from "../state/index.js";
 import { FORMAT_VERSION } from "../storage/index.js";
 import { memberName } from "../admin-server/members.js";
 import type { Domain } from "../auth/domain/domain.js";
@@ -84,7 +84,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     clusterTimeMs: Math.round(replica.clusterTimeMs()),
     build,
     level: NEWEST_LEVEL,
-    clusterLevel: levelOf(replica.state.cluster()),
+    clusterLevel: clusterVersionOf(replica.state.cluster()),
     clusterUid: replica.state.cluster().uid,
     usersDigest: view.users.digest,
     hasUsers: view.users.inFile.size > 0 || replica.state.users()[Symbol.iterator]().next().done !== true,

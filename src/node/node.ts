@@ -8,7 +8,7 @@ import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
-import { lockDataFolder, prepareDataFolder, writePidFile } from "./data-folder.js";
+import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-folder.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { RpcGuard } from "../rpc/server/guard.js";
 import { policyOf } from "./grpc-policy.js";
@@ -42,7 +42,7 @@ import {
   type Runtime,
 } from "../runtime/index.js";
 import { sleep } from "../runtime/wait.js";
-import { DiskGuard, folderSpace, isDamage, REBUILD_FROM_PEERS } from "../storage/index.js";
+import { DiskGuard, directorySpace, isDamage, REBUILD_FROM_PEERS } from "../storage/index.js";
 import { limits } from "../wire/limits.js";
 import { NOTABLE_KINDS } from "../wire/notable-events.js";
 import { services } from "../wire/services.js";
@@ -96,7 +96,7 @@ export async function startNode(
   tell: (line: string) => void = () => undefined,
   sources?: ConfigSources,
 ): Promise<RunningNode> {
-  prepareDataFolder(config.data);
+  prepareDataDirectory(config.data);
   const log = openLog({
     level: config.logLevel,
     target: { file: join(config.data, "log") },
@@ -130,7 +130,7 @@ async function assemble(
   fatal: (error: NodeExitError) => void,
   tell: (line: string) => void,
 ): Promise<RunningNode> {
-  undo.add("lock on the data directory", await lockDataFolder(config.data));
+  undo.add("lock on the data directory", await lockDataDirectory(config.data));
   const certificates = config.tls === undefined ? null : new Certificates(config.tls, log);
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();
@@ -164,7 +164,7 @@ async function assemble(
   undo.add("HTTP", () => http.close());
 
   const { diskLowBytes, diskReserveBytes } = config.options;
-  const space = new DiskGuard(folderSpace(config.data), runtime, {
+  const space = new DiskGuard(directorySpace(config.data), runtime, {
     fullBytes: diskLowBytes,
     reserveBytes: diskReserveBytes,
   });

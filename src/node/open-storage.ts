@@ -43,27 +43,27 @@ export async function openNodeStorage(
   runtime: Runtime,
   makeRoom: () => Promise<boolean>,
 ): Promise<NodeStorage> {
-  const folder = join(config.data, "db");
+  const directory = join(config.data, "db");
   const raftId = config.member.raftId;
   const expected = { clusterId: config.cluster.id, name: config.name, raftId };
   // Once it has joined it knows the others by itself, whatever the configuration says.
-  if (config.cluster.join && config.cluster.members.length === 1 && !existsSync(folder))
+  if (config.cluster.join && config.cluster.members.length === 1 && !existsSync(directory))
     throw new NodeExitError(
       NODE_EXIT.usage,
       `configuration: cluster.join is true, and cluster.members names only ${config.name}: there is no member to join`,
       "add the current members to cluster.members, with name, raftId, grpc and http as `holdfast members` shows them",
     );
   try {
-    const store = storeOf(folder, config.store);
+    const store = storeOf(directory, config.store);
     if (store !== (config.store ?? store))
       runtime.log.warn(
         { store, configured: config.store },
         "the data directory keeps the store that it was created with",
       );
-    const kv = await openStore(folder, { store, makeRoom });
+    const kv = await openStore(directory, { store, makeRoom });
     const voters = config.cluster.members.map((member) => member.raftId);
     return await claimStorage(kv, runtime, expected, config.cluster.join ? null : voters);
   } catch (thrown) {
-    throw storageExit(folder, thrown);
+    throw storageExit(directory, thrown);
   }
 }

@@ -35,13 +35,13 @@ export async function openDomain(config: NodeConfig, runtime: Runtime): Promise<
 
 /** The store holds the users' hashes, and a data directory that an operator made may be open to all users of the host. */
 export function closeStoreToOthers({ data }: NodeConfig, log: Log): void {
-  const folder = join(data, "db");
+  const directory = join(data, "db");
   try {
-    const { mode } = statSync(folder);
-    if ((mode & 0o007) !== 0) chmodSync(folder, mode & 0o7770);
+    const { mode } = statSync(directory);
+    if ((mode & 0o007) !== 0) chmodSync(directory, mode & 0o7770);
   } catch (error) {
     log.warn(
-      { error: String(error), next: `chmod o-rwx ${quoted(folder)}` },
+      { error: String(error), next: `chmod o-rwx ${quoted(directory)}` },
       "other users of this host may read the store",
     );
   }

@@ -15,12 +15,12 @@ function ownHome(): string | null {
 }
 
 /**
- * Reads a path of the configuration; a relative one counts from `folder`. No shell has looked at it: a leading `~` is this
+ * Reads a path of the configuration; a relative one counts from `directory`. No shell has looked at it: a leading `~` is this
  * user's home all the same, while quotes and variables in it would silently name a new folder. What is there under the very
  * name is taken as it is.
  */
-export function findPath(text: string, folder: string, givenHome?: string | null): FoundPath {
-  const literal = resolve(folder, text);
+export function findPath(text: string, directory: string, givenHome?: string | null): FoundPath {
+  const literal = resolve(directory, text);
   // Looked at only where it matters: a share that hangs would hold up the start of the whole node.
   if (!/^["'~]|\$[\w{(]/.test(text) || existsSync(literal)) return { path: literal };
   const unquoted = /^(["'])(.*)\1$/s.exec(text)?.[2];

@@ -11,7 +11,7 @@ import type { NodeConfig } from "./config.js";
 import type { NodeExitError } from "../runtime/exit-codes.js";
 import { settingsOf } from "./shares/share-settings.js";
 import { build } from "../runtime/version.js";
-import { loadExit, refusedExit, replicaExit } from "./storage-exits.js";
+import { loadExit, rejectedExit, replicaExit } from "./storage-exits.js";
 
 /** A running replica and the handlers of its peer links. */
 export interface ReplicaPart {
@@ -82,7 +82,7 @@ export async function startReplica(
     createStateMachine,
     diskLow,
     onFatal: (reason, exitCode, next) => fatal(replicaExit(reason, exitCode, next)),
-    onExpelled: (refusal) => fatal(refusedExit(config.name, config.data, refusal)),
+    onExpelled: (rejection) => fatal(rejectedExit(config.name, config.data, rejection)),
   }).catch((thrown: unknown) => {
     throw loadExit(config.data, thrown);
   });

@@ -18,13 +18,13 @@ const EXIT_OF: Readonly<Record<StorageTrouble, number>> = {
 };
 
 /** The exit code and the one line for a database that cannot be opened. */
-export function storageExit(folder: string, thrown: unknown): Error {
+export function storageExit(directory: string, thrown: unknown): Error {
   if (!(thrown instanceof HoldfastError)) {
     return thrown instanceof Error ? thrown : new Error(String(thrown));
   }
   const next = thrown.extras.next ?? "check the directory and the log beside it";
   const exitCode = thrown instanceof StorageError ? EXIT_OF[thrown.trouble] : NODE_EXIT.dataDamaged;
-  const message = thrown.message.includes(folder) ? thrown.message : `${folder}: ${thrown.message}`;
+  const message = thrown.message.includes(directory) ? thrown.message : `${directory}: ${thrown.message}`;
   return new NodeExitError(exitCode, message, next, thrown);
 }
 
@@ -32,8 +32,8 @@ export function storageExit(folder: string, thrown: unknown): Error {
  * The same for what is thrown while an opened database is loaded: log and state are read there, so most damage shows
  * only then. It is as final as damage at opening, where a start again would be of no use; so is state of a newer version.
  */
-export function loadExit(folder: string, thrown: unknown): Error {
-  if (thrown instanceof StorageError || isNewer(thrown)) return storageExit(folder, thrown);
+export function loadExit(directory: string, thrown: unknown): Error {
+  if (thrown instanceof StorageError || isNewer(thrown)) return storageExit(directory, thrown);
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
@@ -43,12 +43,12 @@ function isNewer(thrown: unknown): boolean {
 }
 
 /** The peers know this member by another disk: it has forgotten its votes and may not take part under its old identity. */
-export function refusedExit(name: string, folder: string, refusal: HoldfastError): NodeExitError {
+export function rejectedExit(name: string, directory: string, rejection: HoldfastError): NodeExitError {
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
-    `${name} is rejected by its peers, data directory ${folder}: ${refusal.message}`,
-    (refusal.extras.next ?? "holdfast members remove NAME, and add another one").replace("NAME", name),
-    refusal,
+    `${name} is rejected by its peers, data directory ${directory}: ${rejection.message}`,
+    (rejection.extras.next ?? "holdfast members remove NAME, and add another one").replace("NAME", name),
+    rejection,
   );
 }
 
@@ -57,10 +57,10 @@ export function refusedExit(name: string, folder: string, refusal: HoldfastError
  * the disk lost writes that it had called durable. Started again it would vote with less than it promised, as soon as a
  * leader comes that does not remember; so it ends like any other damage.
  */
-function rolledBackExit(name: string, folder: string, broken: InvariantError): NodeExitError {
+function rolledBackExit(name: string, directory: string, broken: InvariantError): NodeExitError {
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
-    `${folder}: the log ends at ${broken.right}, and the leader has its acknowledgement up to ${broken.left}: ` +
+    `${directory}: the log ends at ${broken.right}, and the leader has its acknowledgement up to ${broken.left}: ` +
       "an older copy was restored, or the disk lost writes",
     REBUILD_FROM_PEERS.replace("NAME", name),
     broken,
@@ -72,7 +72,7 @@ const OLDER_MAJORITY =
   'stop all nodes, keep their data directories, and restore the newest copy of each before they restart; without one see "Older copies" in docs/recovery.md';
 
 /** Two histories, both of them committed: only a majority of older copies can have made the second one. */
-function olderMajorityExit(name: string, folder: string, broken: InvariantError): NodeExitError {
+function olderMajorityExit(name: string, directory: string, broken: InvariantError): NodeExitError {
   const { invariant, left, right } = broken;
   const what =
     invariant === COMMITTED_UNKNOWN_TO_LEADER
@@ -80,7 +80,7 @@ function olderMajorityExit(name: string, folder: string, broken: InvariantError)
       : `entry ${left} is committed here and another one at the leader, which has committed more: `;
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
-    `${folder}: ${what}older copies of the data directories of a majority were restored`,
+    `${directory}: ${what}older copies of the data directories of a majority were restored`,
     OLDER_MAJORITY,
     broken,
   );

@@ -102,11 +102,11 @@ export class Caller {
     let sinceMs: number | null = null;
     for (;;) {
       const context = { request, channelSequence: options.channelSequence ?? 0, replay };
-      const answer = await this.send(body, context, options);
-      if (!answer.error) return answer;
+      const response = await this.send(body, context, options);
+      if (!response.error) return response;
       // The success of a later attempt says nothing of a write that this one has left running.
       if (body.write?.data) neverReuse(body.write.data);
-      const error = HoldfastError.fromDetail(answer.error);
+      const error = HoldfastError.fromDetail(response.error);
       sinceMs ??= clock.monotonicMs();
       const again = ASK_AGAIN.has(error.code) && clock.monotonicMs() - sinceMs < RETRY_TIMEOUT_MS;
       if (!again) {
@@ -126,12 +126,12 @@ export class Caller {
     { cancellation, from, trail }: CallOptions,
   ): Promise<v1.IFileResponse> {
     const request = copyOf(body, { id: ++this.lastId, context });
-    const answer = this.channel.call(request, from, trail);
-    if (cancellation === undefined) return answer;
+    const response = this.channel.call(request, from, trail);
+    if (cancellation === undefined) return response;
     // A call that has ended by then is not known any more, and nothing happens.
     cancellation.onCancel = () => void this.channel.call({ id: 0, cancel: { callId: request.id ?? 0 } });
     if (cancellation.cancelled) cancellation.onCancel();
-    return answer;
+    return response;
   }
 }
 

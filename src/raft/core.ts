@@ -196,20 +196,20 @@ export class Core {
     const lead = this.lead;
     if (lead === null) return;
     this.lead = null;
-    for (const { from, request } of lead.reads.takeAll()) this.refuseRead(from, request, "leadership-lost");
+    for (const { from, request } of lead.reads.takeAll()) this.rejectRead(from, request, "leadership-lost");
     if (lead.transfer !== null)
       this.transferWatch = { target: lead.transfer.target, ticksLeft: 2 * this.options.electionTicks };
   }
 
-  refuseRead(from: RaftId, request: number, reason: DropReason): void {
+  rejectRead(from: RaftId, request: number, reason: DropReason): void {
     if (from === this.id) {
       this.failedReads.push({ request, reason });
       return;
     }
-    const refusal = this.message(MessageKind.ReadIndexResponse, from);
-    refusal.readRequest = request;
-    refusal.reject = true;
-    this.send(refusal);
+    const rejection = this.message(MessageKind.ReadIndexResponse, from);
+    rejection.readRequest = request;
+    rejection.reject = true;
+    this.send(rejection);
   }
 
   failForwardedReads(reason: DropReason): void {

@@ -1,7 +1,7 @@
 import type { Core } from "./core.js";
 import { Message, MessageKind } from "./message.js";
 import { stepCandidate } from "./roles/candidate.js";
-import { handleVoteRequest, learnCommit, refusedByLease, refuseVote } from "./roles/election.js";
+import { handleVoteRequest, learnCommit, rejectedByLease, rejectVote } from "./roles/election.js";
 import { stepFollower } from "./roles/follower.js";
 import { stepLeader } from "./roles/leader.js";
 import { proposeForwarded } from "./roles/proposal.js";
@@ -37,7 +37,7 @@ export function step(core: Core, message: Message): string | null {
   if (message.term > core.term) {
     if (!meetHigherTerm(core, message)) return null;
   } else if (message.term < core.term && message.term !== 0) {
-    answerLowerTerm(core, message);
+    respondToLowerTerm(core, message);
     return null;
   }
   switch (message.kind) {
@@ -61,7 +61,7 @@ export function step(core: Core, message: Message): string | null {
 /** False when the message ends here: a vote refused because a leader is being heard. */
 function meetHigherTerm(core: Core, message: Message): boolean {
   const { kind } = message;
-  if ((kind === MessageKind.Vote || kind === MessageKind.PreVote) && refusedByLease(core, message)) {
+  if ((kind === MessageKind.Vote || kind === MessageKind.PreVote) && rejectedByLease(core, message)) {
     core.trace(`ignored a vote request from ${message.from} at term ${core.term}: lease is not expired`);
     return false;
   }
@@ -81,18 +81,18 @@ function meetHigherTerm(core: Core, message: Message): boolean {
  * A leader, candidate or pre-candidate with a lower term is told the own one. Otherwise a member that came back with a higher term
  * and a member that leads with a lower one could ignore each other for ever (lessons L1, L3).
  */
-function answerLowerTerm(core: Core, message: Message): void {
+function respondToLowerTerm(core: Core, message: Message): void {
   const { kind } = message;
   const { checkQuorum, preVote } = core.options;
   // etcd answers only with one of them on; but then a member without both never comes back to a group that has them.
-  const answers = checkQuorum || preVote || !core.mode.etcdRefusals;
-  if ((kind === MessageKind.Heartbeat || kind === MessageKind.Append) && answers) {
+  const responses = checkQuorum || preVote || !core.mode.etcdRefusals;
+  if ((kind === MessageKind.Heartbeat || kind === MessageKind.Append) && responses) {
     core.send(core.message(MessageKind.AppendResponse, message.from));
   } else if (kind === MessageKind.PreVote) {
-    refuseVote(core, MessageKind.PreVoteResponse, message.from);
+    rejectVote(core, MessageKind.PreVoteResponse, message.from);
   } else if (kind === MessageKind.Vote && !core.mode.etcdRefusals) {
     // Without pre-votes, the only candidate that can win may be terms behind one that cannot, and catches up only if it is told.
-    refuseVote(core, MessageKind.VoteResponse, message.from);
+    rejectVote(core, MessageKind.VoteResponse, message.from);
   }
 }
 

@@ -4,11 +4,11 @@ import { promisify } from "node:util";
 import { closing } from "../runtime/closing.js";
 import type { StateCounts } from "../state/view.js";
 import { chunkCrc } from "../storage/index.js";
-import { realFiles, syncFolder } from "../storage/journal/files.js";
+import { realFiles, syncDirectory } from "../storage/journal/files.js";
 import { fromSnapshotMeta } from "../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeConfig } from "../node/config.js";
-import { prepareDataFolder } from "../node/data-folder.js";
+import { prepareDataDirectory } from "../node/data-folder.js";
 import { quoted } from "../wire/shell.js";
 import { loadDirectory, membersOf, openDirectory, renew, uidOf } from "./begin.js";
 import { ownedLike } from "./owner.js";
@@ -43,7 +43,7 @@ export async function restoreSnapshot(
   beside: boolean,
 ): Promise<Restored> {
   mustBeFree(config);
-  prepareDataFolder(config.data);
+  prepareDataDirectory(config.data);
   const making = join(config.data, "db.restoring");
   rmSync(making, { recursive: true, force: true });
   await fill(making, snapshot, config);
@@ -63,7 +63,7 @@ export async function restoreSnapshot(
     await storage.close();
     ownedLike(making, config.data);
     renameSync(making, join(config.data, "db"));
-    syncFolder(realFiles, config.data);
+    syncDirectory(realFiles, config.data);
     return result;
   } catch (error) {
     await storage.close();

@@ -113,10 +113,10 @@ function newerThanThis(
   index: Index,
 ): HoldfastError | null {
   if (command === null || bytes.length === 0) return null;
-  const level = command.raiseLevel?.level ?? 0;
-  if (level > config.newestLevel)
+  const version = command.raiseLevel?.level ?? 0;
+  if (version > config.newestLevel)
     return newer(
-      `log entry ${index} raises the cluster version to ${level}, this release supports up to ${config.newestLevel}`,
+      `log entry ${index} raises the cluster version to ${version}, this release supports up to ${config.newestLevel}`,
     );
   const inner: readonly Command[] = command.batch?.commands ?? [command];
   if (inner.every(hasBody)) return null;

@@ -104,5 +104,5 @@ export interface ReplicaDeps {
    */
   readonly onFatal: (reason: string, exitCode: number, next?: string) => void;
   /** The cluster knows this member by another disk, which was wiped or replaced: the node must end and say so. */
-  readonly onExpelled: (refusal: HoldfastError) => void;
+  readonly onExpelled: (rejection: HoldfastError) => void;
 }

@@ -11,7 +11,7 @@ const FORWARD_FRAME_BYTES = 512 * 1024;
 /** A command without an answer is passed on again after this time, under the same number. */
 export const FORWARD_RETRY_MS = 300;
 /** After a refusal that may be over soon. */
-const REFUSED_HOLD_MS = 20;
+const REJECTED_HOLD_MS = 20;
 /** Forwards repeated in one tick. */
 const REPEATS_MAX = 256;
 
@@ -58,17 +58,17 @@ export function forwardReceived(member: Member, from: RaftId, frame: v1.IForward
     number: (p.proposal as number | undefined) ?? 0,
     command: p.command ?? NO_BYTES,
   }));
-  if (!role.isLeader || term !== role.term) return refuse(member, term, all, null, true);
+  if (!role.isLeader || term !== role.term) return reject(member, term, all, null, true);
   const fresh = all.filter((p) => passed.filter.admit(p.from, p.boot, p.number));
   if (passed.incoming.length + fresh.length > config.pendingProposalsMax)
-    return refuse(member, term, fresh, overloaded(config.name, passed.incoming.length));
+    return reject(member, term, fresh, overloaded(config.name, passed.incoming.length));
   const growth = member.deps.diskLow() ? fresh.filter((p) => growsState(p.command)) : [];
-  refuse(member, term, growth, diskFull(config.name));
+  reject(member, term, growth, diskFull(config.name));
   passed.incoming.push(...(growth.length === 0 ? fresh : fresh.filter((p) => !growth.includes(p))));
 }
 
 /** Tells their origins that these are not taken. Without an error they may be passed on again. */
-export function refuse(
+export function reject(
   { transport }: Member,
   term: Term,
   incoming: readonly Incoming[],
@@ -85,23 +85,23 @@ export function refuse(
   for (const list of byOrigin.values()) {
     const { from, boot: originBoot } = list[0] as Incoming;
     const proposals = list.map((p) => p.number);
-    const refused: v1.IForwardRefused = { term, originBoot, proposals, notLeading };
-    if (error !== null) refused.error = error;
-    transport.send(from, { forwardRefused: refused });
+    const rejected: v1.IForwardRefused = { term, originBoot, proposals, notLeading };
+    if (error !== null) rejected.error = error;
+    transport.send(from, { forwardRefused: rejected });
   }
 }
 
 /** A leader, or one that is none any more, refused what was passed on to it. */
-export function forwardRefused(member: Member, refused: v1.IForwardRefused): void {
-  if (refused.originBoot !== member.boot) return;
-  member.passed.refusedUntilMs = member.clock.monotonicMs() + REFUSED_HOLD_MS;
-  for (const number of refused.proposals ?? [])
-    member.book.refused(number as number, refused.error ?? null, refused.notLeading === true);
+export function forwardRefused(member: Member, rejected: v1.IForwardRefused): void {
+  if (rejected.originBoot !== member.boot) return;
+  member.passed.refusedUntilMs = member.clock.monotonicMs() + REJECTED_HOLD_MS;
+  for (const number of rejected.proposals ?? [])
+    member.book.refused(number as number, rejected.error ?? null, rejected.notLeading === true);
 }
 
 /** The role or the term changed: what waited for this member's leadership goes back to its origins. */
 export function leadershipOver(member: Member, term: Term): void {
   const { incoming } = member.passed;
   member.passed = new Passed();
-  refuse(member, term, incoming);
+  reject(member, term, incoming);
 }

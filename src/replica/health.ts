@@ -92,7 +92,7 @@ export function fail(member: Member, error: Error): void {
   member.dead = dead;
   member.log.error({ error: error.message }, said);
   member.ticker.stop();
-  answerAll(member, errorDetail(code, dead));
+  failAll(member, errorDetail(code, dead));
   member.deps.onFatal(dead, exitCode, next);
 }
 
@@ -117,7 +117,7 @@ function demiseOf(name: string, error: Error) {
 }
 
 /** Everything that waits here gets its answer; commands that were never sent get this one. */
-export function answerAll(member: Member, error: v1.IErrorDetail): void {
+export function failAll(member: Member, error: v1.IErrorDetail): void {
   member.book.close(error);
   member.reads.close();
   closeWaits(member);

@@ -5,7 +5,7 @@ import type { v1 } from "../wire/index.js";
 import { linkBroke } from "./elections.js";
 import { lookForLoss } from "./forgotten.js";
 import { forwardReceived, forwardRefused } from "./forwarding.js";
-import { muted, peerAccepted, peerRefused } from "./meetings.js";
+import { muted, peerAccepted, peerRejected } from "./meetings.js";
 import type { Member } from "./member.js";
 import type { StagedSnapshot } from "./member-state.js";
 import { receiveSnapshot } from "./snapshot-receiver.js";
@@ -27,8 +27,8 @@ export function peerEvents(member: Member): PeerEvents {
       peerAccepted(member, peer);
       member.schedule();
     },
-    onRefused: (peer, refusal, here = false) => {
-      if (member.dead === null) peerRefused(member, peer, refusal, here);
+    onRefused: (peer, rejection, here = false) => {
+      if (member.dead === null) peerRejected(member, peer, rejection, here);
     },
     onDisconnected: (peer) => {
       member.connected.delete(peer);

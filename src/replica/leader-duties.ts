@@ -1,6 +1,6 @@
-import { FORMAT_VERSION, levelOf, supports } from "../state/index.js";
+import { FORMAT_VERSION, clusterVersionOf, supports } from "../state/index.js";
 import type { v1 } from "../wire/index.js";
-import { commonLevel } from "./meetings.js";
+import { commonVersion } from "./meetings.js";
 import type { Member } from "./member.js";
 import { propose } from "./proposing.js";
 
@@ -52,12 +52,12 @@ function bootstrap({ machine, config }: Member): v1.ICommand | null {
 
 function raiseLevel(member: Member): v1.ICommand | null {
   const cluster = member.machine.cluster();
-  const present = levelOf(cluster);
+  const present = clusterVersionOf(cluster);
   if (present >= member.config.newestLevel) return null;
-  const level = commonLevel(member);
-  if (level <= present) return null;
+  const version = commonVersion(member);
+  if (version <= present) return null;
   const clusterUid = cluster.uid || Buffer.from(member.random.bytes(16)).toString("hex");
-  return { raiseLevel: { level, clusterUid } };
+  return { raiseLevel: { level: version, clusterUid } };
 }
 
 /** The time is over for which an operator wanted no takeovers. */

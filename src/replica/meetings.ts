@@ -1,8 +1,8 @@
 import type { RaftId } from "../raft/index.js";
-import { levelOf } from "../state/index.js";
+import { clusterVersionOf } from "../state/index.js";
 import { BOOTSTRAP_INDEX } from "../storage/index.js";
 import type { Introductions, PeerTarget, PeerWord } from "../transport/api.js";
-import { DISK_REFUSED } from "../transport/handshake.js";
+import { DISK_REJECTED } from "../transport/handshake.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { Member } from "./member.js";
 import { membersOf, others } from "./membership.js";
@@ -19,9 +19,9 @@ export function introductions(member: Member): Introductions {
       process: member.boot,
     }),
     hear: (peer, word) => {
-      const refusal = stranger(member, peer, word) ?? tooOld(member, peer, word);
-      if (refusal === null) met.empty.set(peer, word.empty === true);
-      return refusal;
+      const rejection = stranger(member, peer, word) ?? tooOld(member, peer, word);
+      if (rejection === null) met.empty.set(peer, word.empty === true);
+      return rejection;
     },
     leads: () => member.role.isLeader,
   };
@@ -34,7 +34,7 @@ function stranger({ machine, config }: Member, peer: RaftId, word: PeerWord): Ho
   // It comes from the cluster that this one was made of. One voice is enough: no other cluster can know that one's id.
   if (formerUids.includes(word.clusterUid))
     return new HoldfastError(
-      DISK_REFUSED,
+      DISK_REJECTED,
       `cluster ${clusterId} was recovered from a copy of its state, without the data of member ${peer}`,
       {
         next: "move its data directory aside, and start it with an empty one if it is among `holdfast members`; else add it as a new member",
@@ -53,14 +53,14 @@ function stranger({ machine, config }: Member, peer: RaftId, word: PeerWord): Ho
 
 /** A program that cannot apply what the log holds may not take part: it would stop at the first such entry. */
 function tooOld({ met, machine, config }: Member, peer: RaftId, word: PeerWord): HoldfastError | null {
-  const level = levelOf(word);
-  met.heardLevel.set(peer, level);
-  const present = levelOf(machine.cluster());
-  if (level >= present) return null;
+  const version = clusterVersionOf(word);
+  met.heardLevel.set(peer, version);
+  const present = clusterVersionOf(machine.cluster());
+  if (version >= present) return null;
   const build = word.build ? ` (${word.build.slice(0, 64)})` : "";
   return new HoldfastError(
     ErrorCode.UNSUPPORTED_VERSION,
-    `member ${peer}${build} supports cluster version ${level}, but the cluster is at version ${present}`,
+    `member ${peer}${build} supports cluster version ${version}, but the cluster is at version ${present}`,
     { next: `start member ${peer} with a version of holdfast as new as that of ${config.name}` },
   );
 }
@@ -72,9 +72,9 @@ export function peerAccepted({ met }: Member, peer: RaftId): void {
 }
 
 /** A handshake was refused; with `here`, by this member. */
-export function peerRefused(member: Member, peer: RaftId, refusal: HoldfastError, here: boolean): void {
+export function peerRejected(member: Member, peer: RaftId, rejection: HoldfastError, here: boolean): void {
   const { met, position, machine } = member;
-  met.refusals.heard(peer, refusal, here);
+  met.refusals.heard(peer, rejection, here);
   const { voters } = position.confState;
   const counted = voters.length > 0 ? voters : others(member).map(({ raftId }) => raftId);
   const verdict = met.refusals.verdict(counted, Boolean(machine.cluster().uid));
@@ -82,7 +82,7 @@ export function peerRefused(member: Member, peer: RaftId, refusal: HoldfastError
 }
 
 /** The newest level that all members can apply; 1 as long as another of them is not connected. */
-export function commonLevel({ met, config, position, connected }: Member): number {
+export function commonVersion({ met, config, position, connected }: Member): number {
   let common = config.newestLevel;
   for (const peer of membersOf(position.confState))
     if (peer !== config.raftId)

@@ -111,26 +111,26 @@ export class Elections {
   candidateSinceMs = 0;
 }
 
-type Answer = (error: v1.IErrorDetail | null) => void;
+type Callback = (error: v1.IErrorDetail | null) => void;
 
 export interface Handover {
   readonly to: RaftId;
   readonly deadlineMs: number;
-  readonly done: Answer;
+  readonly done: Callback;
 }
 
 /** A change that takes a vote away and is applied here, while the voters that remain may not know that yet. */
 export interface Spreading {
   readonly index: Index;
   readonly deadlineMs: number;
-  readonly done: Answer;
+  readonly done: Callback;
 }
 
 /** Operators' wishes that are under way: each ends as done, refused with a reason, or at its deadline. */
 export class Waits {
   handovers: Handover[] = [];
   /** Changes of members that are in the log and not applied. */
-  changes: { readonly index: Index; readonly done: Answer }[] = [];
+  changes: { readonly index: Index; readonly done: Callback }[] = [];
   spreading: Spreading[] = [];
 }
 

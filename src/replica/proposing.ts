@@ -1,7 +1,7 @@
 import { v1 } from "../wire/index.js";
 import type { ProposeOptions } from "./api.js";
 import type { Incoming } from "./member-state.js";
-import { forward, refuse } from "./forwarding.js";
+import { forward, reject } from "./forwarding.js";
 import { diskFull, overloaded } from "./health.js";
 import { encodeLogRecord, growsState, RecordSpace } from "./log-record.js";
 import type { Member } from "./member.js";
@@ -90,7 +90,7 @@ function append(member: Member, nowMs: number): void {
     at = end;
   }
   if (at < own.length) book.putBack(own.slice(at));
-  refuse(member, role.term, others.slice(Math.max(0, at - own.length)));
+  reject(member, role.term, others.slice(Math.max(0, at - own.length)));
 }
 
 /** Log records of the commands `from` to `to`, where the own ones come before those of others. */

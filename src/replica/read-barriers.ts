@@ -65,7 +65,7 @@ export class ReadBarriers {
     if (round === undefined) return;
     this.asked.delete(request);
     round.index = index;
-    if (index <= appliedIndex) this.answer(round, appliedIndex);
+    if (index <= appliedIndex) this.respond(round, appliedIndex);
     else this.confirmed.push(round);
   }
 
@@ -83,13 +83,13 @@ export class ReadBarriers {
     if (this.confirmed.length === 0) return;
     const kept: Round[] = [];
     for (const round of this.confirmed) {
-      if (round.index <= appliedIndex) this.answer(round, appliedIndex);
+      if (round.index <= appliedIndex) this.respond(round, appliedIndex);
       else kept.push(round);
     }
     this.confirmed = kept;
   }
 
-  private answer(round: Round, appliedIndex: Index): void {
+  private respond(round: Round, appliedIndex: Index): void {
     for (const waiter of round.waiters) waiter.resolve(appliedIndex);
   }
 

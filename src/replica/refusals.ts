@@ -1,6 +1,6 @@
 import type { RaftId } from "../raft/index.js";
 import type { PeerTarget } from "../transport/api.js";
-import { DISK_REFUSED, RIVAL_REFUSED } from "../transport/handshake.js";
+import { DISK_REJECTED, RIVAL_REJECTED } from "../transport/handshake.js";
 import type { HoldfastError } from "../wire/errors.js";
 
 /**
@@ -12,28 +12,28 @@ const RIVAL_CERTAIN = 300;
 /** Handshakes that peers refused, or this member refused them, until a link to them is up. */
 export class Refusals {
   private readonly byPeer = new Map<RaftId, { readonly refusal: HoldfastError; readonly here: boolean }>();
-  private rivalRefusals = 0;
+  private rivalRejections = 0;
   private rivalText = "";
 
   /** `here`: this member refused. */
-  heard(peer: RaftId, refusal: HoldfastError, here: boolean): void {
-    this.byPeer.set(peer, { refusal, here });
-    if (here || refusal.code !== RIVAL_REFUSED) return;
-    this.rivalRefusals++;
-    this.rivalText = refusal.message;
+  heard(peer: RaftId, rejection: HoldfastError, here: boolean): void {
+    this.byPeer.set(peer, { refusal: rejection, here });
+    if (here || rejection.code !== RIVAL_REJECTED) return;
+    this.rivalRejections++;
+    this.rivalText = rejection.message;
   }
 
   accepted(peer: RaftId): void {
     this.byPeer.delete(peer);
-    if (!this.rivalCertain && !this.saysRival()) this.rivalRefusals = 0;
+    if (!this.rivalCertain && !this.saysRival()) this.rivalRejections = 0;
   }
 
   private saysRival(): boolean {
-    return [...this.byPeer.keys()].some((peer) => this.said(peer, RIVAL_REFUSED) !== null);
+    return [...this.byPeer.keys()].some((peer) => this.said(peer, RIVAL_REJECTED) !== null);
   }
 
   private get rivalCertain(): boolean {
-    return this.rivalRefusals >= RIVAL_CERTAIN;
+    return this.rivalRejections >= RIVAL_CERTAIN;
   }
 
   /**
@@ -41,7 +41,7 @@ export class Refusals {
    * what the other one has promised meanwhile is not on this disk.
    */
   get rival(): string | null {
-    if (this.rivalRefusals === 0) return null;
+    if (this.rivalRejections === 0) return null;
     return this.rivalCertain
       ? `${this.rivalText}; this node stays inactive until it is restarted`
       : this.rivalText;
@@ -49,7 +49,7 @@ export class Refusals {
 
   /** The peer knows this member by another disk. */
   knowsAnother(peer: RaftId): boolean {
-    return this.said(peer, DISK_REFUSED) !== null;
+    return this.said(peer, DISK_REJECTED) !== null;
   }
 
   private said(peer: RaftId, code: HoldfastError["code"]): HoldfastError | null {
@@ -63,7 +63,7 @@ export class Refusals {
    * member does not know its own cluster's random id.
    */
   verdict(voters: readonly RaftId[], knowsCluster: boolean): HoldfastError | null {
-    const all = [...this.byPeer.keys()].flatMap((peer) => this.said(peer, DISK_REFUSED) ?? []);
+    const all = [...this.byPeer.keys()].flatMap((peer) => this.said(peer, DISK_REJECTED) ?? []);
     const leader = knowsCluster ? all.find(({ extras }) => extras.leader !== undefined) : undefined;
     const against = voters.filter((voter) => this.knowsAnother(voter)).length;
     return leader ?? (against * 2 > voters.length ? (all[0] ?? null) : null);
@@ -73,7 +73,7 @@ export class Refusals {
   texts(peers: readonly PeerTarget[]): string[] {
     return peers.flatMap(({ raftId, name, address }) => {
       const heard = this.byPeer.get(raftId);
-      if (heard === undefined || (!heard.here && heard.refusal.code === RIVAL_REFUSED)) return [];
+      if (heard === undefined || (!heard.here && heard.refusal.code === RIVAL_REJECTED)) return [];
       return `${name} (${address}) ${heard.here ? "is rejected" : "rejects this node"}: ${heard.refusal.message}`;
     });
   }

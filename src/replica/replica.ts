@@ -7,7 +7,7 @@ import type { v1 } from "../wire/index.js";
 import type { LeaderInfo, MemberChange, ProposeOptions, Replica, ReplicaStatus } from "./api.js";
 import type { ReplicaConfig, ReplicaDeps } from "./deps.js";
 import { losses } from "./forgotten.js";
-import { answerAll, problemsOf } from "./health.js";
+import { failAll, problemsOf } from "./health.js";
 import { peerEvents } from "./inbox.js";
 import { changeMembers, handOver, transferLeadership } from "./leadership.js";
 import { loadState } from "./load-state.js";
@@ -25,7 +25,7 @@ import { TermStarts } from "./term-starts.js";
 import { flushState } from "./writing.js";
 
 /** How long a stopping member waits for answers to what it has taken. */
-const ANSWER_MS = 500;
+const RESPONSE_TIMEOUT_MS = 500;
 /** Deadline of a read that names none. */
 const READ_TIMEOUT_MS = 5_000;
 
@@ -187,11 +187,11 @@ export class ReplicaNode implements Replica {
     member.stopping = true;
     if (member.dead === null) {
       await handOver(member);
-      await untilAnswered(member);
+      await untilCompleted(member);
       await flushState(member);
     }
     member.ticker.stop();
-    answerAll(member, errorDetail(ErrorCode.STOPPING, `${name} is stopping`));
+    failAll(member, errorDetail(ErrorCode.STOPPING, `${name} is stopping`));
     member.dead ??= `${name} is stopped`;
     cancelSnapshots(member);
     await member.transport.close();
@@ -206,7 +206,7 @@ export class ReplicaNode implements Replica {
 }
 
 /** Commands that were taken get a moment to be answered: an unknown outcome is the worst answer there is. */
-async function untilAnswered({ clock, scheduler, book, config }: Member): Promise<void> {
-  const endMs = clock.monotonicMs() + ANSWER_MS;
+async function untilCompleted({ clock, scheduler, book, config }: Member): Promise<void> {
+  const endMs = clock.monotonicMs() + RESPONSE_TIMEOUT_MS;
   while (book.size > 0 && clock.monotonicMs() < endMs) await sleep(scheduler, config.tickMs);
 }

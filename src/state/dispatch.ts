@@ -126,13 +126,13 @@ function batch(tx: Tx, command: Decoded<v1.IBatch>): v1.ICommandResult {
       ErrorCode.LIMIT_EXCEEDED,
       `${commands.length} commands; a batch has at most ${limits.batchCommandsMax}`,
     );
-  let refused = false;
+  let rejected = false;
   const results = commands.map((inner, i) => {
-    if (refused) return fail(ErrorCode.CANCELLED, "the first command of the batch was refused");
+    if (rejected) return fail(ErrorCode.CANCELLED, "the first command of the batch was refused");
     if (inner.batch) return fail(ErrorCode.INVALID_ARGUMENT, "a batch in a batch");
     const result = dispatch(tx, inner);
     result.revision ??= tx.revision;
-    if (i === 0) refused = command.firstGuards === true && Boolean(result.error);
+    if (i === 0) rejected = command.firstGuards === true && Boolean(result.error);
     return result;
   });
   return { batch: { results } };

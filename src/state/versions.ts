@@ -104,10 +104,10 @@ interface Versioned {
 }
 
 /** One that names no version is from before there were any. */
-export function levelOf({ level }: Versioned): number {
+export function clusterVersionOf({ level }: Versioned): number {
   return level || 1;
 }
 
 export function supports(cluster: Versioned, feature: Feature): boolean {
-  return levelOf(cluster) >= FEATURES[feature];
+  return clusterVersionOf(cluster) >= FEATURES[feature];
 }

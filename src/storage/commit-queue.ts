@@ -120,7 +120,7 @@ export class CommitQueue {
     if (error !== null) this.#fail(error);
     if (this.#failure === null && this.#waiting.length > 0) this.#start();
     for (const job of jobs) job.done(error);
-    if (this.#failure !== null) this.#refuseWaiting(this.#failure);
+    if (this.#failure !== null) this.#rejectWaiting(this.#failure);
     if (this.#inFlight === null) this.#idle.fire();
   }
 
@@ -137,9 +137,9 @@ export class CommitQueue {
     this.#failureListener?.(error);
   }
 
-  #refuseWaiting(error: Error): void {
-    const refused = this.#waiting;
+  #rejectWaiting(error: Error): void {
+    const rejected = this.#waiting;
     this.#waiting = [];
-    for (const job of refused) job.done(error);
+    for (const job of rejected) job.done(error);
   }
 }

@@ -1,6 +1,6 @@
 import type { Log, Meter, Scheduler, Timer } from "../runtime/api.js";
 
-/** The space of a disk, as the guard needs it; `folderSpace` is the real one. */
+/** The space of a disk, as the guard needs it; `directorySpace` is the real one. */
 export interface DiskSpace {
   /** Bytes that this process may still write. */
   freeBytes(): Promise<number>;

@@ -1,7 +1,7 @@
 import { sleep } from "../runtime/wait.js";
 import type { KvIterator, KvStore, Scheduler, WriteOp } from "../runtime/api.js";
 import { asBuffer } from "../wire/same-bytes.js";
-import { closedError, refusalOf, storageFailed } from "./errors.js";
+import { closedError, rejectionOf, storageFailed } from "./errors.js";
 import { isFull, isOutOfSpace } from "./folder-errors.js";
 import type { Witness } from "./sync-witness.js";
 
@@ -148,9 +148,9 @@ export class EngineStore implements KvStore {
       return;
     }
     this.#busy = true;
-    const refused = this.#refusal(job);
-    if (refused !== null) {
-      queueMicrotask(() => this.#finish(job, refused));
+    const rejected = this.#rejection(job);
+    if (rejected !== null) {
+      queueMicrotask(() => this.#finish(job, rejected));
       return;
     }
     this.#perform(job);
@@ -223,10 +223,10 @@ export class EngineStore implements KvStore {
     }
   }
 
-  #refusal(job: Job): Error | null {
+  #rejection(job: Job): Error | null {
     if (this.#failure !== null) return this.#failure;
     if (this.#closed && this.#whenIdle === null) return closedError();
-    return refusalOf(job.ops);
+    return rejectionOf(job.ops);
   }
 }
 

@@ -41,10 +41,10 @@ export function isDamage(error: unknown): boolean {
  * Why a database may not be opened that ends with synced batch `synced` where `acknowledged` were acknowledged; null when
  * it may. A log that is damaged in the middle ends there for RocksDB, which says nothing about it.
  */
-export function lostWrites(folder: string, acknowledged: number, synced: number): HoldfastError | null {
+export function lostWrites(directory: string, acknowledged: number, synced: number): HoldfastError | null {
   if (synced >= acknowledged) return null;
   return storageFailed(
-    `data directory ${folder} has lost acknowledged writes: it acknowledged ${acknowledged} synced batches and holds ${synced}`,
+    `data directory ${directory} has lost acknowledged writes: it acknowledged ${acknowledged} synced batches and holds ${synced}`,
     REBUILD_FROM_PEERS,
   );
 }
@@ -55,7 +55,7 @@ export function closedError(): StorageError {
 }
 
 /** Why a batch is not written; null when it may be. */
-export function refusalOf(ops: readonly WriteOp[]): RangeError | null {
+export function rejectionOf(ops: readonly WriteOp[]): RangeError | null {
   const isOurs = ops.some(({ key }) => key.length === 0 || key[0] === 0);
   return isOurs ? new RangeError("keys that are empty or begin with 0 belong to the store") : null;
 }

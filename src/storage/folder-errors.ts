@@ -7,8 +7,8 @@ interface Reason {
   readonly codes: readonly string[];
   readonly words: RegExp;
   readonly trouble: StorageTrouble;
-  readonly message: (folder: string) => string;
-  readonly next: (folder: string) => string;
+  readonly message: (directory: string) => string;
+  readonly next: (directory: string) => string;
 }
 
 /** What the system refuses, and what to do about it. None of it says anything against the data. */
@@ -17,71 +17,71 @@ const REASONS: readonly Reason[] = [
     codes: ["EACCES", "EPERM"],
     words: /^(permission denied|operation not permitted)$/i,
     trouble: "unusable",
-    message: (folder) => `data directory ${folder} may not be read or written by this user`,
-    next: (folder) => `check the owner of everything in it: ls -la ${quoted(folder)}`,
+    message: (directory) => `data directory ${directory} may not be read or written by this user`,
+    next: (directory) => `check the owner of everything in it: ls -la ${quoted(directory)}`,
   },
   {
     codes: ["ENOSPC"],
     words: /^no space left on device$/i,
     trouble: "unusable",
-    message: (folder) => `no space left on the disk of data directory ${folder}`,
-    next: (folder) =>
-      `free some space: df -h ${quoted(folder)} shows the bytes, df -i ${quoted(folder)} the inodes`,
+    message: (directory) => `no space left on the disk of data directory ${directory}`,
+    next: (directory) =>
+      `free some space: df -h ${quoted(directory)} shows the bytes, df -i ${quoted(directory)} the inodes`,
   },
   {
     codes: ["EDQUOT"],
     words: /^(dis[ck] )?quota exceeded$/i,
     trouble: "unusable",
-    message: (folder) => `the disk quota is exceeded for data directory ${folder}`,
+    message: (directory) => `the disk quota is exceeded for data directory ${directory}`,
     next: () => "free some space, or raise the quota of the user that runs the node",
   },
   {
     codes: ["EROFS"],
     words: /^read-only file system$/i,
     trouble: "unusable",
-    message: (folder) => `data directory ${folder} is on a read-only file system`,
+    message: (directory) => `data directory ${directory} is on a read-only file system`,
     next: () => "find the cause (dmesg), and remount it read-write",
   },
   {
     codes: ["EMFILE"],
     words: /^(too many open files|no file descriptors available)$/i,
     trouble: "unusable",
-    message: (folder) => `this process may not open enough files for data directory ${folder}`,
+    message: (directory) => `this process may not open enough files for data directory ${directory}`,
     next: () => "raise the limit: ulimit -n, or LimitNOFILE in the unit",
   },
   {
     codes: ["ENOLCK"],
     words: /^no locks available$/i,
     trouble: "unusable",
-    message: (folder) => `the file system of data directory ${folder} does not support locks`,
+    message: (directory) => `the file system of data directory ${directory} does not support locks`,
     next: () => "put the data directory on a local disk",
   },
   {
     codes: ["ENOTDIR", "EEXIST"],
     words: /^(not a directory|file exists)$/i,
     trouble: "unusable",
-    message: (folder) => `data directory ${folder} cannot be created: a file is in the way`,
+    message: (directory) => `data directory ${directory} cannot be created: a file is in the way`,
     next: () => "choose another directory, or move the file",
   },
   {
     codes: ["ENFILE"],
     words: /^(too many open files in system|file table overflow)$/i,
     trouble: "short",
-    message: (folder) => `too many files are open on this host to open data directory ${folder}`,
+    message: (directory) => `too many files are open on this host to open data directory ${directory}`,
     next: () => "see who has them (lsof), then start the node again",
   },
   {
     codes: ["ENOMEM"],
     words: /^(cannot allocate memory|out of memory)$/i,
     trouble: "short",
-    message: (folder) => `there is not enough memory to use data directory ${folder}`,
+    message: (directory) => `there is not enough memory to use data directory ${directory}`,
     next: () => "see who uses it (free -h), then start the node again",
   },
   {
     codes: ["EIO"],
     words: /^(input\/output error|i\/o error)$/i,
     trouble: "failed",
-    message: (folder) => `the disk of data directory ${folder} reports errors`,
+    message: (directory) => `the disk of data directory ${directory} reports errors`,
     next: () => "check the disk (dmesg, smartctl), then start the node again",
   },
 ];
@@ -90,17 +90,17 @@ const REASONS: readonly Reason[] = [
  * What RocksDB or the system says about a data folder, as a sentence that names the folder, the reason and the next step.
  * Paths are never searched for words: they may hold any.
  */
-export function openError(folder: string, error: Error): StorageError {
+export function openError(directory: string, error: Error): StorageError {
   if (error instanceof StorageError) return error;
   const { message } = error;
-  if (isLocked(message)) return inUse(folder, error);
+  if (isLocked(message)) return inUse(directory, error);
   const reason = reasonOf(error);
   if (reason !== undefined)
-    return new StorageError(reason.trouble, reason.message(folder), reason.next(folder), error);
+    return new StorageError(reason.trouble, reason.message(directory), reason.next(directory), error);
   if (/^(Corruption|Not implemented|Invalid argument)/.test(message) || isMissing(error))
-    return storageFailed(`data directory ${folder} is corrupt: ${message}`, REBUILD_FROM_PEERS, error);
+    return storageFailed(`data directory ${directory} is corrupt: ${message}`, REBUILD_FROM_PEERS, error);
   return storageFailed(
-    `data directory ${folder} cannot be used: ${message}`,
+    `data directory ${directory} cannot be used: ${message}`,
     "check the disk (dmesg, smartctl), then start the node again",
     error,
   );
@@ -123,10 +123,10 @@ export function isOutOfSpace(error: Error): boolean {
 }
 
 /** Two processes on one data folder would destroy it. */
-export function inUse(folder: string, cause?: Error): StorageError {
+export function inUse(directory: string, cause?: Error): StorageError {
   return new StorageError(
     "inUse",
-    `data directory ${folder} is in use by another process`,
+    `data directory ${directory} is in use by another process`,
     "stop the other node that uses this directory, or give this node its own (--data)",
     cause,
   );

@@ -18,33 +18,33 @@ const LOCK_NB = 4;
 /** Gives a lock back. The system does that for a process that dies. */
 export type Unlock = () => void;
 
-/** Locks the journal in `folder`, by its file LOCK. Rejects with STORAGE_FAILED when another process has it. */
-export function lockJournal(folder: string): Promise<Unlock> {
-  return lock(folder, join(folder, "LOCK"), constants.O_RDWR | constants.O_CREAT);
+/** Locks the journal in `directory`, by its file LOCK. Rejects with STORAGE_FAILED when another process has it. */
+export function lockJournal(directory: string): Promise<Unlock> {
+  return lock(directory, join(directory, "LOCK"), constants.O_RDWR | constants.O_CREAT);
 }
 
 /** Locks a directory itself, whichever store lies in it: there is no file that somebody could take for stale and remove. */
-export async function lockDirectory(folder: string): Promise<Unlock> {
+export async function lockDirectory(directory: string): Promise<Unlock> {
   // Windows does not lock directories; the lock of the store remains.
   if (process.platform === "win32") return () => undefined;
-  return lock(folder, folder, constants.O_RDONLY).catch((error: Error) => {
-    throw openError(folder, error);
+  return lock(directory, directory, constants.O_RDONLY).catch((error: Error) => {
+    throw openError(directory, error);
   });
 }
 
-async function lock(folder: string, path: string, flags: number): Promise<Unlock> {
+async function lock(directory: string, path: string, flags: number): Promise<Unlock> {
   const locking = OPEN_LOCKED[process.platform];
   let file: number;
   try {
     file = openSync(path, flags | (locking ?? 0), 0o640);
   } catch (error) {
-    throw locking !== undefined && LOCKED_CODES.includes(errnoOf(error)) ? inUse(folder) : error;
+    throw locking !== undefined && LOCKED_CODES.includes(errnoOf(error)) ? inUse(directory) : error;
   }
   try {
     // Both ways take the same lock, flock(2), which holds across containers too.
     const locked = locking !== undefined || ((await byCall(file)) ?? (await byCommand(file)));
-    if (locked === null) throw cannotLock(folder);
-    if (!locked) throw inUse(folder);
+    if (locked === null) throw cannotLock(directory);
+    if (!locked) throw inUse(directory);
     return () => closeSync(file);
   } catch (error) {
     closeSync(file);
@@ -75,10 +75,10 @@ function byCommand(file: number): Promise<boolean | null> {
   });
 }
 
-function cannotLock(folder: string): StorageError {
+function cannotLock(directory: string): StorageError {
   return new StorageError(
     "unusable",
-    `data directory ${folder} cannot be locked: neither the package koffi nor the command flock works here`,
+    `data directory ${directory} cannot be locked: neither the package koffi nor the command flock works here`,
     "npm install --include=optional, or install util-linux",
   );
 }

@@ -7,11 +7,11 @@ const FILE = "reserve";
 const BLOCK = 1024 * 1024;
 
 /** The disk that a folder lies on; the reserve is a file of that size in the folder. */
-export function folderSpace(folder: string): DiskSpace {
-  const file = join(folder, FILE);
+export function directorySpace(directory: string): DiskSpace {
+  const file = join(directory, FILE);
   return {
     async freeBytes() {
-      const { bavail, bsize } = await statfs(folder);
+      const { bavail, bsize } = await statfs(directory);
       return bavail * bsize;
     },
     async reserve(bytes) {

@@ -48,7 +48,7 @@ export interface PeerDisk {
  * Refuses a peer whose disk is not the one that it had: an older incarnation, or the same incarnation on another disk,
  * that is, a wiped one. Such a member has forgotten its votes and could vote twice. Null means welcome.
  */
-export function refusePeerDisk(known: PeerDisk | undefined, said: PeerDisk): string | null {
+export function rejectPeerDisk(known: PeerDisk | undefined, said: PeerDisk): string | null {
   if (known === undefined || said.incarnation > known.incarnation) return null;
   if (said.incarnation < known.incarnation)
     return `member ${said.raftId} presents incarnation ${said.incarnation}, but incarnation ${known.incarnation} has replaced it`;

@@ -10,4 +10,4 @@ export { FORMAT_VERSION, type ExpectedIdentity } from "./identity.js";
 export { StateSnapshot, chunkCrc } from "./state-snapshot.js";
 export { type AppliedPosition } from "./records.js";
 export { DiskGuard, type DiskSpace } from "./disk-guard.js";
-export { folderSpace } from "./folder-space.js";
+export { directorySpace } from "./folder-space.js";

@@ -8,7 +8,7 @@ import {
   type ExpectedIdentity,
   type NodeIdentity,
   type PeerDisk,
-  refusePeerDisk,
+  rejectPeerDisk,
 } from "./identity.js";
 import { logKey, logRange, metaKey, stateRange, stateKey, stateKeyOf } from "./keys.js";
 import { appliedOp, hardStateOp, noteOp, type StateChange, stateOps } from "./ops.js";
@@ -408,8 +408,8 @@ class PeerDisks {
   /** Why a peer that says it has this disk is to be refused; null when it is welcome. It is then remembered. */
   admit(said: PeerDisk, unbound: boolean): string | null {
     const known = this.known.get(said.raftId);
-    const refusal = unbound ? null : refusePeerDisk(known, said);
-    if (refusal !== null) return refusal;
+    const rejection = unbound ? null : rejectPeerDisk(known, said);
+    if (rejection !== null) return rejection;
     if (known?.incarnation === said.incarnation && known.diskId === said.diskId) return null;
     this.known.set(said.raftId, said);
     this.queue.submit([noteOp(`peer/${said.raftId}`, said)], false, () => {});

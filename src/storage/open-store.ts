@@ -22,16 +22,16 @@ export interface StoreOptions {
 }
 
 /** The store that `openStore` opens: the one that lies in the folder, and only in an empty folder the one that is wished. */
-export function storeOf(folder: string, preferred: StoreKind = "journal"): StoreKind {
+export function storeOf(directory: string, preferred: StoreKind = "journal"): StoreKind {
   try {
-    return (existsSync(folder) ? storeIn(realFiles, folder) : null) ?? preferred;
+    return (existsSync(directory) ? storeIn(realFiles, directory) : null) ?? preferred;
   } catch (error) {
-    throw openError(folder, error as Error);
+    throw openError(directory, error as Error);
   }
 }
 
 /** Opens the store of a node. A folder keeps the store that it was made with. */
-export async function openStore(folder: string, options: StoreOptions = {}): Promise<KvStore> {
-  if (storeOf(folder, options.store) === "rocksdb") return openRocks(folder, options);
-  return openJournal(folder, { ...options, tableDelayMs: () => realRandom.below(TABLE_DELAY_MS_MAX) });
+export async function openStore(directory: string, options: StoreOptions = {}): Promise<KvStore> {
+  if (storeOf(directory, options.store) === "rocksdb") return openRocks(directory, options);
+  return openJournal(directory, { ...options, tableDelayMs: () => realRandom.below(TABLE_DELAY_MS_MAX) });
 }

@@ -51,7 +51,7 @@ export async function recover(kv: KvStore): Promise<Recovered> {
   const identity = await read(kv, "identity", decodeJson<NodeIdentity>);
   const fileNode = await read(kv, "fileNode", decodeJson<{ incarnation: number }>);
   if (identity === null) {
-    await refuseHeadlessData(kv);
+    await rejectHeadlessData(kv);
     return { ...EMPTY_STORE, fileNodeIncarnation: fileNode?.incarnation ?? 0, peers: new Map() };
   }
   if (identity.formatVersion > FORMAT_VERSION)
@@ -157,7 +157,7 @@ async function firstKey(kv: KvStore, range: KeyRange): Promise<Uint8Array | null
   });
 }
 
-async function refuseHeadlessData(kv: KvStore): Promise<void> {
+async function rejectHeadlessData(kv: KvStore): Promise<void> {
   const key = await firstKey(kv, ALL);
   if (key !== null && Buffer.compare(key, metaKey("fileNode")) !== 0)
     throw storageFailed("the data directory holds data but no identity", REBUILD_FROM_PEERS);

@@ -60,14 +60,14 @@ export class SnapshotReceiver {
   async chunk(chunk: v1.ISnapshotChunk): Promise<void> {
     const sequence = chunk.sequence ?? 0;
     if ((chunk.transferId ?? "") !== this.transferId)
-      throw refused(`chunk of transfer "${chunk.transferId}" in transfer "${this.transferId}"`);
+      throw rejected(`chunk of transfer "${chunk.transferId}" in transfer "${this.transferId}"`);
     if (sequence < this.nextSequence) return;
-    if (this.#busy) throw refused("two chunks of one snapshot at once");
+    if (this.#busy) throw rejected("two chunks of one snapshot at once");
     const records = chunk.records ?? [];
     if (sequence !== this.nextSequence || this.complete)
-      throw refused(`chunk ${sequence} came where ${this.nextSequence} was due`);
+      throw rejected(`chunk ${sequence} came where ${this.nextSequence} was due`);
     if (chunkCrc(records) !== (chunk.crc32 ?? 0))
-      throw refused(`chunk ${sequence} does not match its checksum`);
+      throw rejected(`chunk ${sequence} does not match its checksum`);
     const next = this.#advance(records.length, chunk);
     this.#busy = true;
     try {
@@ -82,7 +82,7 @@ export class SnapshotReceiver {
     const records = this.#state.records + count;
     const complete = chunk.last ?? false;
     if (complete && records !== (chunk.totalRecords ?? 0))
-      throw refused(`the snapshot has ${chunk.totalRecords} records, ${records} came`);
+      throw rejected(`the snapshot has ${chunk.totalRecords} records, ${records} came`);
     return { ...this.#state, records, complete, nextSequence: this.#state.nextSequence + 1 };
   }
 
@@ -93,6 +93,6 @@ export class SnapshotReceiver {
   }
 }
 
-function refused(message: string): HoldfastError {
+function rejected(message: string): HoldfastError {
   return new HoldfastError(ErrorCode.INVALID_ARGUMENT, `snapshot rejected: ${message}`);
 }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import type { Scheduler, Timer } from "../runtime/api.js";
 import { readU64, writeU64 } from "./bytes.js";
-import { call, Damage, type Files, isFull, readFile, syncFolder, writeAll } from "./journal/files.js";
+import { call, Damage, type Files, isFull, readFile, syncDirectory, writeAll } from "./journal/files.js";
 
 const FILE = "SYNCED";
 const BYTES = 12;
@@ -33,10 +33,10 @@ export class SyncWitness implements Witness {
   #failure: Error | null = null;
 
   /** The file has to be there: `writeWitness`. */
-  constructor(files: Files, folder: string, scheduler: Scheduler) {
+  constructor(files: Files, directory: string, scheduler: Scheduler) {
     this.#files = files;
     this.#scheduler = scheduler;
-    this.#file = files.openSync(join(folder, FILE), "r+");
+    this.#file = files.openSync(join(directory, FILE), "r+");
   }
 
   note(number: number, done: (error: Error | null) => void): void {
@@ -68,31 +68,31 @@ export class SyncWitness implements Witness {
   }
 }
 
-/** The count in `folder`; null when none was ever written, or it is gone. Throws `Damage` for anything else. */
-export function readWitness(files: Files, folder: string): number | null {
-  if (!files.readdirSync(folder).includes(FILE)) return null;
-  const bytes = readFile(files, join(folder, FILE));
+/** The count in `directory`; null when none was ever written, or it is gone. Throws `Damage` for anything else. */
+export function readWitness(files: Files, directory: string): number | null {
+  if (!files.readdirSync(directory).includes(FILE)) return null;
+  const bytes = readFile(files, join(directory, FILE));
   if (bytes.every((byte) => byte === 0)) return null;
   if (bytes.length !== BYTES || crc32(bytes.subarray(4)) !== bytes.readUInt32BE(0))
-    throw new Damage(folder, `the checksum of ${FILE} does not match`);
+    throw new Damage(directory, `the checksum of ${FILE} does not match`);
   return readU64(bytes, 4);
 }
 
 /** The damage of a store that knows it had a count, and finds none. */
-export function witnessLost(folder: string): Damage {
-  return new Damage(folder, `${FILE} is missing or empty, so lost writes could not be noticed`);
+export function witnessLost(directory: string): Damage {
+  return new Damage(directory, `${FILE} is missing or empty, so lost writes could not be noticed`);
 }
 
-/** Makes `count` the durable count in `folder`. What it counts has to be durable already. */
-export function writeWitness(files: Files, folder: string, count: number): void {
-  const file = files.openSync(join(folder, FILE), constants.O_RDWR | constants.O_CREAT);
+/** Makes `count` the durable count in `directory`. What it counts has to be durable already. */
+export function writeWitness(files: Files, directory: string, count: number): void {
+  const file = files.openSync(join(directory, FILE), constants.O_RDWR | constants.O_CREAT);
   try {
     writeAll(files, file, encode(count));
     files.fsyncSync(file);
   } finally {
     files.closeSync(file);
   }
-  syncFolder(files, folder);
+  syncDirectory(files, directory);
 }
 
 function encode(number: number): Buffer {

@@ -46,18 +46,18 @@ const TAKEOVER_TRIES = 100;
 const STALLS_MAX = 3;
 
 /** Longest wait for one answer of a server that runs, in milliseconds. */
-const ANSWER_MS = 1_500;
+const RESPONSE_TIMEOUT_MS = 1_500;
 
 /**
  * Longest wait for what a stopped owner says once it goes on, in milliseconds: longer than any takeover. A shorter one is
  * over before the owner goes on, and a late answer, which is the fault looked for, would not be heard.
  */
-const LATE_ANSWER_MS = 90_000;
+const LATE_RESPONSE_MS = 90_000;
 
 /** Asks until the server answers: what it is for, while a lease runs out elsewhere. */
 async function untilAdded(server: RunningServer, request: number): Promise<number> {
   for (let i = 0; i < TAKEOVER_TRIES; i++) {
-    const value = await server.add(request, ANSWER_MS);
+    const value = await server.add(request, RESPONSE_TIMEOUT_MS);
     if (value !== null) return value;
   }
   throw new assert.AssertionError({
@@ -77,7 +77,7 @@ async function untilStopped(
   let over = false;
   const asked = async (request: number): Promise<number | null> => {
     for (;;) {
-      const value = await server.add(request, LATE_ANSWER_MS);
+      const value = await server.add(request, LATE_RESPONSE_MS);
       if (value !== null || over) return value;
     }
   };
@@ -149,10 +149,14 @@ export const fileServerConformance: readonly FileServerCase[] = [
       let other = await subject.start("b", 1, null);
       assert.equal(await untilAdded(owner, 1), 1);
       for (let request = 2; request <= 1 + STALLS_MAX; request++) {
-        const stolen = await other.add(request, ANSWER_MS);
+        const stolen = await other.add(request, RESPONSE_TIMEOUT_MS);
         if (stolen === null) return assert.equal(await untilAdded(owner, request), request);
         // Rightly so only when the owner has lost its lease meanwhile, as in a stall of the machine: then it refuses.
-        assert.equal(await owner.add(request, ANSWER_MS), null, "two servers answer for one client");
+        assert.equal(
+          await owner.add(request, RESPONSE_TIMEOUT_MS),
+          null,
+          "two servers answer for one client",
+        );
         [owner, other] = [other, owner];
       }
       assert.fail(`the other server answered ${STALLS_MAX} times though the owner lives`);
@@ -199,7 +203,7 @@ export const fileServerConformance: readonly FileServerCase[] = [
       const { stopped: paused, heir, done, late } = await overtakenAt(subject, "announced");
       paused.resume();
       assert.equal(await late, null, "the paused owner answered");
-      assert.equal(await paused.add(done + 1, ANSWER_MS), null, "the paused owner serves on");
+      assert.equal(await paused.add(done + 1, RESPONSE_TIMEOUT_MS), null, "the paused owner serves on");
       assert.equal(await subject.stored(), done, "the paused owner's write landed after the takeover");
       assert.equal(await untilAdded(heir, done + 1), done + 1);
     },

@@ -48,7 +48,7 @@ async function get(vfs: FirstVfs, path: string): Promise<string> {
 }
 
 /** Asserts that an operation fails with this code, as one of our errors. */
-export async function refuses(code: ErrorCode, operation: Promise<unknown>): Promise<void> {
+export async function rejects(code: ErrorCode, operation: Promise<unknown>): Promise<void> {
   await assert.rejects(operation, (error) => {
     assert.ok(error instanceof HoldfastError, `not one of our errors: ${String(error)}`);
     assert.equal(ErrorCode[error.code], ErrorCode[code], error.message);
@@ -63,10 +63,10 @@ export const vfsConformance: readonly EitherCase[] = [
     run: async (vfs) => {
       assert.equal(await vfs.stat("nothing"), null);
       assert.equal((await vfs.stat(""))?.directory, true);
-      await refuses(ErrorCode.OBJECT_NAME_NOT_FOUND, vfs.open("nothing", { write: false }));
-      await refuses(ErrorCode.OBJECT_NAME_NOT_FOUND, vfs.unlink("nothing"));
-      await refuses(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.stat("no/file"));
-      await refuses(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.create("no/file"));
+      await rejects(ErrorCode.OBJECT_NAME_NOT_FOUND, vfs.open("nothing", { write: false }));
+      await rejects(ErrorCode.OBJECT_NAME_NOT_FOUND, vfs.unlink("nothing"));
+      await rejects(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.stat("no/file"));
+      await rejects(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.create("no/file"));
     },
   },
   {
@@ -89,10 +89,10 @@ export const vfsConformance: readonly EitherCase[] = [
     name: "creates exclusively",
     run: async (vfs) => {
       await put(vfs, "f", "first");
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.create("f"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.create("f"));
       await vfs.makeDirectory("d");
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.create("d"));
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory("d"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.create("d"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.makeDirectory("d"));
       assert.equal(await get(vfs, "f"), "first");
     },
   },
@@ -115,7 +115,7 @@ export const vfsConformance: readonly EitherCase[] = [
     run: async (vfs) => {
       const first = await put(vfs, "a", "a");
       await put(vfs, "b", "b");
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.link("a", "b"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.link("a", "b"));
       assert.equal(await get(vfs, "b"), "b");
       await vfs.rename("a", "b");
       assert.equal((await vfs.stat("b"))?.fileId, first);
@@ -150,9 +150,9 @@ export const vfsConformance: readonly EitherCase[] = [
     run: async (vfs) => {
       await vfs.makeDirectory("d");
       await put(vfs, "d/f", "x");
-      await refuses(ErrorCode.FILE_IS_A_DIRECTORY, vfs.open("d", { write: false }));
-      await refuses(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.stat("d/f/g"));
-      await refuses(ErrorCode.DIRECTORY_NOT_EMPTY, vfs.removeDirectory("d"));
+      await rejects(ErrorCode.FILE_IS_A_DIRECTORY, vfs.open("d", { write: false }));
+      await rejects(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.stat("d/f/g"));
+      await rejects(ErrorCode.DIRECTORY_NOT_EMPTY, vfs.removeDirectory("d"));
       await vfs.unlink("d/f");
       await vfs.removeDirectory("d");
       assert.equal(await vfs.stat("d"), null);
@@ -167,7 +167,7 @@ export const vfsConformance: readonly EitherCase[] = [
       assert.deepEqual(first, { names: [".hidden", "a"], more: true });
       const rest = await vfs.list("", "a", 10);
       assert.deepEqual(rest, { names: ["b", "c", "ä"], more: false });
-      await refuses(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.list("nothing", "", 1));
+      await rejects(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.list("nothing", "", 1));
     },
   },
   {
@@ -216,7 +216,7 @@ export const vfsConformance: readonly EitherCase[] = [
       await file.write(0, bytes("C"));
       await file.close();
       assert.equal(await get(vfs, "b"), "content");
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.copy("a", "b"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.copy("a", "b"));
     },
   },
   {
@@ -235,7 +235,7 @@ export const vfsConformance: readonly EitherCase[] = [
       await vfs.makeDirectory("d");
       await vfs.syncDirectory("");
       await vfs.syncDirectory("d");
-      await refuses(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.syncDirectory("nothing"));
+      await rejects(ErrorCode.OBJECT_PATH_NOT_FOUND, vfs.syncDirectory("nothing"));
     },
   },
 ];

@@ -40,9 +40,9 @@ export interface PeerEvents {
   onDisconnected(peer: number, reason: string): void;
   /**
    * The handshake of a link to the peer was refused, by the peer or, with `here`, by this member; the transport goes on
-   * dialling. With DISK_REFUSED the peer knows this member by another disk; with RIVAL_REFUSED another process has its place.
+   * dialling. With DISK_REJECTED the peer knows this member by another disk; with RIVAL_REJECTED another process has its place.
    */
-  onRefused?(peer: number, refusal: HoldfastError, here?: boolean): void;
+  onRefused?(peer: number, rejection: HoldfastError, here?: boolean): void;
   /** A snapshot begins to arrive: answers the sink that takes it, or null to refuse. */
   onSnapshot(from: number, first: v1.ISnapshotChunk): SnapshotSink | null;
 }

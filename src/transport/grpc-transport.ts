@@ -8,7 +8,7 @@ import { type ChannelSecurity, noSecurity } from "../wire/channels.js";
 import type { v1 } from "../wire/index.js";
 import { shorten } from "../wire/text.js";
 import type { PeerEvents, PeerTarget, SnapshotSource, Transport } from "./api.js";
-import { type AdmitPeer, type ProvePeer, refuseRival, type SelfIdentity } from "./handshake.js";
+import { type AdmitPeer, type ProvePeer, rejectRival, type SelfIdentity } from "./handshake.js";
 import { IncomingLink, type LinkCall } from "./incoming-link.js";
 import { IncomingSnapshot, type SnapshotCall } from "./incoming-snapshot.js";
 import { defaultTransportOptions, type TransportOptions } from "./options.js";
@@ -46,7 +46,7 @@ export class GrpcTransport implements Transport {
       if (incoming !== undefined) incoming.doubted = true;
       this.#events.onDisconnected(peer, reason);
     },
-    onRefused: (peer, refusal, here) => this.#events.onRefused?.(peer, refusal, here),
+    onRefused: (peer, rejection, here) => this.#events.onRefused?.(peer, rejection, here),
   };
   readonly #links = new Map<number, PeerLink>();
   readonly #incoming = new Map<number, IncomingLink>();
@@ -54,7 +54,7 @@ export class GrpcTransport implements Transport {
   readonly #incomingSnapshots = new Map<number, IncomingSnapshot>();
   readonly #outgoingSnapshots = new Map<number, SnapshotSender>();
   #flushDue = false;
-  #lastRefusal = "";
+  #lastRejection = "";
   #closed = false;
 
   constructor(setup: GrpcTransportSetup) {
@@ -162,7 +162,8 @@ export class GrpcTransport implements Transport {
           this.#incoming.set(from, accepted);
           this.#links.get(from)?.hint();
         },
-        onRefused: (refusal, hello) => this.#noteRefusal(refusal, hello?.fromName ?? "", call.getPeer()),
+        onRefused: (rejection, hello) =>
+          this.#noteRejection(rejection, hello?.fromName ?? "", call.getPeer()),
         onFrames: (from, frames) => this.#events.onFrames(from, frames),
         onEnded: (ended, from) => {
           this.#calls.delete(ended);
@@ -187,7 +188,7 @@ export class GrpcTransport implements Transport {
     const earlier = this.#incoming.get(from);
     const linked = link?.process || (earlier?.doubted === false ? earlier.process : 0);
     if (!hello.process || linked === 0 || linked === hello.process) return null;
-    return refuseRival(hello.fromName ?? "", link?.process ? link.address.address : "another address");
+    return rejectRival(hello.fromName ?? "", link?.process ? link.address.address : "another address");
   }
 
   /** A link to the member's own address is up: one that came from elsewhere in its name has to go. */
@@ -196,7 +197,7 @@ export class GrpcTransport implements Transport {
     const incoming = this.#incoming.get(peer);
     if (incoming !== undefined) incoming.doubted = false;
     if (link?.process && incoming?.process && incoming.process !== link.process)
-      incoming.end(refuseRival(link.target.name, link.address.address));
+      incoming.end(rejectRival(link.target.name, link.address.address));
     this.#events.onConnected(peer);
   }
 
@@ -216,19 +217,19 @@ export class GrpcTransport implements Transport {
   }
 
   /** A refused peer comes back ten times a second; a line is worth what is new. */
-  #noteRefusal(refusal: HoldfastError, name: string, peerAddress: string): void {
+  #noteRejection(rejection: HoldfastError, name: string, peerAddress: string): void {
     this.#context.meter.count("peer_links_refused");
-    if (refusal.message === this.#lastRefusal) return;
-    this.#lastRefusal = refusal.message;
+    if (rejection.message === this.#lastRejection) return;
+    this.#lastRejection = rejection.message;
     // What a stranger says of itself may be long or not printable.
     const peer = JSON.stringify(shorten(name, 64));
     this.#context.log.warn(
       {
         peer,
         peerAddress,
-        code: refusal.codeName,
-        reason: shorten(refusal.message, 300),
-        next: refusal.extras.next,
+        code: rejection.codeName,
+        reason: shorten(rejection.message, 300),
+        next: rejection.extras.next,
       },
       "rejected a peer link",
     );

@@ -25,17 +25,17 @@ const CERTIFICATE_NEXT = "give each member a certificate whose common name is it
 const CONFIG_NEXT = "check the members and their addresses in the configuration";
 
 /** How a peer says "your disk is not the one that I know you by": that of the node was wiped or replaced. */
-export const DISK_REFUSED = ErrorCode.PERMISSION_DENIED;
+export const DISK_REJECTED = ErrorCode.PERMISSION_DENIED;
 
 /** How a peer says "another process runs in your name, and I am linked to that". */
-export const RIVAL_REFUSED = ErrorCode.NOT_OWNER;
+export const RIVAL_REJECTED = ErrorCode.NOT_OWNER;
 
 const RIVAL_NEXT =
   "stop one of the two; a copy of a data directory must never run beside the original, nor after it";
 
 /** A peer comes while another process of the same name is linked, which is reached at `address`. */
-export function refuseRival(name: string, address: string): HoldfastError {
-  return refuse(RIVAL_REFUSED, `another process runs as ${name} at ${address}`, RIVAL_NEXT);
+export function rejectRival(name: string, address: string): HoldfastError {
+  return reject(RIVAL_REJECTED, `another process runs as ${name} at ${address}`, RIVAL_NEXT);
 }
 
 /** The first frame on a link, and part of the first chunk of a snapshot stream. */
@@ -57,49 +57,52 @@ export function makeHello(self: SelfIdentity, to: number, toIncarnation: number)
 export type ProvePeer = (raftId: number, name: string) => string | null;
 
 /** Why a hello is refused; null when the peer is welcome. Says which of the things that must match does not. */
-export function refuseHello(
+export function rejectHello(
   hello: v1.IPeerHello | null | undefined,
   self: SelfIdentity,
   admit: AdmitPeer,
   prove: ProvePeer,
 ): HoldfastError | null {
   if (!hello)
-    return refuse(ErrorCode.INVALID_ARGUMENT, "the first frame of a peer is its hello", CONFIG_NEXT);
+    return reject(ErrorCode.INVALID_ARGUMENT, "the first frame of a peer is its hello", CONFIG_NEXT);
   if (hello.protocolVersion !== PROTOCOL_VERSION)
-    return refuse(
+    return reject(
       ErrorCode.UNSUPPORTED_VERSION,
       `peer protocol ${hello.protocolVersion}, this node speaks ${PROTOCOL_VERSION}`,
       "run the same version on all members",
     );
   if (hello.clusterId !== self.clusterId)
-    return refuse(
+    return reject(
       ErrorCode.WRONG_CLUSTER,
       `peer of cluster "${hello.clusterId}", this node belongs to "${self.clusterId}"`,
       CONFIG_NEXT,
     );
   if (hello.to !== self.raftId)
-    return refuse(
+    return reject(
       ErrorCode.UNKNOWN_MEMBER,
       `the peer looks for member ${hello.to}, this is member ${self.raftId} (${self.name})`,
       CONFIG_NEXT,
     );
   if (hello.toIncarnation && hello.toIncarnation !== self.incarnation)
-    return refuse(
+    return reject(
       ErrorCode.PRECONDITION_FAILED,
       `the peer looks for incarnation ${hello.toIncarnation} of member ${self.raftId}, this is ${self.incarnation}`,
       REMOVED_NEXT,
     );
   const from = hello.from;
   if (!isMemberId(from) || from === self.raftId)
-    return refuse(ErrorCode.INVALID_ARGUMENT, `a peer cannot be member ${from} here`, CONFIG_NEXT);
+    return reject(ErrorCode.INVALID_ARGUMENT, `a peer cannot be member ${from} here`, CONFIG_NEXT);
   // Before its disk is remembered: a stranger must not leave a note under a member's number.
   const unproven = prove(from, hello.fromName ?? "");
-  if (unproven !== null) return refuse(ErrorCode.ACCESS_DENIED, unproven, CERTIFICATE_NEXT);
+  if (unproven !== null) return reject(ErrorCode.ACCESS_DENIED, unproven, CERTIFICATE_NEXT);
   const unwelcome = self.introductions?.hear(from, hello) ?? null;
   if (unwelcome !== null) return unwelcome;
-  const refusal = refuseDisk(from, hello.fromIncarnation, hello.fromDisk, admit, DISK_REFUSED);
-  if (refusal === null || self.introductions?.leads?.() !== true) return refusal;
-  return new HoldfastError(refusal.code, refusal.message, { ...refusal.extras, leader: { node: self.name } });
+  const rejection = rejectDisk(from, hello.fromIncarnation, hello.fromDisk, admit, DISK_REJECTED);
+  if (rejection === null || self.introductions?.leads?.() !== true) return rejection;
+  return new HoldfastError(rejection.code, rejection.message, {
+    ...rejection.extras,
+    leader: { node: self.name },
+  });
 }
 
 /** The answer to a hello. */
@@ -109,24 +112,24 @@ export function makeWelcome(self: SelfIdentity): v1.IPeerWelcome {
 }
 
 /** Why the node that answered is not the one that was dialled; null when it is. */
-export function refuseWelcome(
+export function rejectWelcome(
   welcome: v1.IPeerWelcome,
   expected: number,
   self: SelfIdentity,
   admit: AdmitPeer,
 ): HoldfastError | null {
   if (welcome.node !== expected)
-    return refuse(
+    return reject(
       ErrorCode.UNKNOWN_MEMBER,
       `member ${welcome.node} responds at the address of member ${expected}`,
       CONFIG_NEXT,
     );
   const unwelcome = self.introductions?.hear(expected, welcome) ?? null;
   if (unwelcome !== null) return unwelcome;
-  return refuseDisk(expected, welcome.incarnation, welcome.disk, admit, ErrorCode.PRECONDITION_FAILED);
+  return rejectDisk(expected, welcome.incarnation, welcome.disk, admit, ErrorCode.PRECONDITION_FAILED);
 }
 
-function refuseDisk(
+function rejectDisk(
   raftId: number,
   incarnation: number | null | undefined,
   diskId: string | null | undefined,
@@ -134,11 +137,11 @@ function refuseDisk(
   code: ErrorCode,
 ): HoldfastError | null {
   if (!Number.isSafeInteger(incarnation) || !incarnation || !diskId || diskId.length > 64)
-    return refuse(ErrorCode.INVALID_ARGUMENT, `member ${raftId} does not say which disk it has`, CONFIG_NEXT);
-  const refusal = admit({ raftId, incarnation, diskId });
-  return refusal === null ? null : refuse(code, refusal, REMOVED_NEXT);
+    return reject(ErrorCode.INVALID_ARGUMENT, `member ${raftId} does not say which disk it has`, CONFIG_NEXT);
+  const rejection = admit({ raftId, incarnation, diskId });
+  return rejection === null ? null : reject(code, rejection, REMOVED_NEXT);
 }
 
-function refuse(code: ErrorCode, message: string, next: string): HoldfastError {
+function reject(code: ErrorCode, message: string, next: string): HoldfastError {
   return new HoldfastError(code, message, { next });
 }

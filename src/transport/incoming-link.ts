@@ -3,7 +3,7 @@ import type { Scheduler, Timer } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
-import { makeWelcome, refuseHello, type AdmitPeer, type ProvePeer, type SelfIdentity } from "./handshake.js";
+import { makeWelcome, rejectHello, type AdmitPeer, type ProvePeer, type SelfIdentity } from "./handshake.js";
 import { invalidMessage } from "./raft-codec.js";
 
 /** The server's side of a link. */
@@ -15,7 +15,7 @@ export interface IncomingEvents {
   rival(hello: v1.IPeerHello): HoldfastError | null;
   /** The handshake is through. */
   onHello(link: IncomingLink, from: number): void;
-  onRefused(refusal: HoldfastError, hello: v1.IPeerHello | null | undefined): void;
+  onRefused(rejection: HoldfastError, hello: v1.IPeerHello | null | undefined): void;
   onFrames(from: number, frames: readonly v1.IPeerFrame[]): void;
   onEnded(link: IncomingLink, from: number | null): void;
 }
@@ -87,12 +87,12 @@ export class IncomingLink {
   }
 
   #hello(frame: v1.IPeerFrame): void {
-    const refusal =
-      refuseHello(frame.hello, this.#self, this.#admit, this.#prove) ??
+    const rejection =
+      rejectHello(frame.hello, this.#self, this.#admit, this.#prove) ??
       this.#events.rival(frame.hello as v1.IPeerHello);
-    if (refusal !== null) {
-      this.#events.onRefused(refusal, frame.hello);
-      this.end(refusal);
+    if (rejection !== null) {
+      this.#events.onRefused(rejection, frame.hello);
+      this.end(rejection);
       return;
     }
     const from = frame.hello?.from ?? 0;

@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { toServiceError } from "../wire/grpc-errors.js";
 import type { v1 } from "../wire/index.js";
 import type { SnapshotSink } from "./api.js";
-import { refuseHello, type AdmitPeer, type ProvePeer, type SelfIdentity } from "./handshake.js";
+import { rejectHello, type AdmitPeer, type ProvePeer, type SelfIdentity } from "./handshake.js";
 import { invalidMessage } from "./raft-codec.js";
 
 /** The server's side of a snapshot stream. */
@@ -88,8 +88,8 @@ export class IncomingSnapshot {
   }
 
   async #begin(chunk: v1.ISnapshotChunk): Promise<SnapshotSink> {
-    const refusal = refuseHello(chunk.hello, this.#self, this.#admit, this.#prove);
-    if (refusal !== null) throw refusal;
+    const rejection = rejectHello(chunk.hello, this.#self, this.#admit, this.#prove);
+    if (rejection !== null) throw rejection;
     const from = chunk.hello?.from ?? 0;
     const wrong = chunk.message
       ? invalidMessage(chunk.message, from, this.#self.raftId)

@@ -11,10 +11,10 @@ import { services } from "../wire/services.js";
 import type { PeerTarget } from "./api.js";
 import {
   type AdmitPeer,
-  DISK_REFUSED,
+  DISK_REJECTED,
   makeHello,
-  refuseWelcome,
-  RIVAL_REFUSED,
+  rejectWelcome,
+  RIVAL_REJECTED,
   type SelfIdentity,
 } from "./handshake.js";
 import type { TransportOptions } from "./options.js";
@@ -38,20 +38,20 @@ export interface LinkContext {
 export interface LinkEvents {
   onConnected(peer: number): void;
   onDisconnected(peer: number, reason: string): void;
-  onRefused?(peer: number, refusal: HoldfastError, here?: boolean): void;
+  onRefused?(peer: number, rejection: HoldfastError, here?: boolean): void;
 }
 
 const LINK = services.Peer["Link"] as MethodDefinition<v1.IPeerFrame, v1.IPeerWelcome>;
 
 /** What a handshake is refused with. */
-const REFUSALS = new Set<ErrorCode>([
+const REJECTIONS = new Set<ErrorCode>([
   ErrorCode.INVALID_ARGUMENT,
   ErrorCode.UNSUPPORTED_VERSION,
   ErrorCode.WRONG_CLUSTER,
   ErrorCode.UNKNOWN_MEMBER,
   ErrorCode.PRECONDITION_FAILED,
-  DISK_REFUSED,
-  RIVAL_REFUSED,
+  DISK_REJECTED,
+  RIVAL_REJECTED,
 ]);
 
 /**
@@ -181,10 +181,10 @@ export class PeerLink {
 
   #welcomed(stream: LinkStream, welcome: v1.IPeerWelcome): void {
     if (stream !== this.#stream || this.#connected) return;
-    const refusal = refuseWelcome(welcome, this.target.raftId, this.#context.self, this.#context.admit);
-    if (refusal !== null) {
-      this.#broken(stream, refusal.message);
-      this.#events.onRefused?.(this.target.raftId, refusal, true);
+    const rejection = rejectWelcome(welcome, this.target.raftId, this.#context.self, this.#context.admit);
+    if (rejection !== null) {
+      this.#broken(stream, rejection.message);
+      this.#events.onRefused?.(this.target.raftId, rejection, true);
       return;
     }
     this.#timer?.cancel();
@@ -200,9 +200,9 @@ export class PeerLink {
   }
 
   #failed(stream: LinkStream, error: HoldfastError): void {
-    const refused = stream === this.#stream && !this.#connected && REFUSALS.has(error.code);
+    const rejected = stream === this.#stream && !this.#connected && REJECTIONS.has(error.code);
     this.#broken(stream, `${error.codeName}: ${error.message}`);
-    if (refused) this.#events.onRefused?.(this.target.raftId, error);
+    if (rejected) this.#events.onRefused?.(this.target.raftId, error);
   }
 
   #drained(stream: LinkStream): void {

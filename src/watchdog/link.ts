@@ -24,11 +24,11 @@ export class WatchdogLink {
   private marked = "";
 
   constructor(
-    private readonly folder: string,
+    private readonly directory: string,
     private readonly word: () => NodeWord,
   ) {
     this.unmark();
-    this.path = watchdogSocket(folder);
+    this.path = watchdogSocket(directory);
     this.endLooks = every(realScheduler, LOOK_MS, () => this.look());
     this.look();
   }
@@ -60,7 +60,7 @@ export class WatchdogLink {
 
   private unmark(): void {
     try {
-      rmSync(endedFile(this.folder), { force: true });
+      rmSync(endedFile(this.directory), { force: true });
       this.marked = "";
     } catch (error) {
       this.marked = String(error);

@@ -5,15 +5,15 @@ import { startWatchdog } from "./watchdog.js";
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
 // Its log may lie on a full disk, or have lost its reader.
 process.stderr.on("error", () => undefined);
-const folder = process.argv[2];
-if (folder === undefined || folder.startsWith("-")) {
+const directory = process.argv[2];
+if (directory === undefined || directory.startsWith("-")) {
   say("holdfast-companion: name the data directory of a node. Next: holdfast-companion /var/lib/holdfast");
   process.exitCode = 2;
 } else {
-  startWatchdog(folder, say).then(
-    () => say(`waits for the end of the node in ${folder}`),
+  startWatchdog(directory, say).then(
+    () => say(`waits for the end of the node in ${directory}`),
     (error: unknown) => {
-      say(`holdfast-companion: ${String(error)}. Next: make ${folder} writable for this user`);
+      say(`holdfast-companion: ${String(error)}. Next: make ${directory} writable for this user`);
       process.exitCode = 73;
     },
   );

@@ -18,12 +18,12 @@ export interface NodeWord {
 const SOCKET_PATH_MAX = 100;
 
 /** There with a 1 from the end of a node to its next start: keepalived watches it (deploy/keepalived.conf). */
-export const endedFile = (folder: string): string => join(folder, "ended");
+export const endedFile = (directory: string): string => join(directory, "ended");
 
 /** Where the companion of the node with this data folder listens. */
-export function watchdogSocket(folder: string): string {
-  const path = join(folder, "companion.sock");
+export function watchdogSocket(directory: string): string {
+  const path = join(directory, "companion.sock");
   if (process.platform === "win32") return `\\\\?\\pipe\\${path}`;
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX || process.platform !== "linux") return path;
-  return `/proc/self/fd/${openSync(folder, "r")}/companion.sock`;
+  return `/proc/self/fd/${openSync(directory, "r")}/companion.sock`;
 }

@@ -10,8 +10,8 @@ const WORD_BYTES_MAX = 64 * 1024;
  * Waits beside a node for the end of its process, and tells the coordinators: they need not wait for the node's lease then. A companion that is not there, or
  * hangs, costs no more than that time.
  */
-export async function startWatchdog(folder: string, say: (line: string) => void): Promise<Server> {
-  const path = watchdogSocket(folder);
+export async function startWatchdog(directory: string, say: (line: string) => void): Promise<Server> {
+  const path = watchdogSocket(directory);
   if (process.platform !== "win32") rmSync(path, { force: true });
   const server = createServer((socket) => {
     const here = (word: NodeWord): void => {
@@ -21,7 +21,7 @@ export async function startWatchdog(folder: string, say: (line: string) => void)
     };
     follow(socket, here, (word) => {
       try {
-        writeFileSync(endedFile(folder), "1\n");
+        writeFileSync(endedFile(directory), "1\n");
       } catch (error) {
         // A full or read-only disk may be why the node has ended. The report needs no disk.
         say(`keepalived could not be notified of the node's exit: ${String(error)}`);

@@ -9,7 +9,7 @@ export class LeaseTerm {
   private members: readonly string[] = [];
   private readonly sentMs = new Map<number, number>();
   private readonly grantedMs = new Map<string, number>();
-  private readonly refused = new Set<string>();
+  private readonly rejected = new Set<string>();
   private readonly reports = new Map<string, { readonly sequence: number; readonly voters: number }>();
   private majority = Number.POSITIVE_INFINITY;
   private endMs = Number.NEGATIVE_INFINITY;
@@ -65,10 +65,10 @@ export class LeaseTerm {
    */
   refusedBy(coordinator: string, sequence: number): "by nobody" | "by some" | "by a majority" {
     if (!this.sentMs.has(sequence)) return "by nobody";
-    this.refused.add(coordinator);
-    const refusing = this.members.filter((member) => this.refused.has(member)).length;
-    if (refusing === 0) return "by nobody";
-    return this.members.length - refusing < this.majority ? "by a majority" : "by some";
+    this.rejected.add(coordinator);
+    const rejecting = this.members.filter((member) => this.rejected.has(member)).length;
+    if (rejecting === 0) return "by nobody";
+    return this.members.length - rejecting < this.majority ? "by a majority" : "by some";
   }
 
   /** Milliseconds left at `nowMs`; zero or less: not held. */

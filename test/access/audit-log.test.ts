@@ -9,7 +9,7 @@ import { until } from "../until.js";
 
 describe("the audit log", function () {
   this.timeout(120_000);
-  let folder: string;
+  let directory: string;
   let dropped: number;
   const meter = { describe: () => {}, count: (_name: string, by = 1) => void (dropped += by) };
   const parts = { clock: realClock, log: nullLog, meter };
@@ -23,14 +23,14 @@ describe("the audit log", function () {
   const linesIn = (file: string) => readFileSync(file, "utf8").split("\n").slice(0, -1);
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-audit-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-audit-"));
     dropped = 0;
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("is off by default, and refuses a file that it cannot open", () => {
     assert.equal(openAuditLog({ name: "n1" }, parts), undefined);
-    const audit = { file: join(folder, "none", "audit") };
+    const audit = { file: join(directory, "none", "audit") };
     assert.throws(
       () => openAuditLog({ name: "n1", audit }, parts),
       /audit\.file is .*, which cannot be opened/,
@@ -38,7 +38,7 @@ describe("the audit log", function () {
   });
 
   it("keeps a field up to its limit, and shortens a longer one", async () => {
-    const file = join(folder, "audit");
+    const file = join(directory, "audit");
     const log = new AuditLog("n1", file, parts);
     for (const more of [0, 1]) log.note({ ...entry, path: "x".repeat(AUDIT_FIELD_MAX + more) });
     await until("both are written", 60_000, () => linesIn(file).length === 2);
@@ -49,7 +49,7 @@ describe("the audit log", function () {
   });
 
   it("does not wait for the disk: what finds the buffer full is dropped and counted", async () => {
-    const file = join(folder, "audit");
+    const file = join(directory, "audit");
     const log = new AuditLog("n1", file, parts);
     const count = 2_000;
     // No write ends within this turn of the event loop.
@@ -61,7 +61,7 @@ describe("the audit log", function () {
   });
 
   it("has a line for each file of a tree, also for more than its buffer holds", async () => {
-    const file = join(folder, "audit");
+    const file = join(directory, "audit");
     const log = new AuditLog("n1", file, parts);
     const paths = Array.from({ length: 5_000 }, (_, i) => `${i}`.padEnd(1_000, "x"));
     log.noteBelow({ ...entry, path: "/tree" }, paths);

@@ -2,9 +2,9 @@ import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { loadSync, type MessageTypeDefinition, type MethodDefinition } from "@grpc/proto-loader";
 
-const folder = fileURLToPath(new URL("../../../proto/", import.meta.url));
-const files = readdirSync(`${folder}holdfast/v1`).map((name) => `holdfast/v1/${name}`);
-const contracts = loadSync(files, { includeDirs: [folder] });
+const directory = fileURLToPath(new URL("../../../proto/", import.meta.url));
+const files = readdirSync(`${directory}holdfast/v1`).map((name) => `holdfast/v1/${name}`);
+const contracts = loadSync(files, { includeDirs: [directory] });
 
 /** Every RPC of the .proto files. */
 export const PROTO_RPCS = Object.values(contracts).flatMap((each) =>

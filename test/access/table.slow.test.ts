@@ -75,10 +75,10 @@ describe("each row of the authorization table", function () {
   };
   /** The function fails if the file has changed since, or a new one is there. */
   const watching = (path: string) => {
-    const folder = join(at.folder, "plans");
+    const directory = join(at.folder, "plans");
     const look = () => [
-      statSync(join(folder, path)).ctimeMs,
-      readdirSync(folder).filter((name) => name.startsWith(path)),
+      statSync(join(directory, path)).ctimeMs,
+      readdirSync(directory).filter((name) => name.startsWith(path)),
     ];
     const before = look();
     return () => assert.deepEqual(look(), before);
@@ -341,9 +341,9 @@ describe("each row of the authorization table", function () {
         const hasTree = (await client.connectTree("plans")).status === 0;
         assert.equal(hasTree, ADMITTED.reader.includes(name));
         if (!hasTree && who === "client") await client.connectTree("open");
-        const answer = await client.one(command, bodyOf(row));
+        const response = await client.one(command, bodyOf(row));
         assert.equal(client.closed, false, row);
-        return answer.status !== STATUS_ACCESS_DENIED && answer.status !== STATUS_NETWORK_NAME_DELETED;
+        return response.status !== STATUS_ACCESS_DENIED && response.status !== STATUS_NETWORK_NAME_DELETED;
       });
     }
   });

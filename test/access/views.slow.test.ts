@@ -126,9 +126,9 @@ describe("what a caller is shown", function () {
       fence: { ...as, epoch },
       effect,
     });
-    const [answer] = (await at.rpc<v1.IStateAnswer>("stranger", "Coordinator/Query", { key: "k" })).replies;
+    const [response] = (await at.rpc<v1.IStateAnswer>("stranger", "Coordinator/Query", { key: "k" })).replies;
     const effectId = begun.replies[0]?.effect?.effect?.id;
-    assert.deepEqual([answer?.keys?.length, answer?.effects?.map(({ id }) => id)], [1, [effectId]]);
+    assert.deepEqual([response?.keys?.length, response?.effects?.map(({ id }) => id)], [1, [effectId]]);
     assert.equal((await at.rpc("stranger", "Coordinator/FinishEffect", { ...as, effectId })).error, null);
     const labels = { console: "https://elsewhere.example/" };
     const node = { name: "stranger", incarnation: 1, labels };

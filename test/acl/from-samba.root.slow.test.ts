@@ -54,7 +54,7 @@ const PATHS =
 describe("moving from Samba", function () {
   this.timeout(240_000);
   let host: SambaHost;
-  let folder: string;
+  let directory: string;
   let share: string;
   let port: number;
   let node: AclNode | undefined;
@@ -78,10 +78,10 @@ describe("moving from Samba", function () {
         { name: "administrators", gid: 3002, members: ["carl"] },
       ],
     );
-    ({ directory: folder, port } = host);
-    share = join(folder, "office");
+    ({ directory, port } = host);
+    share = join(directory, "office");
     mkdirSync(share);
-    writeFileSync(join(folder, "text"), "text");
+    writeFileSync(join(directory, "text"), "text");
     host.configure(
       `[office]\npath = ${share}\nwriteable = yes\nvalid users = @users\nvfs objects = acl_xattr\n`,
     );
@@ -107,7 +107,7 @@ describe("moving from Samba", function () {
       outputOf(
         runAtPort445(
           at,
-          folder,
+          directory,
           inside("smbcacls", "//127.0.0.1/office", "-U", `${user}%${PASSWORD}`, ...more),
         ),
       );
@@ -159,8 +159,11 @@ describe("moving from Samba", function () {
       await outputOf(holdfast("import", "files", "office")),
       new RegExp(`imported before: +${PATHS.length}\\n`),
     );
-    giveToService(join(folder, "users"));
-    node = await startAclNode(async () => ({ users: join(folder, "users"), ...(parse(printed) as object) }));
+    giveToService(join(directory, "users"));
+    node = await startAclNode(async () => ({
+      users: join(directory, "users"),
+      ...(parse(printed) as object),
+    }));
     assert.deepEqual(await probe(node.ports.smb), bySamba);
     await smbcacls(node.ports.smb, "anna", "anna/diary", "--add", "ACL:sales:ALLOWED/0x0/READ");
     assert.match(
@@ -193,10 +196,10 @@ describe("moving from Samba", function () {
     const text = Object.entries(sections)
       .map(([name, lines]) => `# ${name}\n[${name}]\n${lines.replace("/tmp", `"${host.mkdir(name)}"`)}\n`)
       .join("");
-    writeFileSync(join(folder, "shares.conf"), text.replaceAll("\n", "\r\n"));
+    writeFileSync(join(directory, "shares.conf"), text.replaceAll("\n", "\r\n"));
     writeFileSync(
-      join(folder, "real.conf"),
-      `${global()}include = ${folder}/gone.conf\ninclude = ${folder}/shares.conf\r\n`,
+      join(directory, "real.conf"),
+      `${global()}include = ${directory}/gone.conf\ninclude = ${directory}/shares.conf\r\n`,
     );
     await outputOf(
       runProgram(inside("sharesec", "-s", "real.conf", "listed", "--replace", "S-1-1-0:ALLOWED/0x0/READ")),
@@ -230,7 +233,7 @@ describe("moving from Samba", function () {
     ];
     assert.deepEqual(
       shares,
-      expected.map((each) => ({ ...each, path: join(folder, each.name), acls: true })),
+      expected.map((each) => ({ ...each, path: join(directory, each.name), acls: true })),
     );
     assert.deepEqual(
       leftOut.map(({ name }) => name),
@@ -246,13 +249,13 @@ describe("moving from Samba", function () {
 
   it("names the cause where it cannot read a configuration", async () => {
     const causes = [
-      [`${global()}include = ${folder}/%m.conf\n`, /line 10: .*%m.conf/],
+      [`${global()}include = ${directory}/%m.conf\n`, /line 10: .*%m.conf/],
       [`${global()}[a]\npath = /tmp\nread only = perhaps\n`, /perhaps/],
       [null, /cannot read .*bad.conf/],
     ] as const;
     for (const [text, cause] of causes) {
-      if (text === null) rmSync(join(folder, "bad.conf"));
-      else writeFileSync(join(folder, "bad.conf"), text);
+      if (text === null) rmSync(join(directory, "bad.conf"));
+      else writeFileSync(join(directory, "bad.conf"), text);
       const { code, stdout, stderr } = await holdfast("import", "samba", "--smb-conf", "bad.conf");
       assert.deepEqual([code === 0, stdout, stderr.trim().split("\n").length], [false, "", 1], stderr);
       assert.match(stderr, cause);

@@ -9,7 +9,7 @@ import { der, spnego, TOKEN_BYTES_MAX } from "../../src/auth/spnego.js";
 import { GuessGuard } from "../../src/auth/users/guess-guard.js";
 import { byNtlm } from "../../src/auth/users/logins.js";
 import { ntHash } from "../../src/auth/users/passwords.js";
-import { answerChallenge, firstMessage } from "../../src/testing/smb/ntlm-client.js";
+import { respondToChallenge, firstMessage } from "../../src/testing/smb/ntlm-client.js";
 import { encodeSid } from "../../src/wire/sid.js";
 import { TestTime } from "../filenode/world.js";
 import { fieldsOf, init, KRB5, mechTypes, MS_KRB5, NEGOEX, next, oid } from "./spnego-client.js";
@@ -130,7 +130,7 @@ describe("SPNEGO", () => {
   };
   const begin = (address = "10.0.0.1") => spnego([tickets, passwords]).begin(address);
   const authenticate = ({ token }: { token: Buffer }) =>
-    answerChallenge(token.subarray(token.indexOf("NTLMSSP")), "anna", "right").message;
+    respondToChallenge(token.subarray(token.indexOf("NTLMSSP")), "anna", "right").message;
 
   it("names Kerberos by the OID that the client has used", async () => {
     for (const first of [MS_KRB5, KRB5]) {

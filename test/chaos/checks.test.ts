@@ -10,11 +10,11 @@ import { paintedBlock, stampOf, WALL_BLOCKS } from "./walls.js";
 
 /** Each check is shown a good history and the same with one thing wrong. */
 describe("checks of a chaos run", () => {
-  let folder = "";
+  let directory = "";
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), "holdfast-checks-"));
+    directory = await mkdtemp(join(tmpdir(), "holdfast-checks-"));
   });
-  afterEach(() => rm(folder, { recursive: true, force: true }));
+  afterEach(() => rm(directory, { recursive: true, force: true }));
 
   const op = (
     client: number,
@@ -44,10 +44,10 @@ describe("checks of a chaos run", () => {
   ];
   const fenced: Fencing = { fence: "command", stops: [] };
   const violations = async (history: OpRecord[], fencing = fenced): Promise<string> =>
-    (await checkRun(history, folder, fencing)).violations.join("; ");
+    (await checkRun(history, directory, fencing)).violations.join("; ");
 
   it("accepts two clients that take turns, and sees when they hold one lock at once", async () => {
-    await writeFile(join(folder, "counter-0"), counter(2));
+    await writeFile(join(directory, "counter-0"), counter(2));
     assert.equal(await violations([...turn(1, 0, 0), ...turn(2, 100, 1)]), "");
     assert.match(
       await violations([...turn(1, 0, 0), ...turn(2, 5, 1)]),
@@ -56,7 +56,7 @@ describe("checks of a chaos run", () => {
   });
 
   it("sees an acknowledged increment that is lost", async () => {
-    await writeFile(join(folder, "counter-0"), counter(1));
+    await writeFile(join(directory, "counter-0"), counter(1));
     assert.match(await violations([...turn(1, 0, 0), ...turn(2, 100, 0)]), /acknowledged write lost/);
     assert.match(
       await violations([...turn(1, 0, 0), ...turn(2, 100, 1)]),
@@ -69,18 +69,18 @@ describe("checks of a chaos run", () => {
       op(client, "open", "alone-0", at, at + 10),
       op(client, "close", "alone-0", at + 20, at + 30),
     ];
-    const refused: OpRecord = {
+    const rejected: OpRecord = {
       ...op(2, "open", "alone-0", 12, 15),
       outcome: "refused",
       code: "SHARING_VIOLATION",
     };
-    assert.equal(await violations([...alone(1, 0), refused, ...alone(2, 100)]), "");
+    assert.equal(await violations([...alone(1, 0), rejected, ...alone(2, 100)]), "");
     assert.match(
       await violations([...alone(1, 0), ...alone(2, 5)]),
       /open held twice.*opens of alone-0 are not linearizable/s,
     );
     assert.match(
-      await violations([...alone(1, 0), { ...refused, callUs: 50, returnUs: 60 }]),
+      await violations([...alone(1, 0), { ...rejected, callUs: 50, returnUs: 60 }]),
       /not linearizable/,
     );
   });
@@ -88,16 +88,16 @@ describe("checks of a chaos run", () => {
   it("lets a client be refused by a file that it may have failed to close", async () => {
     const open = op(1, "open", "alone-0", 0, 10);
     const close: OpRecord = { ...op(1, "close", "alone-0", 20, 30), outcome: "unknown" };
-    const refused = (client: number, at: number): OpRecord => ({
+    const rejected = (client: number, at: number): OpRecord => ({
       ...op(client, "open", "alone-0", at, at + 5),
       outcome: "refused",
       code: "SHARING_VIOLATION",
     });
-    assert.equal(await violations([open, close, refused(1, 40), refused(2, 50)]), "");
+    assert.equal(await violations([open, close, rejected(1, 40), rejected(2, 50)]), "");
     const again = op(2, "open", "alone-0", 60, 65);
-    assert.equal(await violations([open, close, refused(1, 40), again]), "");
+    assert.equal(await violations([open, close, rejected(1, 40), again]), "");
     assert.match(
-      await violations([open, close, again, refused(1, 70), op(1, "open", "alone-0", 80, 85)]),
+      await violations([open, close, again, rejected(1, 70), op(1, "open", "alone-0", 80, 85)]),
       /not linearizable/,
     );
   });
@@ -106,10 +106,10 @@ describe("checks of a chaos run", () => {
     const [lock, increment, unlock] = turn(1, 0, 0) as [OpRecord, OpRecord, OpRecord];
     const unknown: OpRecord = { ...increment, outcome: "unknown" };
     for (const value of [0, 1]) {
-      await writeFile(join(folder, "counter-0"), counter(value));
+      await writeFile(join(directory, "counter-0"), counter(value));
       assert.equal(await violations([lock, unknown, unlock]), "");
     }
-    await writeFile(join(folder, "counter-0"), counter(2));
+    await writeFile(join(directory, "counter-0"), counter(2));
     assert.match(await violations([lock, unknown, unlock]), /was 2 for the end .*0 was due, 1 unknown/);
   });
 
@@ -125,13 +125,13 @@ describe("checks of a chaos run", () => {
       [first + second + journalRecord(2, 7), /nobody wrote/],
     ];
     for (const [content, expected] of cases) {
-      await writeFile(join(folder, "journal-1"), content);
+      await writeFile(join(directory, "journal-1"), content);
       assert.match(await violations(history), expected, content.slice(0, 40));
     }
   });
 
   it("sees a name that two clients created", async () => {
-    await writeFile(join(folder, "claim-3"), "1");
+    await writeFile(join(directory, "claim-3"), "1");
     assert.equal(await violations([op(1, "claim", "claim-3", 0, 5)]), "");
     assert.match(
       await violations([op(1, "claim", "claim-3", 0, 5), op(2, "claim", "claim-3", 9, 12)]),
@@ -141,9 +141,9 @@ describe("checks of a chaos run", () => {
 
   it("sees a half-done publication", async () => {
     const history = [op(1, "publish", "published-1-0", 0, 5, 0)];
-    await writeFile(join(folder, "published-1-0"), "published-1-0");
+    await writeFile(join(directory, "published-1-0"), "published-1-0");
     assert.equal(await violations(history), "");
-    await writeFile(join(folder, "draft-1-0"), "published-1-0");
+    await writeFile(join(directory, "draft-1-0"), "published-1-0");
     assert.match(await violations(history), /still there beside/);
   });
 
@@ -153,7 +153,7 @@ describe("checks of a chaos run", () => {
   });
   const blocks = (stamp: number): number[] => Array<number>(WALL_BLOCKS).fill(stamp);
   const leave = (stamps: number[], name = "wall"): Promise<void> =>
-    writeFile(join(folder, name), Buffer.concat(stamps.map(paintedBlock)));
+    writeFile(join(directory, name), Buffer.concat(stamps.map(paintedBlock)));
 
   it("sees writes of two owners interleaved, by whoever comes next and at the end", async () => {
     const [first, second, third] = [stampOf(1, 0), stampOf(2, 0), stampOf(1, 1)];
@@ -173,7 +173,7 @@ describe("checks of a chaos run", () => {
     assert.match(await violations(history), /^writes interleaved: the end found/);
     const torn = Buffer.concat(blocks(third).map(paintedBlock));
     torn.writeBigUInt64LE(7n, 4096 + 8);
-    await writeFile(join(folder, "wall"), torn);
+    await writeFile(join(directory, "wall"), torn);
     assert.match(await violations(history), /^writes interleaved: the end found 1000002 -1/);
   });
 
@@ -195,9 +195,9 @@ describe("checks of a chaos run", () => {
       op(2, "increment", "counter-0", 60, 70, 1),
       op(3, "increment", "counter-0", 90, 95, 1),
     ];
-    await writeFile(join(folder, "counter-0"), counter(2));
+    await writeFile(join(directory, "counter-0"), counter(2));
     const stop = { node: "n1", fromUs: 10, toUs: 80 };
-    const run = (fencing: Fencing, records = history) => checkRun(records, folder, fencing);
+    const run = (fencing: Fencing, records = history) => checkRun(records, directory, fencing);
     for (const fence of ["none", "copies"] as const) {
       const { violations: wrong, lateWrites, figures } = await run({ fence, stops: [stop] });
       assert.deepEqual(wrong, []);

@@ -25,7 +25,7 @@ export interface Verdict {
 /** All checks over a history and over what stands in the share afterwards. */
 export async function checkRun(
   history: readonly OpRecord[],
-  shareFolder: string,
+  shareDirectory: string,
   fencing: Fencing,
 ): Promise<Verdict> {
   const late = new LateWrites(fencing);
@@ -34,15 +34,15 @@ export async function checkRun(
     checkHolds(history, pair, verdict);
     checkLinear(history, pair, verdict);
   }
-  const contentOf = (target: string): Promise<Buffer> => bytesOf(shareFolder, target);
+  const contentOf = (target: string): Promise<Buffer> => bytesOf(shareDirectory, target);
   verdict.violations.push(
     ...(await checkCounters(history, contentOf, late)),
     ...(await checkWalls(history, contentOf, late)),
     ...late.tooMany(),
   );
-  await checkJournals(history, shareFolder, verdict);
-  await checkClaims(history, shareFolder, verdict);
-  await checkPublished(history, shareFolder, verdict);
+  await checkJournals(history, shareDirectory, verdict);
+  await checkClaims(history, shareDirectory, verdict);
+  await checkPublished(history, shareDirectory, verdict);
   verdict.figures["increments"] = doneOf(history, "increment");
   verdict.figures["paintings"] = doneOf(history, "paint");
   verdict.figures["late writes"] = late.found.length;
@@ -137,9 +137,9 @@ function checkLinear(history: readonly OpRecord[], pair: Pair, verdict: Verdict)
   }
 }
 
-async function bytesOf(folder: string, name: string): Promise<Buffer> {
+async function bytesOf(directory: string, name: string): Promise<Buffer> {
   try {
-    return await readFile(join(folder, name));
+    return await readFile(join(directory, name));
   } catch {
     return Buffer.alloc(0);
   }
@@ -150,10 +150,14 @@ function doneOf(history: readonly OpRecord[], op: OpRecord["op"]): number {
 }
 
 /** Each acknowledged append is in the journal exactly once, in order; what is unknown at most once. */
-async function checkJournals(history: readonly OpRecord[], folder: string, verdict: Verdict): Promise<void> {
+async function checkJournals(
+  history: readonly OpRecord[],
+  directory: string,
+  verdict: Verdict,
+): Promise<void> {
   const clients = new Set(history.filter((each) => each.op === "append").map((each) => each.client));
   for (const client of clients) {
-    const bytes = await bytesOf(folder, `journal-${client}`);
+    const bytes = await bytesOf(directory, `journal-${client}`);
     if (bytes.length % JOURNAL_RECORD_BYTES !== 0)
       verdict.violations.push(`journal-${client} has ${bytes.length} bytes: no whole number of records`);
     const lines = new Map<string, number>();
@@ -179,7 +183,7 @@ async function checkJournals(history: readonly OpRecord[], folder: string, verdi
 }
 
 /** A name is created by one client at most, and the file says by whom. */
-async function checkClaims(history: readonly OpRecord[], folder: string, verdict: Verdict): Promise<void> {
+async function checkClaims(history: readonly OpRecord[], directory: string, verdict: Verdict): Promise<void> {
   const winners = new Map<string, number>();
   for (const record of history) {
     if (record.op !== "claim" || record.outcome !== "done") continue;
@@ -189,7 +193,7 @@ async function checkClaims(history: readonly OpRecord[], folder: string, verdict
         `${record.target} was created by client ${other} and by client ${record.client}`,
       );
     winners.set(record.target, record.client);
-    const content = (await bytesOf(folder, record.target)).toString();
+    const content = (await bytesOf(directory, record.target)).toString();
     if (content !== String(record.client))
       verdict.violations.push(`${record.target} holds "${content}", created by client ${record.client}`);
   }
@@ -197,8 +201,12 @@ async function checkClaims(history: readonly OpRecord[], folder: string, verdict
 }
 
 /** A published file stands under its name with its content, and its draft is gone; nothing of ours is left lying about. */
-async function checkPublished(history: readonly OpRecord[], folder: string, verdict: Verdict): Promise<void> {
-  const names = new Set(await readdir(folder));
+async function checkPublished(
+  history: readonly OpRecord[],
+  directory: string,
+  verdict: Verdict,
+): Promise<void> {
+  const names = new Set(await readdir(directory));
   const unknown = new Set<string>();
   for (const record of history) {
     if (record.op !== "publish") continue;
@@ -206,7 +214,7 @@ async function checkPublished(history: readonly OpRecord[], folder: string, verd
     // Refused for lack of room half way: the draft was made, and whoever made it was told that it is not published.
     if (record.outcome !== "done") unknown.add(draft).add(record.target);
     if (record.outcome !== "done") continue;
-    const content = (await bytesOf(folder, record.target)).toString();
+    const content = (await bytesOf(directory, record.target)).toString();
     if (content !== record.target) verdict.violations.push(`${record.target} holds "${content}"`);
     if (names.has(draft)) verdict.violations.push(`${draft} is still there beside ${record.target}`);
   }

@@ -49,15 +49,15 @@ export class ChaosCluster {
 
   /** Makes the hosts and disks; nothing runs yet. Needs root. */
   static async create(fence: FenceKind, stores: ReadonlyMap<string, StoreKind>): Promise<ChaosCluster> {
-    const folder = serviceDirectory("holdfast-chaos-");
+    const dir = serviceDirectory("holdfast-chaos-");
     // Before the hosts boot: they see the mounts that the machine has then.
-    const share = await createDisk(folder, "share", 1024);
+    const share = await createDisk(dir, "share", 1024);
     const disks: TestDisk[] = [];
-    for (const name of NODE_NAMES) disks.push(await createDisk(folder, name, 512));
+    for (const name of NODE_NAMES) disks.push(await createDisk(dir, name, 512));
     const lab = await Lab.create({
       storage: "local",
       shares: [{ name: "demo", path: share.mountPoint }],
-      dataDirectory: (name) => join(folder, name, "data"),
+      dataDirectory: (name) => join(dir, name, "data"),
       config: ({ name }, { directory, network }) => ({
         fence: fenceConfig(fence, directory, network.checkout),
         store: stores.get(name),
@@ -67,7 +67,7 @@ export class ChaosCluster {
       const { name, host } = inLab;
       return { name, host, inLab, disk: disks[i] as TestDisk, process: null, exits: [], revival: null };
     });
-    const cluster = new ChaosCluster(folder, lab, nodes, share);
+    const cluster = new ChaosCluster(dir, lab, nodes, share);
     for (const node of nodes) {
       const { fenced } = cluster.#files(node);
       writeFileSync(fenced, "");

@@ -16,10 +16,10 @@ export interface TestDisk {
   close(): Promise<void>;
 }
 
-/** Makes an ext4 of `megabytes` below `folder` and mounts it. Needs loop devices and the right to mount. */
-export async function createDisk(folder: string, name: string, megabytes: number): Promise<TestDisk> {
-  const image = join(folder, `${name}.img`);
-  const mountPoint = join(folder, name);
+/** Makes an ext4 of `megabytes` below `directory` and mounts it. Needs loop devices and the right to mount. */
+export async function createDisk(directory: string, name: string, megabytes: number): Promise<TestDisk> {
+  const image = join(directory, `${name}.img`);
+  const mountPoint = join(directory, name);
   await mkdir(mountPoint, { recursive: true });
   const file = await open(image, "w");
   await file.close();

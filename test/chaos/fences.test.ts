@@ -21,21 +21,21 @@ describe("the fence of a chaos run", () => {
 });
 
 describe("the fence command of the chaos cluster", () => {
-  let folder = "";
+  let directory = "";
   const children: ChildProcess[] = [];
 
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), "holdfast-fence-"));
+    directory = await mkdtemp(join(tmpdir(), "holdfast-fence-"));
   });
   afterEach(async () => {
     for (const child of children.splice(0)) child.kill("SIGKILL");
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
 
   /** A process that looks like a node's, and knows nothing else. */
   function startNode(name: string): { child: ChildProcess; ended: Promise<NodeJS.Signals | null> } {
     const wait = "process.stdin.on('data', () => {})";
-    const child = spawn(process.execPath, ["-e", wait, "--", "--config", join(folder, `${name}.yaml`)], {
+    const child = spawn(process.execPath, ["-e", wait, "--", "--config", join(directory, `${name}.yaml`)], {
       stdio: ["pipe", "ignore", "ignore"],
     });
     children.push(child);
@@ -43,7 +43,7 @@ describe("the fence command of the chaos cluster", () => {
   }
 
   function fence(node: string): Promise<string> {
-    const [program = "", ...args] = (fenceConfig("command", folder)["command"] as string[]).map((part) =>
+    const [program = "", ...args] = (fenceConfig("command", directory)["command"] as string[]).map((part) =>
       part.replace("{node}", node),
     );
     return command(program, args);
@@ -51,24 +51,24 @@ describe("the fence command of the chaos cluster", () => {
 
   it("kills exactly the named node, stopped or not, and answers when it is gone", async () => {
     const [one, two] = [startNode("n1"), startNode("n2")];
-    await writeFile(join(folder, "n1.pid"), String(one.child.pid));
-    await writeFile(join(folder, "n2.pid"), String(two.child.pid));
+    await writeFile(join(directory, "n1.pid"), String(one.child.pid));
+    await writeFile(join(directory, "n2.pid"), String(two.child.pid));
     one.child.kill("SIGSTOP");
     assert.match(await fence("n1"), new RegExp(`killed process ${one.child.pid} of n1`));
     assert.equal(existsSync(`/proc/${one.child.pid}`), false);
     assert.equal(await one.ended, "SIGKILL");
-    assert.equal(readFileSync(join(folder, "n1.fenced"), "utf8").trim(), String(one.child.pid));
+    assert.equal(readFileSync(join(directory, "n1.fenced"), "utf8").trim(), String(one.child.pid));
     assert.equal(two.child.exitCode ?? two.child.signalCode, null);
   });
 
   it("confirms what does not run, and refuses a number that is not the node's", async () => {
     assert.match(await fence("n1"), /n1 does not run/);
     const stranger = startNode("n2");
-    await writeFile(join(folder, "n1.pid"), String(stranger.child.pid));
+    await writeFile(join(directory, "n1.pid"), String(stranger.child.pid));
     await assert.rejects(fence("n1"), /kill-node/);
-    await writeFile(join(folder, "n1.pid"), "");
+    await writeFile(join(directory, "n1.pid"), "");
     await assert.rejects(fence("n1"), /kill-node/);
     assert.equal(stranger.child.exitCode ?? stranger.child.signalCode, null);
-    assert.equal(existsSync(join(folder, "n1.fenced")), false);
+    assert.equal(existsSync(join(directory, "n1.fenced")), false);
   });
 });

@@ -13,14 +13,14 @@ export function fenceOf(wanted: string | undefined, seed: number): FenceKind {
   throw new Error(`FENCE=${wanted}: copies, command or none`);
 }
 
-/** The part of a node's configuration for it. `folder` is where the harness keeps what the command needs. */
+/** The part of a node's configuration for it. `directory` is where the harness keeps what the command needs. */
 export function fenceConfig(
   kind: FenceKind,
-  folder: string,
+  directory: string,
   checkout = process.cwd(),
 ): Readonly<Record<string, unknown>> {
   if (kind === "command")
-    return { command: ["sh", join(checkout, "test", "chaos", "kill-node.sh"), folder, "{node}"] };
+    return { command: ["sh", join(checkout, "test", "chaos", "kill-node.sh"), directory, "{node}"] };
   return { copyOnTakeover: kind === "copies" };
 }
 

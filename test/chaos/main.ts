@@ -106,8 +106,8 @@ async function untilLeader(cluster: ChaosCluster): Promise<NodeRow> {
 /** Once nothing disturbs it any more, the cluster keeps its leader, and every node knows it. */
 async function checkStable(cluster: ChaosCluster, violations: string[]): Promise<void> {
   // The last fault may have restarted a node. One that never answers is a violation below.
-  const answer = async () => (await cluster.probe()).length === cluster.nodes.length;
-  await until("all nodes answer", LEADER_WITHIN_MS, answer).catch(() => {});
+  const respond = async () => (await cluster.probe()).length === cluster.nodes.length;
+  await until("all nodes answer", LEADER_WITHIN_MS, respond).catch(() => {});
   const before = await untilLeader(cluster);
   await pause(STABLE_MS);
   const rows = await cluster.probe();

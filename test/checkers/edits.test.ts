@@ -68,13 +68,13 @@ describe("edits of a small file", () => {
     const behind = (offset: number): Step => [1, { append: "b", length: 2 }, { offset }, 20, 30];
     const steps = [appended, whole, behind(6), found("aaaawwwb")];
     assert.equal((await round(steps, [whole])).check(), "linearizable");
-    const answered: Step = [2, { write: "w", length: 3, offset: 4 }, {}, 10, 15];
+    const responded: Step = [2, { write: "w", length: 3, offset: 4 }, {}, 10, 15];
     const wrong: [Step[], Step[], EditKind][] = [
       [steps, [], "append"],
       [steps, [whole], "truncate"],
       [[appended, whole, behind(6), found("aaaawwbb")], [whole], "append"],
       [[appended, whole, behind(8), found("aaaawww\0bb")], [whole], "append"],
-      [[appended, answered, behind(6), found("aaaawwbb")], [answered], "append"],
+      [[appended, responded, behind(6), found("aaaawwbb")], [responded], "append"],
     ];
     for (const [made, torn, kind] of wrong) {
       const judged = await round(made, torn, kind);
@@ -108,14 +108,14 @@ describe("edits of a small file", () => {
 describe("calls of stopped clients", () => {
   it("are a violation while one has no end", async () => {
     const calls = new CallsEnd();
-    let answer = () => {};
-    const program = calls.follow("client 7", new Promise<void>((resolve) => (answer = resolve)));
+    let respond = () => {};
+    const program = calls.follow("client 7", new Promise<void>((resolve) => (respond = resolve)));
     assert.equal(calls.ended, false);
     assert.throws(
       () => calls.check(20e6),
       (error: unknown) => error instanceof Violation && /client 7.*20 s after/.test(error.message),
     );
-    answer();
+    respond();
     await program;
     calls.check(20e6);
   });

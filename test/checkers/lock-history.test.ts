@@ -25,17 +25,17 @@ class Script {
 
   /** Begins a call; the function that is answered ends it. Those that are never ended are under way for good. */
   begin(client: number, input: RangeLockInput, atUs: number): (atUs: number, done: boolean) => Promise<void> {
-    let answer: (done: boolean) => void = () => {};
+    let respond: (done: boolean) => void = () => {};
     this.nowUs = atUs;
     const recorded = this.history.recorded(
       client,
       input,
       () => this.nowUs,
-      () => new Promise((resolve) => (answer = resolve)),
+      () => new Promise((resolve) => (respond = resolve)),
     );
     return async (returnUs, done) => {
       this.nowUs = returnUs;
-      answer(done);
+      respond(done);
       await recorded;
     };
   }

@@ -184,15 +184,15 @@ describe("history of opens", () => {
   });
 
   it("counts an open once that is answered", () => {
-    const answers: readonly ((history: OpenHistory, asked: ReturnType<typeof ask>) => void)[] = [
+    const responses: readonly ((history: OpenHistory, asked: ReturnType<typeof ask>) => void)[] = [
       (history, asked) => history.refused(asked, 5),
       (history, asked) => history.nothingDone(asked),
     ];
-    for (const answer of answers) {
+    for (const respond of responses) {
       const history = new OpenHistory();
       const asked = ask(1, 0);
       history.asked(asked);
-      answer(history, asked);
+      respond(history, asked);
       history.refused(ask(2, 10), 15);
       assert.throws(() => history.check(BUDGET), /without a place/);
     }

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { Authority } from "../../src/cli/certs/authority.js";
 
 describe("certificates of one's own", () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-certs-"));
-  const authority = new Authority(folder);
-  const certificate = (name: string) => new X509Certificate(readFileSync(join(folder, `${name}.crt`)));
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-certs-"));
+  const authority = new Authority(directory);
+  const certificate = (name: string) => new X509Certificate(readFileSync(join(directory, `${name}.crt`)));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   it("are signed by their authority, for nodes with their hosts, and keys are for their owner alone", () => {
     assert.throws(() => authority.issue("n1", ["n1.example"], 10), /has no CA/);
@@ -20,11 +20,11 @@ describe("certificates of one's own", () => {
     assert.deepEqual(hosts, ["n1.example", "10.0.0.1", "FD00:0:0:0:0:0:0:1"]);
     assert.ok(certificate("n1").verify(certificate("ca").publicKey));
     assert.ok(certificate("n1").checkHost("n1.example") && certificate("n1").checkIP("fd00::1"));
-    assert.equal(statSync(join(folder, "n1.key")).mode & 0o777, 0o600);
+    assert.equal(statSync(join(directory, "n1.key")).mode & 0o777, 0o600);
   });
 
   it("are for every form of an IPv6 address, and may expire after 2049", () => {
-    const other = new Authority(join(folder, "long"));
+    const other = new Authority(join(directory, "long"));
     other.create(20_000);
     const hosts = ["::1", "fd00::", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "a:b::c:d"];
     const { file, until } = other.issue("n1", hosts, 15_000);
@@ -34,7 +34,7 @@ describe("certificates of one's own", () => {
 
   for (const key of ["ec -pkeyopt ec_paramgen_curve:secp384r1", "rsa:2048", "ed25519"])
     it(`pass OpenSSL's strict check when a CA that it made signs them (${key.split(" ")[0]})`, function () {
-      const cwd = mkdtempSync(join(folder, "ca-"));
+      const cwd = mkdtempSync(join(directory, "ca-"));
       const openssl = (line: string) => spawnSync("openssl", line.split(" "), { cwd, encoding: "utf8" });
       const usage = "-addext keyUsage=critical,keyCertSign";
       const made = openssl(

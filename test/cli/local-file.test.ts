@@ -9,14 +9,14 @@ import { PastCache } from "../../src/cli/files/past-cache.js";
 const MIB = 1024 * 1024;
 
 describe("a download on its way", () => {
-  let folder: string;
+  let directory: string;
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-local-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-local-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("is whole far into a large file, also after a new start, though the memory of each piece is used again", async () => {
-    const file = await openLocalFile(join(folder, "f"));
+    const file = await openLocalFile(join(directory, "f"));
     const [hole, memory] = [Buffer.alloc(64 * MIB), Buffer.alloc(MIB)];
     const pieces = [1, 2, 3, 0, 4, 5, 6, 7].map((byte) => Buffer.alloc(MIB, byte));
     pieces.push(Buffer.from("odd"), Buffer.alloc(MIB, 8));
@@ -28,11 +28,11 @@ describe("a download on its way", () => {
     await file.add(hole);
     for (const piece of pieces) await file.add(memory.subarray(0, piece.copy(memory)));
     await file.finish({ mode: 0o644, modifiedMs: 0 });
-    assert.ok(readFileSync(join(folder, "f")).equals(Buffer.concat([hole, ...pieces])));
+    assert.ok(readFileSync(join(directory, "f")).equals(Buffer.concat([hole, ...pieces])));
   });
 
   it("goes the usual way where the system takes nothing past its cache, and tells what fails there", async () => {
-    const bulk = new PastCache(join(folder, "none"), () => Promise.reject(new Error("no room")));
+    const bulk = new PastCache(join(directory, "none"), () => Promise.reject(new Error("no room")));
     await assert.rejects(bulk.write(Buffer.alloc(MIB), 0), /no room/);
     await bulk.close();
   });
@@ -40,20 +40,20 @@ describe("a download on its way", () => {
   it("removes what a killed one has left, but not what one that lives or runs on another host writes", async () => {
     const module = new URL("../../src/cli/files/local-file.js", import.meta.url).href;
     const script = `const { openLocalFile } = await import(${JSON.stringify(module)});
-      await openLocalFile(${JSON.stringify(join(folder, "f"))});
+      await openLocalFile(${JSON.stringify(join(directory, "f"))});
       process.kill(process.pid, "SIGKILL");`;
     const { pid } = spawnSync(process.execPath, ["--input-type=module", "-e", script]);
-    const [left = ""] = readdirSync(folder);
+    const [left = ""] = readdirSync(directory);
     assert.match(left, /\.part$/);
     const others = [left.replace(`-${pid}-`, `-${process.ppid}-`), left.replace(/-\w+/, "-00000000")];
-    for (const name of others) writeFileSync(join(folder, name), "");
-    const file = await openLocalFile(join(folder, "f"));
+    for (const name of others) writeFileSync(join(directory, name), "");
+    const file = await openLocalFile(join(directory, "f"));
     await file.finish({ mode: 0o644, modifiedMs: 0 });
-    assert.deepEqual(readdirSync(folder).sort(), [...others, "f"].sort());
+    assert.deepEqual(readdirSync(directory).sort(), [...others, "f"].sort());
   });
 
   it("knows what it holds, zeros that take no room among it", async () => {
-    const file = await openLocalFile(join(folder, "f"));
+    const file = await openLocalFile(join(directory, "f"));
     const [zeros, words] = [Buffer.alloc(100_000), Buffer.alloc(100_000, "words")];
     for (const piece of [zeros, words, zeros]) await file.add(piece);
     for (const [at, piece] of [zeros, words, zeros].entries())
@@ -62,6 +62,6 @@ describe("a download on its way", () => {
     assert.equal(await file.holds?.(100_000, zeros), false);
     assert.equal(await file.holds?.(200_000, words), false);
     file.discard();
-    assert.deepEqual(readdirSync(folder), []);
+    assert.deepEqual(readdirSync(directory), []);
   });
 });

@@ -5,11 +5,11 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { localNodes } from "../../src/cli/local-cluster.js";
-import { noteBasePort, prepareFolder, runningNodes } from "../../src/cli/local-folder.js";
+import { noteBasePort, prepareDirectory, runningNodes } from "../../src/cli/local-folder.js";
 
 describe("the folder of holdfast up", () => {
   let data: string;
-  const prepare = (basePort = 7401) => prepareFolder(data, basePort, localNodes(data, basePort));
+  const prepare = (basePort = 7401) => prepareDirectory(data, basePort, localNodes(data, basePort));
 
   beforeEach(() => {
     data = mkdtempSync(join(tmpdir(), "holdfast-folder-"));

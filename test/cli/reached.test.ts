@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Answer } from "../../src/admin/ask.js";
+import type { Response } from "../../src/admin/ask.js";
 import type { CliContext } from "../../src/cli/context.js";
 import { chosen } from "../../src/cli/reached.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
@@ -14,13 +14,13 @@ function look(uids: Record<string, string | null>) {
     endpoints: Object.keys(uids),
     say: (text: string) => said.push(text),
   } as unknown as CliContext;
-  const answers = Object.entries(uids).map(
-    ([address, clusterUid]): Answer<v1.INodeState> =>
+  const responses = Object.entries(uids).map(
+    ([address, clusterUid]): Response<v1.INodeState> =>
       clusterUid === null
         ? { address, error: new HoldfastError(ErrorCode.NOT_READY, "down") }
         : { address, value: { clusterId: "lab", clusterUid } },
   );
-  return { said, ...chosen(context, answers) };
+  return { said, ...chosen(context, responses) };
 }
 
 describe("the cluster that a command reaches", () => {

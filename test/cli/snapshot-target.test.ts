@@ -6,14 +6,14 @@ import { targetOf } from "../../src/cli/snapshot/target.js";
 
 describe("where a snapshot goes", () => {
   const now = new Date("2026-12-18T02:00:00.214Z");
-  let folder: string;
+  let directory: string;
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-target-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-target-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("makes the folder that several are kept in", () => {
-    const backups = join(folder, "backups");
+    const backups = join(directory, "backups");
     assert.deepEqual(targetOf(backups, now, true), {
       file: join(backups, "holdfast-2026-12-18T020000Z.snapshot"),
       folder: backups,
@@ -22,12 +22,12 @@ describe("where a snapshot goes", () => {
   });
 
   it("takes one that is not there for a file, where one alone is kept", () => {
-    const file = join(folder, "today");
+    const file = join(directory, "today");
     assert.deepEqual(targetOf(file, now, false), { file, folder: null });
   });
 
   it("keeps several in no file", () => {
-    const file = join(folder, "notes");
+    const file = join(directory, "notes");
     writeFileSync(file, "not a snapshot");
     assert.throws(() => targetOf(file, now, true), /--keep requires a directory/);
     assert.throws(() => targetOf(file, now, false), /is not a snapshot/);

@@ -7,7 +7,7 @@ import { parsePath } from "../../src/client/paths.js";
 import { Nowhere } from "../../src/client/race.js";
 import { Slot, SlotTable } from "../../src/client/slots.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
-import { address, FakeCluster, refuse } from "./fake-cluster.js";
+import { address, FakeCluster, reject } from "./fake-cluster.js";
 import type { Reachability } from "./fake-network.js";
 import { SEED, World } from "./world.js";
 
@@ -26,7 +26,7 @@ describe(`client: parallel connect (SEED=${SEED})`, () => {
     }
     cluster.interfere = (_request, node) => {
       if (modes[node] === "silent") return "silence";
-      return modes[node] === "unready" ? refuse(ErrorCode.NOT_READY, "starting") : null;
+      return modes[node] === "unready" ? reject(ErrorCode.NOT_READY, "starting") : null;
     };
     const connect = (options: Partial<ClientOptions> = {}) =>
       connectOver(cluster.network, world.runtime, { nodes: cluster.addresses, witness: false, ...options });
@@ -73,7 +73,7 @@ describe(`client: parallel connect (SEED=${SEED})`, () => {
 
   it("says at once that the cluster has no room for a new session", async () => {
     const { world, cluster, connect } = make({ n1: "up", n2: "up", n3: "up" });
-    cluster.interfere = (request) => (request.attach ? refuse(ErrorCode.DISK_FULL, "nearly full") : null);
+    cluster.interfere = (request) => (request.attach ? reject(ErrorCode.DISK_FULL, "nearly full") : null);
     await assert.rejects(
       world.settle(connect()),
       (error) => error instanceof HoldfastError && error.code === ErrorCode.DISK_FULL,
@@ -83,20 +83,20 @@ describe(`client: parallel connect (SEED=${SEED})`, () => {
 
   it("tries another node when the chosen one cannot open a session", async () => {
     const { world, cluster, connect } = make({ n1: "up", n2: "up" });
-    let refused = "";
+    let rejected = "";
     cluster.interfere = (request, node) => {
-      if (!request.attach || (refused !== "" && refused !== node)) return null;
-      refused = node;
-      return refuse(ErrorCode.NO_QUORUM, "no leader");
+      if (!request.attach || (rejected !== "" && rejected !== node)) return null;
+      rejected = node;
+      return reject(ErrorCode.NO_QUORUM, "no leader");
     };
     const session = await world.settle(connect());
-    assert.notEqual(session.address, address(refused));
+    assert.notEqual(session.address, address(rejected));
   });
 
   it("does not go on trying when the answer would be the same everywhere", async () => {
     const { world, cluster, connect } = make({ n1: "up", n2: "up", n3: "up" });
     cluster.interfere = (request) =>
-      request.attach ? refuse(ErrorCode.UNSUPPORTED_VERSION, "speaks 9, knows 1") : null;
+      request.attach ? reject(ErrorCode.UNSUPPORTED_VERSION, "speaks 9, knows 1") : null;
     await assert.rejects(
       world.settle(connect()),
       (error: HoldfastError) => error.code === ErrorCode.UNSUPPORTED_VERSION,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { connectOver, ErrorCode } from "../../src/client/index.js";
-import { address, FakeCluster, refuse } from "./fake-cluster.js";
+import { address, FakeCluster, reject } from "./fake-cluster.js";
 import { SEED, World } from "./world.js";
 
 describe(`client: whole files (SEED=${SEED})`, () => {
@@ -116,25 +116,25 @@ describe(`client: whole files (SEED=${SEED})`, () => {
     assert.equal(ofReader, usual);
   });
 
-  for (const refusal of [
+  for (const rejection of [
     "OBJECT_NAME_NOT_FOUND",
     "OBJECT_PATH_NOT_FOUND",
     "SHARING_VIOLATION",
     "ACCESS_DENIED",
   ] as const) {
-    const codeName = refusal === "ACCESS_DENIED" ? refusal : "FILE_NOT_AVAILABLE";
-    it(`ends with ${codeName} when it comes back to ${refusal}`, async () => {
+    const codeName = rejection === "ACCESS_DENIED" ? rejection : "FILE_NOT_AVAILABLE";
+    it(`ends with ${codeName} when it comes back to ${rejection}`, async () => {
       const { world, cluster, read } = await start();
       cluster.files.set("f", Buffer.alloc(300_000));
       cluster.link("n1").delayMs = 5;
       const reading = read("demo:/f");
       await world.until(() => cluster.requests("read").length > 0);
       for (const fake of cluster.handles.values()) fake.open = false;
-      cluster.interfere = ({ open }) => (open ? refuse(ErrorCode[refusal], "no") : null);
+      cluster.interfere = ({ open }) => (open ? reject(ErrorCode[rejection], "no") : null);
       cluster.kill("n1");
       world.after(6_000, () => cluster.giveTo("n2"));
       await assert.rejects(world.settle(reading), { codeName });
-      await assert.rejects(world.settle(read("demo:/f")), { codeName: refusal });
+      await assert.rejects(world.settle(read("demo:/f")), { codeName: rejection });
     });
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connectOver } from "../../src/client/index.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
-import { address, FakeCluster, refuse } from "./fake-cluster.js";
+import { address, FakeCluster, reject } from "./fake-cluster.js";
 import { failover, opened, start, text } from "./started.js";
 import { SEED, World } from "./world.js";
 
@@ -52,7 +52,7 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
   it("gives the last reason when it was refused until the deadline", async () => {
     // A fixed seed: with some, the deadline falls into the 2 ms in which a repeat is on the wire, and the outcome is open.
     const { world, cluster, handle } = await opened({}, 1);
-    cluster.interfere = (request) => (request.write ? refuse(ErrorCode.FROZEN, "being moved") : null);
+    cluster.interfere = (request) => (request.write ? reject(ErrorCode.FROZEN, "being moved") : null);
     const error = await codeOf(world.settle(handle.append(text("x"), { deadlineMs: 800 })));
     assert.equal(error.code, ErrorCode.FROZEN);
     assert.equal((error.cause as HoldfastError).code, ErrorCode.DEADLINE_EXCEEDED);
@@ -60,11 +60,11 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
 
   it("waits for a file that another client keeps to itself, if it is told to, up to the deadline", async () => {
     const { world, cluster, session } = await start();
-    let refusals = 3;
+    let rejections = 3;
     cluster.interfere = (request) =>
-      request.open && refusals-- > 0 ? refuse(ErrorCode.SHARING_VIOLATION, "open elsewhere") : null;
+      request.open && rejections-- > 0 ? reject(ErrorCode.SHARING_VIOLATION, "open elsewhere") : null;
     await world.settle(session.open("demo:/a", { disposition: "open-if", waitForShare: true }));
-    refusals = Infinity;
+    rejections = Infinity;
     const waiting = session.open("demo:/b", { disposition: "open-if", waitForShare: true, deadlineMs: 500 });
     assert.equal((await codeOf(world.settle(waiting))).code, ErrorCode.SHARING_VIOLATION);
   });
@@ -110,7 +110,7 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
     const { world, cluster, handle } = await opened();
     await world.settle(handle.lock({ offset: 0, length: 1 }));
     const granted = cluster.requests("lock").at(-1)?.request.lock?.sequenceNumber ?? 0;
-    cluster.interfere = (request) => (request.lock ? refuse(ErrorCode.DISK_FULL, "nearly full") : null);
+    cluster.interfere = (request) => (request.lock ? reject(ErrorCode.DISK_FULL, "nearly full") : null);
     for (let i = 0; i < 40; i++) {
       const error = await codeOf(world.settle(handle.lock({ offset: 5, length: 1 })));
       assert.equal(error.code, ErrorCode.DISK_FULL);
@@ -192,7 +192,7 @@ describe(`client: deadlines and outcomes (SEED=${SEED})`, () => {
     const cluster = new FakeCluster(world);
     cluster.kill("n1");
     cluster.link("n2").reachability = "blackhole";
-    cluster.interfere = () => refuse(ErrorCode.NOT_READY, "starting");
+    cluster.interfere = () => reject(ErrorCode.NOT_READY, "starting");
     const connecting = connectOver(cluster.network, world.runtime, {
       nodes: cluster.addresses,
       deadlineMs: 3_000,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
-import { address, refuse } from "./fake-cluster.js";
+import { address, reject } from "./fake-cluster.js";
 import { failover, opened, start, text } from "./started.js";
 import { SEED } from "./world.js";
 
@@ -204,10 +204,10 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("waits out a frozen session and a cluster without quorum", async () => {
     const { world, cluster, handle } = await opened();
-    let refusals = 5;
+    let rejections = 5;
     cluster.interfere = (request) =>
-      request.write && refusals-- > 0
-        ? refuse(refusals % 2 ? ErrorCode.FROZEN : ErrorCode.NO_QUORUM, "later")
+      request.write && rejections-- > 0
+        ? reject(rejections % 2 ? ErrorCode.FROZEN : ErrorCode.NO_QUORUM, "later")
         : null;
     await world.settle(handle.append(text("x")));
     const ids = cluster.requests("write").map((seen) => JSON.stringify(seen.request.context?.request));
@@ -218,9 +218,9 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("marks the repeat of a call that a node refused: the refusal may have come after the deed", async () => {
     const { world, cluster, handle } = await opened();
-    let refusals = 1;
+    let rejections = 1;
     cluster.interfere = (request) =>
-      request.write && refusals-- > 0 ? refuse(ErrorCode.LEASE_LOST, "no lease") : null;
+      request.write && rejections-- > 0 ? reject(ErrorCode.LEASE_LOST, "no lease") : null;
     await world.settle(handle.append(text("x")));
     const writes = cluster.requests("write").map((seen) => seen.request.context);
     assert.deepEqual(writes[1]?.request, writes[0]?.request);
@@ -232,7 +232,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("says unknown when a node lost its lease over a call and the deadline passed", async () => {
     const { world, cluster, handle } = await opened({}, 1);
-    cluster.interfere = (request) => (request.write ? refuse(ErrorCode.LEASE_LOST, "no lease") : null);
+    cluster.interfere = (request) => (request.write ? reject(ErrorCode.LEASE_LOST, "no lease") : null);
     await assert.rejects(
       world.settle(handle.append(text("x"), { deadlineMs: 300 })),
       (error: HoldfastError) => error.code === ErrorCode.OUTCOME_UNKNOWN,
@@ -242,7 +242,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
   it("leaves a node that keeps saying that it lost its lease", async () => {
     const { world, cluster, session, handle } = await opened();
     cluster.interfere = (request, node) =>
-      node === "n1" && !request.ping ? refuse(ErrorCode.LEASE_LOST, "no lease") : null;
+      node === "n1" && !request.ping ? reject(ErrorCode.LEASE_LOST, "no lease") : null;
     world.after(700, () => cluster.giveTo("n2"));
     await world.settle(handle.append(text("x")));
     assert.equal(session.owner, "n2");
@@ -252,7 +252,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
     const { world, cluster, session, handle } = await opened();
     cluster.giveTo("n2");
     cluster.interfere = (request, node) =>
-      node === "n1" && request.ping ? refuse(ErrorCode.NOT_OWNER, "session 1 has left this node") : null;
+      node === "n1" && request.ping ? reject(ErrorCode.NOT_OWNER, "session 1 has left this node") : null;
     await world.until(() => session.owner === "n2", 5_000);
     await world.settle(handle.write(0, text("x")));
     assert.deepEqual(cluster.effects, ["open a", "write a 1"]);
@@ -260,7 +260,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("stays where it is while a ping is refused because the node lacks its lease for a moment", async () => {
     const { world, cluster, session } = await opened();
-    cluster.interfere = (request) => (request.ping ? refuse(ErrorCode.LEASE_LOST, "no lease") : null);
+    cluster.interfere = (request) => (request.ping ? reject(ErrorCode.LEASE_LOST, "no lease") : null);
     const before = cluster.requests("attach").length;
     await world.pass(3_000);
     assert.equal(session.owner, "n1");
@@ -269,16 +269,16 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("asks for a file that is protected for the moment again under a new id, and not at all if told so", async () => {
     const { world, cluster, session } = await start();
-    let refusals = 3;
+    let rejections = 3;
     cluster.interfere = (request) => {
-      if (!request.open || refusals === 0) return null;
-      refusals -= 1;
-      return refuse(ErrorCode.FILE_NOT_AVAILABLE, "held by an absent client");
+      if (!request.open || rejections === 0) return null;
+      rejections -= 1;
+      return reject(ErrorCode.FILE_NOT_AVAILABLE, "held by an absent client");
     };
     await world.settle(session.open("demo:/b"));
-    assert.equal(refusals, 0);
+    assert.equal(rejections, 0);
     assert.deepEqual(cluster.effects, ["open b"]);
-    refusals = 1;
+    rejections = 1;
     await assert.rejects(
       world.settle(session.open("demo:/b", { waitForAvailable: false })),
       (error: HoldfastError) => error.code === ErrorCode.FILE_NOT_AVAILABLE,
@@ -295,10 +295,10 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("asks for a handle again that could not be had for the moment, and as often as a node has lost it", async () => {
     const { world, cluster, handle } = await opened();
-    let refusals = 3;
+    let rejections = 3;
     cluster.interfere = (request) => {
-      if (request.write && refusals > 0) for (const fake of cluster.handles.values()) fake.volatile += 100;
-      return request.reconnect && refusals-- > 1 ? refuse(ErrorCode.NO_QUORUM, "not now") : null;
+      if (request.write && rejections > 0) for (const fake of cluster.handles.values()) fake.volatile += 100;
+      return request.reconnect && rejections-- > 1 ? reject(ErrorCode.NO_QUORUM, "not now") : null;
     };
     await world.settle(handle.write(0, text("x")));
     assert.equal(cluster.requests("reconnect").length >= 3, true);

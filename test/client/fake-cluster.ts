@@ -134,15 +134,15 @@ export class FakeNode {
     cluster.seen.push({ node: this.name, atMs: cluster.world.nowMs, request });
     const other = cluster.interfere(request, this.name);
     if (other === "silence") return;
-    const answer = other ?? this.#answer(stream, request);
-    stream.out.send({ ...answer, id: request.id });
+    const response = other ?? this.#respond(stream, request);
+    stream.out.send({ ...response, id: request.id });
   }
 
-  #answer(stream: FakeStream, request: v1.FileRequest): v1.IFileResponse {
+  #respond(stream: FakeStream, request: v1.FileRequest): v1.IFileResponse {
     if (request.ping) return { done: {} };
     if (request.attach?.open) return this.#open(stream);
     if (request.attach?.resume) return this.#resume(stream, request.attach.reconnects ?? []);
-    if (!stream.attached) return refuse(ErrorCode.INVALID_ARGUMENT, "attach first");
+    if (!stream.attached) return reject(ErrorCode.INVALID_ARGUMENT, "attach first");
     if (this.cluster.owner !== this.name) return this.#notOwner();
     return this.#once(request, () => this.#perform(stream, request));
   }
@@ -169,7 +169,7 @@ export class FakeNode {
   }
 
   #resume(stream: FakeStream, handles: readonly v1.IReconnectRequest[]): v1.IFileResponse {
-    if (this.cluster.sessionIsGone) return refuse(ErrorCode.UNKNOWN_SESSION, "no such session");
+    if (this.cluster.sessionIsGone) return reject(ErrorCode.UNKNOWN_SESSION, "no such session");
     if (this.cluster.owner !== this.name) return this.#notOwner();
     stream.attached = true;
     if (!this.cluster.takesHandlesAlong) return { session: this.#info() };
@@ -199,9 +199,9 @@ export class FakeNode {
     const slot = this.cluster.slots.get(id.slot ?? 0) ?? { sequence: 0, digest: "", reply: {} };
     const digest = digestOf(request);
     if (id.sequence === slot.sequence)
-      return slot.digest === digest ? slot.reply : refuse(ErrorCode.REQUEST_MISMATCH, "other arguments");
+      return slot.digest === digest ? slot.reply : reject(ErrorCode.REQUEST_MISMATCH, "other arguments");
     if (id.sequence !== slot.sequence + 1)
-      return refuse(ErrorCode.SEQUENCE_MISORDERED, `last is ${slot.sequence}`);
+      return reject(ErrorCode.SEQUENCE_MISORDERED, `last is ${slot.sequence}`);
     const reply = perform();
     this.cluster.slots.set(id.slot ?? 0, { sequence: id.sequence, digest, reply });
     return reply;
@@ -256,7 +256,7 @@ export class FakeNode {
   #reconnect(stream: FakeStream, reconnect: v1.IReconnectRequest): v1.IFileResponse {
     const handle = this.cluster.handles.get(hex(reconnect.handleId));
     if (handle === undefined || !handle.open || handle.createGuid !== hex(reconnect.createGuid))
-      return refuse(ErrorCode.OBJECT_NAME_NOT_FOUND, "no such handle");
+      return reject(ErrorCode.OBJECT_NAME_NOT_FOUND, "no such handle");
     handle.volatile = this.cluster.nextVolatile++;
     handle.connectedTo = stream;
     const reply = this.#openReply(handle, v1.HandleKind.PERSISTENT);
@@ -274,7 +274,7 @@ export class FakeNode {
       request.write ?? request.read ?? request.lock ?? request.close ?? request.stat ?? request.flush ?? null;
     const handle = this.cluster.handles.get(hex(body?.handle?.persistent));
     const valid = handle?.open && handle.connectedTo === stream && handle.volatile === body?.handle?.volatile;
-    if (!valid) return refuse(ErrorCode.FILE_CLOSED, "no such handle on this connection");
+    if (!valid) return reject(ErrorCode.FILE_CLOSED, "no such handle on this connection");
     if (request.write) return this.#write(handle, request.write);
     if (request.read) return this.#read(handle, request.read);
     if (request.lock) return this.#lock(handle, request.lock);
@@ -310,12 +310,12 @@ export class FakeNode {
     const element = lock.elements?.[0] ?? {};
     const key = `${handle.path} ${element.offset}+${element.length}`;
     if (element.unlock) {
-      if (locks.get(key) !== hex(handle.persistent)) return refuse(ErrorCode.RANGE_NOT_LOCKED, key);
+      if (locks.get(key) !== hex(handle.persistent)) return reject(ErrorCode.RANGE_NOT_LOCKED, key);
       locks.delete(key);
       effects.push(`unlock ${key}`);
       return { lock: {} };
     }
-    if (locks.has(key)) return refuse(ErrorCode.LOCK_NOT_GRANTED, key);
+    if (locks.has(key)) return reject(ErrorCode.LOCK_NOT_GRANTED, key);
     locks.set(key, hex(handle.persistent));
     effects.push(`lock ${key}`);
     return { lock: {} };
@@ -329,6 +329,6 @@ function digestOf(request: v1.FileRequest): string {
   return text.replace(/"volatile":\d+/g, "");
 }
 
-export function refuse(code: ErrorCode, message: string): v1.IFileResponse {
+export function reject(code: ErrorCode, message: string): v1.IFileResponse {
   return { error: { code, message } };
 }

@@ -95,8 +95,8 @@ describe("client: gRPC network", () => {
   it("rejects a refused dial without waiting for its deadline, and the next one finds who listens by then", async () => {
     const address = `127.0.0.1:${await freePort()}`;
     // The deadline is beyond that of this test.
-    const refused = network.openFileStream(address, 3_600_000, new Received());
-    assert.equal(await codeOf(refused), ErrorCode.NOT_READY);
+    const rejected = network.openFileStream(address, 3_600_000, new Received());
+    assert.equal(await codeOf(rejected), ErrorCode.NOT_READY);
     const server = await serve(echo, undefined, Number(address.split(":")[1]));
     cleanUp.push(() => server.kill());
     // A connection that is kept after a failure pauses first, and refuses whoever asks meanwhile.
@@ -177,9 +177,9 @@ describe("client: gRPC network", () => {
 
   it("opens a session over TLS, and not with a node that nobody vouches for", async function () {
     if (spawnSync("openssl", ["version"]).status !== 0) this.skip();
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-tls-"));
-    cleanUp.push(() => rmSync(folder, { recursive: true }));
-    const [keyFile, certFile] = [join(folder, "key.pem"), join(folder, "cert.pem")];
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-tls-"));
+    cleanUp.push(() => rmSync(directory, { recursive: true }));
+    const [keyFile, certFile] = [join(directory, "key.pem"), join(directory, "cert.pem")];
     execFileSync(
       "openssl",
       [

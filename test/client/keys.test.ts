@@ -52,26 +52,26 @@ class KeyCoordinator {
   }
 
   #apply(command: v1.ICommand): v1.ICommandResult {
-    if (this.isDown) return refused(ErrorCode.LEASE_LOST, "incarnation 3 of node files-1 was declared down");
+    if (this.isDown) return rejected(ErrorCode.LEASE_LOST, "incarnation 3 of node files-1 was declared down");
     const { claimKey: claim, storeKey: store, releaseKey: release } = command;
     if (claim) {
       const key = claim.key ?? "";
-      if (this.keys.has(key)) return refused(ErrorCode.PRECONDITION_FAILED, "held");
+      if (this.keys.has(key)) return rejected(ErrorCode.PRECONDITION_FAILED, "held");
       const { node: owner = "", nodeIncarnation: ownerIncarnation = 0, state = null } = claim;
       this.applied.push(`claim ${key}`);
       return this.#put({ key, owner, ownerIncarnation, state, epoch: 1, version: 1 });
     }
     if (store) {
       const now = this.keys.get(store.key ?? "");
-      if (now === undefined) return refused(ErrorCode.UNKNOWN_KEY, "no such key");
-      if (store.epoch !== now.epoch) return refused(ErrorCode.STALE_EPOCH, "fenced");
+      if (now === undefined) return rejected(ErrorCode.UNKNOWN_KEY, "no such key");
+      if (store.epoch !== now.epoch) return rejected(ErrorCode.STALE_EPOCH, "fenced");
       if (store.expectVersion && store.expectVersion !== now.version)
-        return refused(ErrorCode.PRECONDITION_FAILED, `version ${now.version}`);
+        return rejected(ErrorCode.PRECONDITION_FAILED, `version ${now.version}`);
       this.applied.push(`store ${now.key}`);
       return this.#put({ ...now, state: store.state ?? null, version: (now.version ?? 0) + 1 });
     }
     if (release) {
-      if (!this.keys.delete(release.key ?? "")) return refused(ErrorCode.UNKNOWN_KEY, "no such key");
+      if (!this.keys.delete(release.key ?? "")) return rejected(ErrorCode.UNKNOWN_KEY, "no such key");
       this.applied.push(`release ${release.key}`);
     }
     return {};
@@ -83,7 +83,7 @@ class KeyCoordinator {
   }
 }
 
-function refused(code: ErrorCode, message: string): v1.ICommandResult {
+function rejected(code: ErrorCode, message: string): v1.ICommandResult {
   return { error: { code, message } };
 }
 
@@ -96,9 +96,9 @@ class FramedCoordinator extends KeyCoordinator {
       onMessage: (request: v1.ICoordinatorRequest) => {
         const calls = request.calls?.length ? request.calls : [request];
         this.framesOf.push(calls.length);
-        const answers = calls.map((call) => this.answer(call));
+        const responses = calls.map((call) => this.answer(call));
         const frameCallsMax = request.frameCallsMax ? 3 : 0;
-        stream.send(answers.length === 1 ? { ...answers[0], frameCallsMax } : { answers });
+        stream.send(responses.length === 1 ? { ...responses[0], frameCallsMax } : { answers: responses });
       },
       onClosed() {},
     };
@@ -120,16 +120,16 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
   }
 
   /** n1 carries out what it gets and its answers are lost; then it dies. */
-  async function loseAnswer<T>(started: ReturnType<typeof start>, call: () => Promise<T>): Promise<T> {
+  async function loseResponse<T>(started: ReturnType<typeof start>, call: () => Promise<T>): Promise<T> {
     const { world, network, coordinator, link } = started;
     const before = coordinator.applied.length;
     link("n1:1").reachability = "mute";
-    const answer = call();
-    answer.catch(() => undefined);
+    const response = call();
+    response.catch(() => undefined);
     await world.until(() => coordinator.applied.length > before);
     link("n1:1").reachability = "refuse";
     network.cut("n1:1");
-    return world.settle(answer);
+    return world.settle(response);
   }
 
   it("claims, stores, reads and releases", async () => {
@@ -172,7 +172,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
   it("gets its own claim back when the answer was lost with the node", async () => {
     const started = start();
     await started.world.settle(started.keys.register());
-    const claimed = await loseAnswer(started, () => started.keys.claim("k", bytes("a")));
+    const claimed = await loseResponse(started, () => started.keys.claim("k", bytes("a")));
     assert.equal(claimed.owner, "files-1");
     assert.deepEqual(started.coordinator.applied, ["claim k"]);
   });
@@ -180,7 +180,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
   it("knows its own conditional store when the answer was lost, and stores once", async () => {
     const started = start();
     await started.world.settle(started.keys.claim("k", bytes("a")));
-    const stored = await loseAnswer(started, () =>
+    const stored = await loseResponse(started, () =>
       started.keys.store("k", 1, bytes("b"), { expectVersion: 1 }),
     );
     assert.equal(stored.version, 2);
@@ -203,7 +203,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
   it("counts a release as done when the key is gone and the answer was lost", async () => {
     const started = start();
     await started.world.settle(started.keys.claim("k", bytes("a")));
-    await loseAnswer(started, () => started.keys.release("k", 1));
+    await loseResponse(started, () => started.keys.release("k", 1));
     assert.deepEqual(started.coordinator.applied, ["claim k", "release k"]);
   });
 

@@ -10,14 +10,14 @@ import { SEED, World } from "./world.js";
 class FakeWitness {
   readonly requests: v1.IWitnessRequest[] = [];
   readonly streams = new Set<ServerStream<v1.IWitnessNotice>>();
-  refusing = false;
+  rejecting = false;
   constructor(readonly world: World) {}
 
   accept(stream: ServerStream<v1.IWitnessNotice>) {
     return {
       onMessage: (request: v1.IWitnessRequest) => {
         this.requests.push(request);
-        if (this.refusing)
+        if (this.rejecting)
           return stream.send({ error: { code: ErrorCode.PRECONDITION_FAILED, message: "is the owner" } });
         this.streams.add(stream);
         this.#beat(stream);
@@ -120,7 +120,7 @@ describe(`client: witness (SEED=${SEED})`, () => {
     const { world, cluster, at, witness } = await start();
     const first = at();
     const other = first === "n2" ? "n3" : "n2";
-    witness(first).refusing = true;
+    witness(first).rejecting = true;
     cluster.network.cut(address(first));
     await world.until(() => at() === other, 10_000);
   });

@@ -36,8 +36,8 @@ describe("programs of earlier releases", function () {
     writeFileSync(join(project, path), text);
   }
 
-  function writeTree(folder: string, declarations: Declarations): void {
-    for (const [path, text] of Object.entries(declarations)) write(join(folder, path), text);
+  function writeTree(directory: string, declarations: Declarations): void {
+    for (const [path, text] of Object.entries(declarations)) write(join(directory, path), text);
   }
 
   /** The handwritten program, once against this package and once against the declarations of its own release. */

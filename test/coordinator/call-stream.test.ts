@@ -50,7 +50,7 @@ describe("call stream", () => {
     for (const done of begun) done({ revision: 1 });
     await endOfTurn();
     assert.deepEqual(
-      call.written.map((answer) => [answer.id, answer.answers, answer.frameCallsMax]),
+      call.written.map((response) => [response.id, response.answers, response.frameCallsMax]),
       [1, 2, 3].map((id) => [id, undefined, undefined]),
     );
   });
@@ -65,7 +65,7 @@ describe("call stream", () => {
     for (const done of begun) done({ revision: 1 });
     await endOfTurn();
     assert.deepEqual(
-      call.written.slice(1).map((answer) => answer.answers?.map(({ id }) => id)),
+      call.written.slice(1).map((response) => response.answers?.map(({ id }) => id)),
       [[2, 3, 4]],
     );
     assert.equal(call.written[1]?.frameCallsMax, undefined);
@@ -88,7 +88,7 @@ describe("call stream", () => {
     begun[4]?.({ revision: 1 });
     assert.equal(call.ends, 1);
     assert.deepEqual(
-      call.written.flatMap((answer) => answer.answers ?? [answer]).map(({ id }) => id),
+      call.written.flatMap((response) => response.answers ?? [response]).map(({ id }) => id),
       [1, 2, 3, 4, 5],
     );
   });

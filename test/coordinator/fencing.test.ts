@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { HUNG_MOUNT_MS } from "../../src/coordinator/fencing.js";
-import { levelOf } from "../../src/state/index.js";
+import { clusterVersionOf } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { House, LEASE_MS } from "./house.js";
@@ -22,7 +22,7 @@ async function setup() {
   }));
   const { world } = house.cluster;
   for (const name of NAMES) await house.fileNode(name);
-  await world.until("level 4", () => levelOf(house.state().cluster()) >= 4);
+  await world.until("level 4", () => clusterVersionOf(house.state().cluster()) >= 4);
   const leader = `n${(await house.cluster.ready()).raftId}`;
   const other = `n${house.cluster.follower().raftId}`;
   const isDown = (name: string) => house.state().node(name)?.status === v1.NodeStatus.NODE_DOWN;

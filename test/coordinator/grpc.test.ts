@@ -109,7 +109,7 @@ class Calls {
 }
 
 describe("coordinator over gRPC", () => {
-  let folder = "";
+  let directory = "";
   let replica: Replica;
   let coordinator: Coordinator;
   let server: Server;
@@ -118,8 +118,8 @@ describe("coordinator over gRPC", () => {
   let client: Calls;
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-coordinator-"));
-    const storage = await NodeStorage.open(await openStore(folder), runtime);
+    directory = mkdtempSync(join(tmpdir(), "holdfast-coordinator-"));
+    const storage = await NodeStorage.open(await openStore(directory), runtime);
     await storage.initialise(
       { clusterId: "c", name: "n1", raftId: 1, incarnation: 1 },
       conf(1),
@@ -133,7 +133,7 @@ describe("coordinator over gRPC", () => {
       createStateMachine,
       diskLow: () => false,
       onFatal: (reason) => assert.fail(reason),
-      onExpelled: (refusal) => assert.fail(refusal.message),
+      onExpelled: (rejection) => assert.fail(rejection.message),
     });
     coordinator = createCoordinator({
       runtime,
@@ -165,7 +165,7 @@ describe("coordinator over gRPC", () => {
     server.forceShutdown();
     coordinator.stop();
     await replica.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const mine = { node: "fs1", nodeIncarnation: 1 };
@@ -216,8 +216,8 @@ describe("coordinator over gRPC", () => {
       [...revisions].sort((a, b) => a - b),
       "one stream is answered in order of its commands",
     );
-    const answer = await client.query({ key: "s" });
-    assert.equal(Buffer.from(answer.keys?.[0]?.state ?? []).toString(), "999");
+    const response = await client.query({ key: "s" });
+    assert.equal(Buffer.from(response.keys?.[0]?.state ?? []).toString(), "999");
   });
 
   it("tells a watch all that happened since a revision, in order, and what comes after", async () => {
@@ -251,8 +251,8 @@ describe("coordinator over gRPC", () => {
     const names = Array.from({ length: 50 }, (_, i) => `t${i}`);
     await Promise.all(
       names.map((name) =>
-        local.execute({ registerNode: { node: { name, incarnation: 1 } } }, undefined, (answer) =>
-          heard.push(["answer", Number(answer.revision)]),
+        local.execute({ registerNode: { node: { name, incarnation: 1 } } }, undefined, (response) =>
+          heard.push(["answer", Number(response.revision)]),
         ),
       ),
     );

@@ -71,8 +71,8 @@ export class House {
   private beat(node: string, incarnation: number): void {
     if (!this.beating.has(`${node}/${incarnation}`)) return;
     for (const coordinator of this.coordinators.values()) {
-      const answer = coordinator.heartbeat({ node, incarnation, sequence: 1, leaseMs: LEASE_MS });
-      if (answer.error?.code === ErrorCode.LEASE_LOST) this.lost.push(`${node}/${incarnation}`);
+      const response = coordinator.heartbeat({ node, incarnation, sequence: 1, leaseMs: LEASE_MS });
+      if (response.error?.code === ErrorCode.LEASE_LOST) this.lost.push(`${node}/${incarnation}`);
     }
     this.cluster.world.scheduler.after(200, () => this.beat(node, incarnation));
   }

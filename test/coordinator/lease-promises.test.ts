@@ -92,8 +92,8 @@ describe("lease promises", () => {
     for (const name of ["a", "b", "foreign"]) assert.equal(promises.heartbeat(beat(name), 3).granted, true);
     members.delete("a");
     await world.pass(500);
-    const refused = promises.heartbeat(beat("a"), 3);
-    assert.equal(refused.error?.code, ErrorCode.UNKNOWN_MEMBER);
+    const rejected = promises.heartbeat(beat("a"), 3);
+    assert.equal(rejected.error?.code, ErrorCode.UNKNOWN_MEMBER);
     for (const name of ["b", "foreign"]) assert.equal(promises.heartbeat(beat(name), 3).granted, true);
     await world.pass(500);
     assert.deepEqual(promises.revoked(), [], "what was promised holds");
@@ -176,7 +176,7 @@ describe("failure detector", () => {
     fence?: (node: string, incarnation: number) => Promise<string>,
   ) {
     const proposed: v1.INodeDown[] = [];
-    let answer: v1.ICommandResult = {};
+    let response: v1.ICommandResult = {};
     const made = new FailureDetector({
       config,
       clock: world.clock,
@@ -186,13 +186,13 @@ describe("failure detector", () => {
       ready,
       propose: (command) => {
         if (command.nodeDown) proposed.push(command.nodeDown);
-        return Promise.resolve(answer);
+        return Promise.resolve(response);
       },
       ...(fence && {
         fencing: { isDue: () => true, secure: ({ node, incarnation }) => fence(node, incarnation) },
       }),
     });
-    return { made, proposed, answer: (next: v1.ICommandResult) => (answer = next) };
+    return { made, proposed, answer: (next: v1.ICommandResult) => (response = next) };
   }
 
   it("needs a majority of each half of the configuration", () => {

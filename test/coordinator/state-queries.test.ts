@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { answerQuery } from "../../src/coordinator/state-queries.js";
+import { respondToQuery } from "../../src/coordinator/state-queries.js";
 import { createStateMachine } from "../../src/state/index.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
@@ -46,7 +46,7 @@ function begun() {
       effect: { kind: v1.EffectKind.EFFECT_MKDIR, sessionId, share: "demo", path: "folder", directory: true },
     },
   });
-  const ask = (query: v1.IStateQuery): v1.IStateAnswer => answerQuery(query, machine, index);
+  const ask = (query: v1.IStateQuery): v1.IStateAnswer => respondToQuery(query, machine, index);
   return { apply, ask, sessionId };
 }
 
@@ -61,11 +61,11 @@ describe("answers to queries of the state", () => {
   for (const [name, query] of queries)
     it(`do not change with the state: ${name}`, () => {
       const { apply, ask, sessionId } = begun();
-      const answer = ask(query(sessionId));
-      const before = JSON.stringify(answer);
+      const response = ask(query(sessionId));
+      const before = JSON.stringify(response);
       apply({ nodeDown: { node: "n1", incarnation: 1, cause: "test" } });
       assert.notEqual(JSON.stringify(ask(query(sessionId))), before, "the death of its node changes it");
-      assert.equal(JSON.stringify(answer), before);
+      assert.equal(JSON.stringify(response), before);
     });
 
   it("a file server that is not ours sees under its key what was announced there, and of what it owns only its own", () => {
@@ -83,7 +83,8 @@ describe("answers to queries of the state", () => {
     apply(server("s2", 1));
     announce("k1", "s1");
     announce("k2", "s2");
-    const keysOf = (answer: v1.IStateAnswer) => [answer.effects, answer.keys].map((rows) => rows?.map(keyOf));
+    const keysOf = (response: v1.IStateAnswer) =>
+      [response.effects, response.keys].map((rows) => rows?.map(keyOf));
     assert.deepEqual(keysOf(ask({ key: "k1" })), [["k1"], ["k1"]]);
     assert.deepEqual(keysOf(ask({ owned: { node: "s2", incarnation: 1 } })), [["k2"], ["k2"]]);
     assert.deepEqual(keysOf(ask({ owned: { node: "s2", incarnation: 2 } })), [[], []], "of another process");

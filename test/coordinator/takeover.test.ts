@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type Coordinator, LEAVING } from "../../src/coordinator/index.js";
 import { takeoverSlice } from "../../src/state/steps/takeover.js";
-import { levelOf } from "../../src/state/index.js";
+import { clusterVersionOf } from "../../src/state/index.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { House, LEASE_MS } from "./house.js";
@@ -26,7 +26,7 @@ describe("takeover", () => {
     const house = await House.of(SEED);
     const { world } = house.cluster;
     for (const name of ["n1", "n2", "n3"]) await house.fileNode(name);
-    await world.until("the level", () => levelOf(house.state().cluster()) >= 2);
+    await world.until("the level", () => clusterVersionOf(house.state().cluster()) >= 2);
     const leader = await house.cluster.ready();
     const pause = { pauseTakeovers: { forMs: 10_000, reason: "a switch" } };
     assert.equal((await world.settled(leader.propose(pause))).error, undefined);
@@ -131,11 +131,11 @@ describe("takeover", () => {
       "a is down",
       () => house.state().node("n1")?.status === v1.NodeStatus.NODE_DOWN,
     );
-    const refused = (coordinator: Coordinator): boolean =>
+    const rejected = (coordinator: Coordinator): boolean =>
       coordinator.heartbeat({ node: "n1", incarnation: 1, sequence: 2, leaseMs: LEASE_MS }).error?.code ===
       ErrorCode.LEASE_LOST;
     await house.cluster.world.until("all have heard of it", () =>
-      [...house.coordinators.values()].every(refused),
+      [...house.coordinators.values()].every(rejected),
     );
     await house.fileNode("n1", 2);
     await house.cluster.world.pass(3_000);

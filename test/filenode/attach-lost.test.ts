@@ -28,13 +28,13 @@ describe("a connection that breaks while its session is attached", () => {
 
   it("ends a session that was just opened", async () => {
     const alice = TestClient.make(1);
-    const answers = opens.holdAnswers();
+    const responses = opens.holdResponses();
     const opening = alice.askForSession(n1);
     await quiet();
     const [session] = world.coordinator.state.sessionsOf("n1");
     assert.equal(connected(session?.id), true);
     alice.hangUp();
-    answers();
+    responses();
     assert.ok((await opening).error);
     await quiet();
     assert.equal(connected(session?.id), false);
@@ -45,12 +45,12 @@ describe("a connection that breaks while its session is attached", () => {
     await alice.openFile("f");
     alice.hangUp();
     await quiet();
-    const answers = connects.holdAnswers();
+    const responses = connects.holdResponses();
     const resuming = alice.resume(n1);
     await quiet();
     assert.equal(connected(alice.info.sessionId), true);
     alice.hangUp();
-    answers();
+    responses();
     assert.ok((await resuming).error);
     await quiet();
     assert.equal(connected(alice.info.sessionId), false);
@@ -63,12 +63,12 @@ describe("a connection that breaks while its session is attached", () => {
     await quiet();
     const session = n1.node.core.sessions.get(Number(alice.info.sessionId));
     assert.ok(session);
-    const answers = connects.holdAnswers();
+    const responses = connects.holdResponses();
     const resuming = alice.resume(n1);
     await quiet();
     // What a former owner left is still being resolved.
     session.ready = new Promise(() => {});
-    answers();
+    responses();
     await quiet();
     world.time.advance(filenodeLimits.drainMs);
     assert.ok((await resuming).error);
@@ -82,11 +82,11 @@ describe("a connection that breaks while its session is attached", () => {
     const alice = await TestClient.make(1).open(n1);
     alice.hangUp();
     await quiet();
-    const answers = connects.holdAnswers();
+    const responses = connects.holdResponses();
     const resuming = alice.resume(n1);
     await quiet();
     alice.hangUp();
-    answers();
+    responses();
     const again = alice.resume(n1);
     assert.ok((await resuming).error);
     assert.equal((await again).error ?? null, null);

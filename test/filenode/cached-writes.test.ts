@@ -69,7 +69,7 @@ describe("a call that meets writes which another client has cached", () => {
   });
 
   it("open: finds the file when it is renamed between the grant and the answer", async () => {
-    const release = opens.holdAnswers();
+    const release = opens.holdResponses();
     const opening = bob.openFile("f", OWN);
     await flushAtBreak();
     await alice.must({ rename: { handle: cached.handle ?? null, targetPath: "g" } });

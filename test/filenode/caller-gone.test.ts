@@ -18,11 +18,11 @@ describe("a call that waits for a lock", () => {
     });
     await holder.must(lock(held), { request: holder.requestId() });
     const request = waiter.requestId();
-    const answer = waiter.ask(lock(wanted), { id: 77, request });
+    const response = waiter.ask(lock(wanted), { id: 77, request });
     await quiet();
     const release = () => holder.must(lock(held, true), { request: holder.requestId() });
     const again = () => waiter.ask(lock(wanted), { request, replay: true });
-    return { waiter, answer, release, again };
+    return { waiter, answer: response, release, again };
   }
 
   it("is granted to a repeat after its first caller has gone", async () => {

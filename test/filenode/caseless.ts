@@ -8,11 +8,11 @@ export function caselessVfs(share: MemoryShare, node: string): Vfs {
   const vfs = new MemoryVfs(share, node);
   // The path as it is stored, as far as it exists.
   const stored = (path: string): string => {
-    let folder: typeof share.root | undefined = share.root;
+    let directory: typeof share.root | undefined = share.root;
     const parts = path.split("/").map((part) => {
-      const names: string[] = folder?.names ? [...namesOf(folder).keys()] : [];
+      const names: string[] = directory?.names ? [...namesOf(directory).keys()] : [];
       const found = names.find((name) => name.toLowerCase() === part.toLowerCase()) ?? part;
-      folder = folder?.names?.get(found);
+      directory = directory?.names?.get(found);
       return found;
     });
     return parts.join("/");

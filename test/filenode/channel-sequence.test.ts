@@ -73,7 +73,7 @@ describe("the channel sequence of a handle (semantics.md B4)", () => {
   it("says when a newer sequence has to be recorded, also if the request is refused", () => {
     const sequence = new ChannelSequence(0);
     assert.equal(sequence.admit(0, false, true).advanced, false);
-    const refused = sequence.admit(2, true, true);
-    assert.deepEqual([refused.admitted, refused.advanced], [false, true]);
+    const rejected = sequence.admit(2, true, true);
+    assert.deepEqual([rejected.admitted, rejected.advanced], [false, true]);
   });
 });

@@ -31,9 +31,9 @@ class Gate {
 }
 
 /** Resolved with its answer, or null as long as there is none. */
-function watched(answer: Promise<v1.IFileResponse>): { response: v1.IFileResponse | null } {
+function watched(result: Promise<v1.IFileResponse>): { response: v1.IFileResponse | null } {
   const seen: { response: v1.IFileResponse | null } = { response: null };
-  void answer.then((response) => (seen.response = response));
+  void result.then((response) => (seen.response = response));
   return seen;
 }
 
@@ -320,14 +320,14 @@ describe("what still runs on a handle that is closed", () => {
     const open = await alice.openFile("f", { shareMode: {} });
     alice.hangUp();
     await quiet();
-    const answers = connects.holdAnswers();
+    const responses = connects.holdResponses();
     const resuming = watched(alice.resume(n1));
     await quiet();
     const next = TestClient.make(1);
     const replacing = watched(next.askForSession(n2, Number(alice.info.sessionId)));
     await quiet();
     assert.equal(code(replacing), "done");
-    answers();
+    responses();
     await quiet();
     assert.equal(code(resuming), "NOT_READY");
     await next.reconnect(open, "f");
@@ -380,7 +380,7 @@ describe("what still runs on a handle that is closed", () => {
     alice.hangUp();
     await quiet();
     assert.equal((await alice.resume(n1)).error ?? null, null);
-    const answers = reconnects.holdAnswers();
+    const responses = reconnects.holdResponses();
     const handleId = open.handle?.persistent ?? null;
     const reconnect = { handleId, createGuid: guidOf("f"), persistent: true, path: "f" };
     const resuming = watched(alice.ask({ reconnect }));
@@ -388,7 +388,7 @@ describe("what still runs on a handle that is closed", () => {
     assert.equal(forceClose(open), "NOT_READY");
     await quiet();
     assert.equal(forceClose(open), "NO_CHANGE");
-    answers();
+    responses();
     await quiet();
     assert.equal(code(resuming), "FILE_CLOSED");
   });

@@ -20,7 +20,7 @@ import { Attribute } from "../../src/wire/attributes.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { isRoot, SERVICE_ID, serviceDirectory, serviceNode, serviceUser } from "../service-user.js";
-import type { Answer, Question } from "./service-node.js";
+import type { Response, Question } from "./service-node.js";
 
 const share = "demo";
 const COLLEAGUE = 12_345;
@@ -76,7 +76,7 @@ describe("a share whose files belong to other users, served by an unprivileged n
   /** Whatever the answer is, nothing stays pending. */
   async function ask(question: Question): Promise<v1.FileResponse> {
     node.send(question);
-    const [{ response, pending }] = (await once(node, "message")) as [Answer];
+    const [{ response, pending }] = (await once(node, "message")) as [Response];
     const decoded = v1.FileResponse.decode(response);
     assert.equal(pending, 0, decoded.error?.message ?? "");
     return decoded;

@@ -27,7 +27,7 @@ async function serve(port: number): Promise<Server> {
     },
   });
   server.addService(services.FileService, {
-    stat: (_: unknown, answer: sendUnaryData<v1.IStatReply>) => answer(null, {}),
+    stat: (_: unknown, respond: sendUnaryData<v1.IStatReply>) => respond(null, {}),
   });
   await new Promise<void>((resolve, reject) =>
     server.bindAsync(`127.0.0.1:${port}`, ServerCredentials.createInsecure(), (error) =>
@@ -69,13 +69,13 @@ describe("connections of a file node", () => {
 
   it("bring a coordinator the last heartbeat that it has missed, without waiting for the next", async () => {
     const heartbeats = new GrpcHeartbeats(runtime, noSecurity, { name: "n1", heartbeat: () => ({}) });
-    const answered: unknown[] = [];
-    heartbeats.onResponse((_, { sequence }) => answered.push(sequence));
+    const responded: unknown[] = [];
+    heartbeats.onResponse((_, { sequence }) => responded.push(sequence));
     heartbeats.setCoordinators([{ name: "n2", address: `127.0.0.1:${port}` }]);
     try {
       for (const sequence of [1, 2]) heartbeats.send("n2", { node: "n1", sequence });
-      await until("an answer", () => answered.length > 0);
-      assert.deepEqual(answered, [2]);
+      await until("an answer", () => responded.length > 0);
+      assert.deepEqual(responded, [2]);
     } finally {
       heartbeats.close();
     }
@@ -94,20 +94,20 @@ describe("connections of a file node", () => {
       name: "n1",
       heartbeat: () => ({ coordinator: "n1" }),
     });
-    let answers = 0;
-    heartbeats.onResponse(() => answers++);
+    let responses = 0;
+    heartbeats.onResponse(() => responses++);
     heartbeats.setCoordinators([{ name: "n2", address: `localhost:${port}` }]);
     const beat = setInterval(() => heartbeats.send("n2", { node: "n1" }), 20);
-    await until("an answer", () => answers > 0);
+    await until("an answer", () => responses > 0);
     let own = 0;
-    heartbeats.onResponse((coordinator) => (coordinator === "n1" ? own++ : answers++));
+    heartbeats.onResponse((coordinator) => (coordinator === "n1" ? own++ : responses++));
     heartbeats.send("n1", { node: "n1" });
     await until("the coordinator in this process has answered", () => own === 1);
     server.forceShutdown();
     await until("some dials have failed", () => pausesMs.length > FAILURES);
-    answers = 0;
+    responses = 0;
     server = await serve(port);
-    await until("an answer", () => answers > 0);
+    await until("an answer", () => responses > 0);
     assert.deepEqual([...new Set(pausesMs)], [pausesMs[0]]);
     clearInterval(beat);
     heartbeats.close();

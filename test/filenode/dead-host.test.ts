@@ -12,9 +12,9 @@ const parentOf = (path: string) => path.slice(0, Math.max(0, path.lastIndexOf("/
 const READS = new Set(["stat", "open", "read", "list", "syncDirectory"]);
 
 /** As on CephFS: what a dead host has changed hangs, and its directories take no change. Alice is at n1, Bob at n2. */
-async function started(level?: number) {
+async function started(version?: number) {
   const world = new World();
-  world.init(level);
+  world.init(version);
   const builder = new MemoryVfs(world.share, "builder");
   for (const path of ["alice", "bob", ".holdfast", ".holdfast/node-n1", ".holdfast/node-n2"])
     await builder.makeDirectory(path);

@@ -177,8 +177,8 @@ describe("late writes of an owner that was taken for dead", () => {
     const early = alice.resume(n2);
     await quiet();
     world.time.advance(2000);
-    const refused = await early;
-    assert.equal(ErrorCode[refused.error?.code ?? 0], "NOT_READY", "nobody gets at the session yet");
+    const rejected = await early;
+    assert.equal(ErrorCode[rejected.error?.code ?? 0], "NOT_READY", "nobody gets at the session yet");
     fails = false;
     for (let i = 0; i < 10; i++) {
       world.time.advance(1000);

@@ -305,19 +305,19 @@ describe("a file node", () => {
 
   it("records the outcome of an effect later when the log could not take it, though nobody asks again", async () => {
     const coordinator = world.coordinator.client();
-    let refusals = 0;
+    let rejections = 0;
     const n3 = await world.start("n3", {
       coordinator: {
         ...coordinator,
         execute: (command, deadlineMs, take) =>
-          command.finishEffect && refusals-- > 0
+          command.finishEffect && rejections-- > 0
             ? Promise.resolve({ error: { code: ErrorCode.NO_QUORUM, message: "no leader" } })
             : coordinator.execute(command, deadlineMs, take),
       },
     });
     const carol = await TestClient.make(3, "carol").open(n3);
     const log = await carol.openFile("log");
-    refusals = 1;
+    rejections = 1;
     const append = { handle: log.handle ?? null, append: true, data: new TextEncoder().encode("once") };
     await carol.refused(ErrorCode.OUTCOME_UNKNOWN, { write: append }, { request: carol.requestId() });
     const pending = () => [...world.coordinator.state.effects()].length;

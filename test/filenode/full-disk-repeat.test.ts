@@ -58,8 +58,8 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
   });
 
   const held = async (): Promise<number[]> => {
-    const answer = await world.coordinator.client().query({ file: { share: "demo", path: "file" } });
-    return (answer.locks ?? []).map((each) => each.offset ?? 0);
+    const response = await world.coordinator.client().query({ file: { share: "demo", path: "file" } });
+    return (response.locks ?? []).map((each) => each.offset ?? 0);
   };
 
   it("is answered with what was done, and not with a refusal", async () => {

@@ -5,7 +5,7 @@ import type { v1 } from "../../src/wire/index.js";
 /** A coordinator that a node's commands of one kind reach late, in their order, or that answers them late. */
 export class HeldCommands {
   #holding = false;
-  #answers: Promise<void> | null = null;
+  #responses: Promise<void> | null = null;
   readonly #held: ((fails: boolean) => void)[] = [];
   readonly coordinator: CoordinatorClient;
 
@@ -17,7 +17,7 @@ export class HeldCommands {
           if (fails) return { error: errorDetail(ErrorCode.NO_QUORUM, "the log did not take it") };
         }
         const result = await inner.execute(command, deadlineMs, take);
-        if (command[kind]) await this.#answers;
+        if (command[kind]) await this.#responses;
         return result;
       },
       query: (query, deadlineMs) => inner.query(query, deadlineMs),
@@ -35,11 +35,11 @@ export class HeldCommands {
   }
 
   /** Holds back what it answers until what this answers is called. */
-  holdAnswers(): () => void {
+  holdResponses(): () => void {
     let go: () => void = () => {};
-    this.#answers = new Promise((resolve) => (go = resolve));
+    this.#responses = new Promise((resolve) => (go = resolve));
     return () => {
-      this.#answers = null;
+      this.#responses = null;
       go();
     };
   }

@@ -81,9 +81,9 @@ describe("what is told of files and shares", () => {
     await alice.must({ makeDirectory: { share: "demo", path: "old" } });
     await alice.openFile("old/file").then((open) => alice.must({ close: { handle: open.handle ?? null } }));
     const more = { disposition: v1.Disposition.OPEN, wantDirectory: true, createGuid: null };
-    const folder = await alice.openFile("old", more);
-    await alice.must({ rename: { handle: folder.handle ?? null, targetPath: "new" } });
-    const { list } = await alice.must({ list: { handle: folder.handle ?? null } });
+    const directory = await alice.openFile("old", more);
+    await alice.must({ rename: { handle: directory.handle ?? null, targetPath: "new" } });
+    const { list } = await alice.must({ list: { handle: directory.handle ?? null } });
     assert.deepEqual(
       list?.entries?.map((entry) => entry.name),
       ["file"],

@@ -6,7 +6,7 @@ import { guidOf, quiet, TestClient, type TestNode, World } from "./world.js";
 describe("an answer to an open that comes late", () => {
   /** Opens are carried out at once, and answered when this is over. */
   let until: Promise<void> | null = null;
-  let answer: () => void;
+  let respond: () => void;
   let alice: TestClient;
   let bob: TestClient;
   let mine: v1.IOpenReply;
@@ -37,7 +37,7 @@ describe("an answer to an open that comes late", () => {
     other = await alice.openFile("f", { createGuid: guidOf("other") });
     mine = await alice.openFile("f");
     await alice.write(mine, 0, "0123456789");
-    until = new Promise((resolve) => (answer = resolve));
+    until = new Promise((resolve) => (respond = resolve));
   });
 
   const lock = (unlock = false) =>
@@ -55,7 +55,7 @@ describe("an answer to an open that comes late", () => {
     const opening = bob.openFile("f", { createGuid: guidOf("bob") });
     await quiet();
     await lock();
-    answer();
+    respond();
     const his = await opening;
     const handle = his.handle ?? null;
     await bob.refused(ErrorCode.FILE_LOCK_CONFLICT, { read: { handle, offset: 0, length: 10 } });
@@ -69,7 +69,7 @@ describe("an answer to an open that comes late", () => {
     const opening = bob.openFile("f", { createGuid: guidOf("bob") });
     await quiet();
     await lock(true);
-    answer();
+    respond();
     await bob.write(await opening, 2, "x");
   });
 
@@ -78,7 +78,7 @@ describe("an answer to an open that comes late", () => {
     const opening = bob.openFile("f", { createGuid: guidOf("bob") });
     await quiet();
     await alice.must({ close: { handle: mine.handle ?? null } }, { request: alice.requestId() });
-    answer();
+    respond();
     await bob.write(await opening, 2, "x");
   });
 
@@ -93,7 +93,7 @@ describe("an answer to an open that comes late", () => {
       for (const open of [first(), last()])
         await alice.must({ close: { handle: open.handle ?? null } }, { request: alice.requestId() });
       await quiet();
-      answer();
+      respond();
       await bob.write(await opening, 2, "x");
     });
   }
@@ -113,7 +113,7 @@ describe("an answer to an open that comes late", () => {
     const elements = [{ offset: 2, length: 3, exclusive: true, failImmediately: true }];
     await carol.must({ lock: { handle: handle ?? null, elements } }, { request: carol.requestId() });
     await closeAll();
-    answer();
+    respond();
     const his = (await opening).handle ?? null;
     await bob.refused(ErrorCode.FILE_LOCK_CONFLICT, { read: { handle: his, offset: 0, length: 10 } });
     await bob.refused(ErrorCode.FILE_LOCK_CONFLICT, {
@@ -132,7 +132,7 @@ describe("an answer to an open that comes late", () => {
     const give = { handle: handle ?? null, elements: [{ ...range, unlock: true }] };
     await carol.must({ lock: give }, { request: carol.requestId() });
     await closeAll();
-    answer();
+    respond();
     await bob.write(await opening, 2, "x");
   });
 });

@@ -84,12 +84,12 @@ describe("a lease that is granted after a write", () => {
 
   it("ends when the write has asked for leases before, and has not begun", async () => {
     await lease(n1, "carol");
-    const answers = breaks.holdAnswers();
+    const responses = breaks.holdResponses();
     const writing = write("saved");
     await quiet();
     const bob = await lease(n1);
     assert.equal(told(bob), 0);
-    answers();
+    responses();
     await writing;
     await quiet();
     assert.equal(told(bob), 1);

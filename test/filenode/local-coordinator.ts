@@ -1,5 +1,5 @@
 import type { CoordinatorClient, CoordinatorEvents, Take } from "../../src/coordinator/api.js";
-import { answerQuery } from "../../src/coordinator/state-queries.js";
+import { respondToQuery } from "../../src/coordinator/state-queries.js";
 import type { StateMachine } from "../../src/state/index.js";
 import { decodeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
@@ -76,7 +76,7 @@ export class LocalCoordinator {
       },
       query: async (query) => {
         await Promise.resolve();
-        return this.answer(query);
+        return this.respond(query);
       },
       watch: (node, events) => {
         const watch = { node, events };
@@ -107,7 +107,9 @@ export class LocalCoordinator {
     return copy;
   }
 
-  private answer(query: v1.IStateQuery): v1.IStateAnswer {
-    return v1.StateAnswer.decode(v1.StateAnswer.encode(answerQuery(query, this.state, this.index)).finish());
+  private respond(query: v1.IStateQuery): v1.IStateAnswer {
+    return v1.StateAnswer.decode(
+      v1.StateAnswer.encode(respondToQuery(query, this.state, this.index)).finish(),
+    );
   }
 }

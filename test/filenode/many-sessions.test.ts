@@ -17,9 +17,9 @@ async function clientsAtOneNode(count: number) {
       return inner.execute(...command);
     },
     async query(query) {
-      const answer = await inner.query(query);
-      costs.sessionsRead += answer.sessions?.length ?? 0;
-      return answer;
+      const response = await inner.query(query);
+      costs.sessionsRead += response.sessions?.length ?? 0;
+      return response;
     },
   };
   const storage: { faults: MemoryFaults } = { faults: () => {} };

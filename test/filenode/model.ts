@@ -58,9 +58,9 @@ export class Run {
     this.prng = new Prng([seed, 1, 2, 3]);
   }
 
-  async play(level: number): Promise<string[]> {
+  async play(version: number): Promise<string[]> {
     this.world.coordinator.keepsLog = true;
-    this.world.init(level);
+    this.world.init(version);
     // Only there are exclusive creates and durable ones delegated, and only elsewhere are handles persistent.
     if (this.seed % 2 === 0) this.world.coordinator.apply({ defineShare: { share: { name: share } } });
     for (const n of [1, 2]) {

@@ -81,13 +81,13 @@ describe("a folder that somebody has open with the right to delete it", () => {
     const alice = await TestClient.make(1).open(await world.start("n1"));
     await alice.must({ makeDirectory: { share: "demo", path: "d" } }, { request: alice.requestId() });
     for (const path of ["f", "d/g"]) await close(alice, await put(alice, path, path));
-    const folder = await alice.openFile("d", { desiredAccess: access.delete, wantDirectory: true });
+    const directory = await alice.openFile("d", { desiredAccess: access.delete, wantDirectory: true });
     const moves = ["f", "d/g"].map((path) => ({
       rename: { share: "demo", path, targetPath: `d/${path[0]}2` },
     }));
     for (const move of moves)
       await alice.refused(ErrorCode.SHARING_VIOLATION, move, { request: alice.requestId() });
-    await close(alice, folder);
+    await close(alice, directory);
     for (const move of moves) await alice.must(move, { request: alice.requestId() });
   });
 });

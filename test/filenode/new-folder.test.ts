@@ -3,7 +3,7 @@ import { ErrorCode } from "../../src/wire/errors.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
 const STAGED = new Uint8Array(16).fill(3);
-const FOLDER = { share: "demo", path: "photos", staged: STAGED };
+const DIRECTORY = { share: "demo", path: "photos", staged: STAGED };
 
 describe("a folder that comes with its files", () => {
   let node: TestNode;
@@ -19,7 +19,7 @@ describe("a folder that comes with its files", () => {
   const stage = (...names: string[]) =>
     client.must({
       stage: {
-        ...FOLDER,
+        ...DIRECTORY,
         files: names.map((name) => ({
           name,
           content: Buffer.from(`of ${name}`),
@@ -27,7 +27,7 @@ describe("a folder that comes with its files", () => {
         })),
       },
     });
-  const make = () => ({ makeDirectory: FOLDER });
+  const make = () => ({ makeDirectory: DIRECTORY });
   const once = () => ({ request: client.requestId() });
   const left = async () => (await node.vfs.list(".holdfast", "", 10)).names;
 
@@ -52,14 +52,14 @@ describe("a folder that comes with its files", () => {
     await stage("a");
     await client.refused(ErrorCode.OBJECT_NAME_COLLISION, make(), once());
     assert.deepEqual((await node.vfs.list("photos", "", 10)).names, []);
-    await client.must({ stage: { ...FOLDER, discard: true } });
+    await client.must({ stage: { ...DIRECTORY, discard: true } });
     assert.deepEqual(await left(), []);
   });
 
   it("holds names only, and none that lead elsewhere", async () => {
     for (const name of ["", "..", "a/b", ".holdfast"]) {
       const files = [{ name, content: new Uint8Array(1) }];
-      await client.refused(ErrorCode.OBJECT_NAME_INVALID, { stage: { ...FOLDER, files } });
+      await client.refused(ErrorCode.OBJECT_NAME_INVALID, { stage: { ...DIRECTORY, files } });
     }
   });
 });

@@ -13,7 +13,7 @@ class Tight extends MemoryVfs {
 
   override async open(path: string, options: { readonly write: boolean }): Promise<VfsFile> {
     const file = await super.open(path, options);
-    const refuse = (what: "write" | "sync") => {
+    const reject = (what: "write" | "sync") => {
       if (this.code === null || this.at !== what) return;
       const { code } = this;
       // What was cut off again leaves room for the next sync.
@@ -25,10 +25,10 @@ class Tight extends MemoryVfs {
       write: async (offset, data) => {
         const torn = this.code !== null && this.at === "write";
         await file.write(offset, torn ? data.subarray(0, data.length >> 1) : data);
-        refuse("write");
+        reject("write");
       },
       sync: async () => {
-        refuse("sync");
+        reject("sync");
         await file.sync();
       },
     };
@@ -76,9 +76,9 @@ describe("an append that a share takes in part", () => {
     await alice.refused(ErrorCode.OUTCOME_UNKNOWN, append("once\n"), { request });
     vfs.code = null;
     for (let tries = 0; ; tries++) {
-      const answer = await alice.ask(append("once\n"), { request, replay: true });
-      if (!answer.error) break;
-      assert.ok(tries < 10, answer.error.message ?? "");
+      const response = await alice.ask(append("once\n"), { request, replay: true });
+      if (!response.error) break;
+      assert.ok(tries < 10, response.error.message ?? "");
       await quiet();
     }
     assert.equal(await content(vfs), "before\nonce\n");

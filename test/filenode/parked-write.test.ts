@@ -74,10 +74,10 @@ describe("a write that is parked while its client goes on without it", () => {
   /** Alice writes, and waits for bob. */
   async function write(text: string, deadlineMs = 0): Promise<{ answer: Promise<v1.IFileResponse> }> {
     const data = new TextEncoder().encode(text);
-    const answer = alice.ask({ deadlineMs, write: { handle: open.handle ?? null, offset: OFFSET, data } });
+    const response = alice.ask({ deadlineMs, write: { handle: open.handle ?? null, offset: OFFSET, data } });
     await quiet();
     assert.equal(kernel.writes, 0, "nothing is written before the append has ended");
-    return { answer };
+    return { answer: response };
   }
 
   /** Bob's append ends, and what waits for that wakes up; what it writes stays in the kernel. */
@@ -102,8 +102,8 @@ describe("a write that is parked while its client goes on without it", () => {
     return content;
   }
 
-  async function refused(answer: Promise<v1.IFileResponse>, code: ErrorCode): Promise<void> {
-    const { error } = await answer;
+  async function rejected(response: Promise<v1.IFileResponse>, code: ErrorCode): Promise<void> {
+    const { error } = await response;
     assert.equal(ErrorCode[error?.code ?? 0], ErrorCode[code], error?.message ?? "it was written");
   }
 
@@ -122,7 +122,7 @@ describe("a write that is parked while its client goes on without it", () => {
     assert.equal(resumed.error ?? null, null);
     await wake();
     assert.equal(await goOn(n1), "new");
-    await refused(answer, ErrorCode.CANCELLED);
+    await rejected(answer, ErrorCode.CANCELLED);
   });
 
   it("is not carried out while the entry that connects its client again is on its way", async () => {
@@ -134,7 +134,7 @@ describe("a write that is parked while its client goes on without it", () => {
     connect();
     assert.equal((await resuming).error ?? null, null);
     assert.equal(await goOn(n1), "new");
-    await refused(answer, ErrorCode.CANCELLED);
+    await rejected(answer, ErrorCode.CANCELLED);
   });
 
   it("is not carried out after its session was let go for its client to settle elsewhere", async () => {
@@ -144,7 +144,7 @@ describe("a write that is parked while its client goes on without it", () => {
     await wake();
     assert.equal((await alice.resume(n2)).error ?? null, null);
     assert.equal(await goOn(n2), "new");
-    await refused(answer, ErrorCode.CANCELLED);
+    await rejected(answer, ErrorCode.CANCELLED);
   });
 
   it("is not carried out while its session is handed over", async () => {
@@ -173,7 +173,7 @@ describe("a write that is parked while its client goes on without it", () => {
   it("is not carried out after its client was told that its deadline had passed", async () => {
     const { answer } = await write("old", 50);
     world.time.advance(60);
-    await refused(answer, ErrorCode.DEADLINE_EXCEEDED);
+    await rejected(answer, ErrorCode.DEADLINE_EXCEEDED);
     await wake();
     kernel.release();
     assert.equal(kernel.writes, 0);
@@ -184,7 +184,7 @@ describe("a write that is parked while its client goes on without it", () => {
     await alice.must({ close: { handle: open.handle ?? null } });
     await wake();
     kernel.release();
-    await refused(answer, ErrorCode.CANCELLED);
+    await rejected(answer, ErrorCode.CANCELLED);
     assert.equal(kernel.writes, 0);
   });
 
@@ -204,6 +204,6 @@ describe("a write that is parked while its client goes on without it", () => {
       assert.equal(kernel.writes, 0, "others have the file as soon as the entry arrives");
       go();
       assert.equal((await ending).error ?? null, null);
-      await refused(answer, code);
+      await rejected(answer, code);
     });
 });

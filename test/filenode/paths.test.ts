@@ -3,7 +3,7 @@ import { baseName, clientName, clientPath, parentOf } from "../../src/vfs/paths.
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import { limits } from "../../src/wire/limits.js";
 
-function refused(path: string, why: RegExp): void {
+function rejected(path: string, why: RegExp): void {
   assert.throws(
     () => clientPath(path),
     (error) => {
@@ -24,18 +24,18 @@ describe("paths of clients", () => {
   });
 
   it("never lead out", () => {
-    refused("/etc/passwd", /absolute/);
-    refused("/", /absolute/);
-    refused("..", /part "\.\."/);
-    refused("a/../b", /part "\.\."/);
-    refused("a/.", /part "\."/);
-    refused("a//b", /empty part/);
-    refused("a/", /empty part/);
+    rejected("/etc/passwd", /absolute/);
+    rejected("/", /absolute/);
+    rejected("..", /part "\.\."/);
+    rejected("a/../b", /part "\.\."/);
+    rejected("a/.", /part "\."/);
+    rejected("a//b", /empty part/);
+    rejected("a/", /empty part/);
   });
 
   it("hold text only", () => {
-    refused("a\0b", /NUL/);
-    refused("a\uD800b", /UTF-8/);
+    rejected("a\0b", /NUL/);
+    rejected("a\uD800b", /UTF-8/);
   });
 
   it("may have every name that a local program can give a file in UTF-8", () => {
@@ -57,23 +57,23 @@ describe("paths of clients", () => {
   });
 
   it("keep out of Holdfast's own names", () => {
-    refused(".holdfast", /keeps for itself/);
-    refused("a/.holdfast-tmp", /keeps for itself/);
+    rejected(".holdfast", /keeps for itself/);
+    rejected("a/.holdfast-tmp", /keeps for itself/);
     assert.deepEqual(clientPath("holdfast/.hold"), ["holdfast", ".hold"]);
   });
 
   it("end at their limits, in bytes", () => {
     const name = "x".repeat(limits.nameBytesMax);
     assert.deepEqual(clientPath(name), [name]);
-    refused(`${name}x`, /longer than 255/);
+    rejected(`${name}x`, /longer than 255/);
     const wide = "ü".repeat(127);
     assert.deepEqual(clientPath(`${wide}x`), [`${wide}x`]);
-    refused("ü".repeat(128), /longer than 255/);
+    rejected("ü".repeat(128), /longer than 255/);
     const parts = `${"a".repeat(254)}/`.repeat(16);
     assert.equal(clientPath(`${parts}${"b".repeat(limits.pathBytesMax - parts.length)}`).length, 17);
-    refused(`${parts}${"b".repeat(limits.pathBytesMax - parts.length + 1)}`, /longer than 4096/);
+    rejected(`${parts}${"b".repeat(limits.pathBytesMax - parts.length + 1)}`, /longer than 4096/);
     assert.equal(clientPath(`${"d/".repeat(limits.pathDepthMax - 1)}f`).length, limits.pathDepthMax);
-    refused(`${"d/".repeat(limits.pathDepthMax)}f`, /more than 128 parts/);
+    rejected(`${"d/".repeat(limits.pathDepthMax)}f`, /more than 128 parts/);
   });
 
   it("need a name where something is made or removed", () => {

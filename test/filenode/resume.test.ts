@@ -80,7 +80,7 @@ describe("a session that is taken up together with its handles", () => {
       const open = await alice.openFile("f");
       await alice.write(open, 0, "kept");
       const nodes = [n2, await world.start("n3")];
-      const answers = nodes.map((node) => {
+      const responses = nodes.map((node) => {
         const client = new TestClient(alice.guid);
         client.info = alice.info;
         client.channelSequence = alice.channelSequence + 1;
@@ -91,16 +91,16 @@ describe("a session that is taken up together with its handles", () => {
       await quiet();
       const before = world.coordinator.revision;
       world.kill(n1);
-      const all = await Promise.all(answers);
+      const all = await Promise.all(responses);
       assert.equal(
         world.coordinator.revision,
         before + 2,
         "the end of the node, and one entry for all that came back",
       );
       const owner = world.coordinator.state.session(alice.info.sessionId ?? 0)?.owner;
-      const [taken, refused] = owner === "n2" ? all : all.toReversed();
+      const [taken, rejected] = owner === "n2" ? all : all.toReversed();
       assert.ok(taken?.session?.reconnected?.[0]?.open, JSON.stringify(taken));
-      assert.deepEqual([refused?.error?.code, refused?.error?.owner?.node], [ErrorCode.NOT_OWNER, owner]);
+      assert.deepEqual([rejected?.error?.code, rejected?.error?.owner?.node], [ErrorCode.NOT_OWNER, owner]);
     });
 
   for (const [who, silentUs] of [
@@ -139,8 +139,8 @@ describe("a session that is taken up together with its handles", () => {
     alice.dial(n2);
     const stranger = { ...along(open, "f"), createGuid: guidOf("other") };
     const response = await alice.must(attach(alice, [stranger, along(open, "f", false)]));
-    const [refused, taken] = response.session?.reconnected ?? [];
-    assert.equal(refused?.error?.code, ErrorCode.OBJECT_NAME_NOT_FOUND);
+    const [rejected, taken] = response.session?.reconnected ?? [];
+    assert.equal(rejected?.error?.code, ErrorCode.OBJECT_NAME_NOT_FOUND);
     assert.ok(taken?.open);
   });
 

@@ -49,7 +49,7 @@ describe("who may use a share", () => {
     const handle = most.handle ?? null;
     const lock = { handle, elements: [{ offset: 0, length: 1, failImmediately: true }] };
     await reader.must({ lock });
-    const refused: readonly v1.IFileRequest[] = [
+    const rejected: readonly v1.IFileRequest[] = [
       reader.openRequest("f"),
       reader.openRequest("f", { ...reading, disposition: v1.Disposition.OVERWRITE_IF }),
       reader.openRequest("new", { ...reading, disposition: v1.Disposition.OPEN_IF }),
@@ -62,7 +62,7 @@ describe("who may use a share", () => {
       { stage: { ...at, staged, data: new Uint8Array(1) } },
       { put: { ...at, staged, size: 1 } },
     ];
-    for (const request of refused) await reader.refused(ACCESS_DENIED, request);
+    for (const request of rejected) await reader.refused(ACCESS_DENIED, request);
     const { message } = await reader.refused(ACCESS_DENIED, { remove: at });
     assert.equal(message, "reader may only read share demo");
     assert.deepEqual((await node.vfs.list("", "", 10)).names, ["f"]);
@@ -70,7 +70,7 @@ describe("who may use a share", () => {
 
   it("others see nothing of it, by any call", async () => {
     const stranger = await TestClient.make(3, "stranger").open(node);
-    const refused: readonly v1.IFileRequest[] = [
+    const rejected: readonly v1.IFileRequest[] = [
       stranger.openRequest("f", reading),
       stranger.openRequest("f", { ...reading, inPassing: true }),
       { stat: at },
@@ -79,7 +79,7 @@ describe("who may use a share", () => {
       { space: { share: "demo" } },
       { remove: at },
     ];
-    for (const request of refused)
+    for (const request of rejected)
       assert.equal(
         (await stranger.refused(ACCESS_DENIED, request)).message,
         "stranger may not use share demo",

@@ -9,7 +9,7 @@ import { TestClient, World } from "./world.js";
 export type Question = { readonly request: Uint8Array } | { readonly fence: string };
 
 /** `pending`: the effects that have no outcome afterwards. */
-export interface Answer {
+export interface Response {
   readonly response: Uint8Array;
   readonly pending: number;
 }
@@ -31,11 +31,11 @@ async function respond(question: Question): Promise<v1.IFileResponse> {
   );
 }
 
-async function answer(question: Question): Promise<void> {
+async function reply(question: Question): Promise<void> {
   const response = v1.FileResponse.encode(await respond(question)).finish();
   const { effects } = await world.coordinator.client().query({ effects: {} });
-  process.send?.({ response, pending: effects?.length ?? 0 } satisfies Answer);
+  process.send?.({ response, pending: effects?.length ?? 0 } satisfies Response);
 }
 
-process.on("message", (question: Question) => void answer(question));
+process.on("message", (question: Question) => void reply(question));
 process.send?.("ready");

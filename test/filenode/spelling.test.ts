@@ -41,11 +41,11 @@ describe("names in other letters", () => {
   };
   const ignoreCase = { ignoreCase: true, createGuid: null };
   const existing = { ...ignoreCase, disposition: v1.Disposition.OPEN };
-  const folder = (path: string) => bob.must({ makeDirectory: { share: "demo", path } });
+  const directory = (path: string) => bob.must({ makeDirectory: { share: "demo", path } });
   const names = async (path = "") => (await vfs.list(path, "", 100)).names;
 
   it("mean what stands there, and the answer has its name; the very name goes first", async () => {
-    await folder("Docs");
+    await directory("Docs");
     await make(bob, "Docs/readme.txt");
     const open = await alice.openFile("DOCS/README.TXT", existing);
     assert.equal(open.info?.path, "Docs/readme.txt");
@@ -62,7 +62,7 @@ describe("names in other letters", () => {
   });
 
   it("are kept for what is new, in the folder as it stands; a missing folder is told", async () => {
-    await folder("Docs");
+    await directory("Docs");
     const open = await alice.openFile("dOCS/New.txt", ignoreCase);
     assert.equal(open.info?.path, "Docs/New.txt");
     const missing = alice.openRequest("nowhere/New.txt", ignoreCase);
@@ -71,7 +71,7 @@ describe("names in other letters", () => {
   });
 
   it("are matched in each component by mkdir, put, fetch and remove, as is the name of the share", async () => {
-    await folder("Caf\u00e9");
+    await directory("Caf\u00e9");
     const at = (path: string) => ({ share: "DEMO", path, ignoreCase: true });
     await alice.must({ makeDirectory: at("CAFE\u0301/Sub") });
     await alice.refused(ErrorCode.OBJECT_NAME_COLLISION, { makeDirectory: at("caf\u00e9/SUB") });
@@ -93,7 +93,7 @@ describe("names in other letters", () => {
 
   it("cost a number of lookups that is linear in the depth", async () => {
     const depth = 40;
-    for (let n = 1; n <= depth; n++) await folder(Array(n).fill("d").join("/"));
+    for (let n = 1; n <= depth; n++) await directory(Array(n).fill("d").join("/"));
     vfs.stats = 0;
     await alice.must({ stat: { share: "demo", path: Array(depth).fill("D").join("/"), ignoreCase: true } });
     assert.ok(vfs.stats <= 3 * depth + 1, `${vfs.stats} stats`);
@@ -103,7 +103,7 @@ describe("names in other letters", () => {
   it("cost an open a number of lookups that is linear in the depth", async () => {
     const lookups = async (name: string, depth: number) => {
       const parts = Array<string>(depth).fill(name);
-      for (let n = 1; n <= depth; n++) await folder(parts.slice(0, n).join("/"));
+      for (let n = 1; n <= depth; n++) await directory(parts.slice(0, n).join("/"));
       const path = [...parts, "file"].join("/");
       await make(bob, path);
       vfs.stats = vfs.reads = 0;
@@ -140,7 +140,7 @@ describe("names in other letters", () => {
   });
 
   it("are found without reading the folder each time, also right after another node made or moved them", async () => {
-    await folder("a");
+    await directory("a");
     await make(bob, "a/one");
     const has = async (path: string) => {
       const { error } = await alice.ask({ stat: { share: "demo", path, ignoreCase: true } });
@@ -151,7 +151,7 @@ describe("names in other letters", () => {
     await bob.must({ rename: { share: "demo", path: "a/one", targetPath: "a/three" } });
     assert.deepEqual([await has("a/ONE"), await has("a/TWO"), await has("a/THREE")], [false, true, true]);
     assert.equal(vfs.reads, 1);
-    await folder("b");
+    await directory("b");
     await make(bob, "b/four");
     await bob.must({ rename: { share: "demo", path: "a", targetPath: "c" } });
     await bob.must({ rename: { share: "demo", path: "b", targetPath: "a" } });

@@ -118,26 +118,26 @@ async function run(
   };
   counting = true;
   if (writeAt === 0) begin();
-  const answer = await untilAnswered(world, alice, n2, cut.request(hers.handle ?? null), hers, HERS);
+  const response = await untilCompleted(world, alice, n2, cut.request(hers.handle ?? null), hers, HERS);
   counting = false;
   over = true;
   begin();
   const [seen = ""] = await Promise.all(writes);
   await quiet();
-  check(cut, seen, await content(n2), answer);
+  check(cut, seen, await content(n2), response);
   return { steps };
 }
 
-function check(cut: Cut, seen: string, found: string, answer: v1.IFileResponse): void {
+function check(cut: Cut, seen: string, found: string, response: v1.IFileResponse): void {
   const before = "content";
   const cutFirst = written(cut.effect(before));
   const writeFirst = cut.effect(written(before));
   // Who has seen that it took effect, and was answered afterwards, finds his write.
   const allowed = seen === before ? [cutFirst, writeFirst] : [cutFirst];
   assert.ok(allowed.includes(found), `${JSON.stringify(found)} after ${JSON.stringify(seen)} was seen`);
-  if (!answer.write) return;
+  if (!response.write) return;
   const offset = found === cutFirst && found !== writeFirst ? 7 : 12;
-  assert.equal(Number(answer.write.offset), offset, `answered for ${JSON.stringify(found)}`);
+  assert.equal(Number(response.write.offset), offset, `answered for ${JSON.stringify(found)}`);
 }
 
 async function content(node: TestNode): Promise<string> {
@@ -159,7 +159,7 @@ async function lookAndWrite(
   const write = (handle: v1.IHandleId | null) => ({
     write: { handle, offset: WRITE.offset, data: bytes(WRITE.text) },
   });
-  const response = await untilAnswered(world, bob, n2, write(his.handle ?? null), his, HIS);
+  const response = await untilCompleted(world, bob, n2, write(his.handle ?? null), his, HIS);
   assert.equal(response.write?.written, WRITE.text.length);
   return seen;
 }
@@ -171,7 +171,7 @@ async function comeBack(bob: TestClient, his: v1.IOpenReply, n2: TestNode): Prom
 }
 
 /** As the client library does it: on a lost owner it comes back at the other node, and says the same again. */
-async function untilAnswered(
+async function untilCompleted(
   world: World,
   client: TestClient,
   n2: TestNode,
@@ -277,10 +277,10 @@ describe("a plain write beside an append or a cut that is taken back", function 
     letGo();
     await quiet();
     await bob.write(his, 7, "BOB");
-    let answered = false;
-    const late = bob.write(his, 12, "late").then(() => (answered = true));
+    let responded = false;
+    const late = bob.write(his, 12, "late").then(() => (responded = true));
     await quiet();
-    assert.equal(answered, false, "the append at 10 may be taken back still");
+    assert.equal(responded, false, "the append at 10 may be taken back still");
     letGo();
     assert.equal(Number((await appended).write?.offset), 10);
     await late;

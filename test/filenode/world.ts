@@ -88,7 +88,7 @@ export class World {
     this.coordinator = new LocalCoordinator(createStateMachine(), journal);
   }
 
-  init(level = NEWEST_LEVEL): void {
+  init(version = NEWEST_LEVEL): void {
     const result = this.coordinator.apply({
       initCluster: {
         clusterId: "test",
@@ -99,7 +99,7 @@ export class World {
     });
     assert.equal(result.error ?? null, null);
     const raised = this.coordinator.apply({
-      raiseLevel: { level, clusterUid: "0".repeat(32) },
+      raiseLevel: { level: version, clusterUid: "0".repeat(32) },
     });
     assert.equal(raised.error ?? null, null);
   }

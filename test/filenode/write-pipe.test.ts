@@ -5,7 +5,7 @@ import type * as Pipes from "../../src/filenode/files/write-pipe.js";
 import { WritePipe } from "../../src/filenode/files/write-pipe.js";
 import { MemoryShare } from "../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
-import { refuses } from "../../src/testing/vfs-conformance.js";
+import { rejects } from "../../src/testing/vfs-conformance.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { BugName } from "../mutants/all.js";
 import { planted } from "../mutants/planted.js";
@@ -49,12 +49,12 @@ const data = (text: string) => new TextEncoder().encode(text);
 describe("the writes of a handle", () => {
   it("are answered only after a sync", async () => {
     const { pipe, syncs } = await setup();
-    let answered = false;
+    let responded = false;
     const write = pipe.write(0, data("a")).then(() => {
-      answered = true;
+      responded = true;
     });
     await settle();
-    assert.equal(answered, false);
+    assert.equal(responded, false);
     syncs.shift()?.();
     await write;
   });
@@ -102,7 +102,7 @@ describe("the writes of a handle", () => {
       if (offset + bytes.length > 3) throw new HoldfastError(ErrorCode.DISK_FULL, "injected");
     };
     const fitting = [pipe.write(0, data("a")), pipe.write(1, data("bc"))];
-    const beyond = refuses(ErrorCode.DISK_FULL, pipe.write(3, data("d")));
+    const beyond = rejects(ErrorCode.DISK_FULL, pipe.write(3, data("d")));
     for (const _ of fitting) await settle().then(() => syncs.shift()?.());
     await Promise.all([...fitting, beyond]);
     assert.equal(new TextDecoder().decode(await file.read(0, 9)), "abc");
@@ -117,7 +117,7 @@ describe("the writes of a handle", () => {
     held = false;
     syncs.shift()?.();
     await first;
-    await refuses(ErrorCode.LEASE_LOST, late);
+    await rejects(ErrorCode.LEASE_LOST, late);
     assert.equal(new TextDecoder().decode(await file.read(0, 9)), "first");
   });
 
@@ -147,14 +147,14 @@ describe("the writes of a handle", () => {
     };
     const { pipe, syncs } = await setup({ faults });
     const full = pipe.write(0, data("a"));
-    await refuses(ErrorCode.DISK_FULL, full);
+    await rejects(ErrorCode.DISK_FULL, full);
     const fine = pipe.write(0, data("b"));
     await settle();
     syncs.shift()?.();
     await fine;
     fault = ErrorCode.STORAGE_FAILED;
     const broken = [pipe.write(0, data("c")), pipe.write(1, data("d"))];
-    for (const write of broken) await refuses(ErrorCode.STORAGE_FAILED, write);
+    for (const write of broken) await rejects(ErrorCode.STORAGE_FAILED, write);
   });
 });
 
@@ -176,7 +176,7 @@ describe("the kernel gate", () => {
     admitted = false;
     leave.shift()?.();
     await runs[0];
-    await refuses(ErrorCode.LEASE_LOST, runs[2] as Promise<void>);
+    await rejects(ErrorCode.LEASE_LOST, runs[2] as Promise<void>);
     leave.shift()?.();
     await runs[1];
     assert.equal(gate.busy, 0);

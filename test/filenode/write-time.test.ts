@@ -12,9 +12,9 @@ import { guidOf, quiet, TestClient, World } from "./world.js";
 const TIME = { modified: { ms: 1_000, ticks: 7 } };
 
 /** Alice at n1 has created d/f with a persistent handle, and written to it. Bob is at n2. */
-async function written(level?: number) {
+async function written(version?: number) {
   const world = new World();
-  world.init(level);
+  world.init(version);
   const log = new SteppedLog();
   const storage: { faults: MemoryFaults } = { faults: () => {} };
   const n1 = await world.start("n1", {

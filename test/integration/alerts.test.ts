@@ -38,10 +38,10 @@ describe("the alerts", function () {
       return undefined;
     });
     if (disk === undefined) return this.skip();
-    const folder = join(cluster.folder, "certs");
-    const authority = new Authority(folder);
+    const directory = join(cluster.folder, "certs");
+    const authority = new Authority(directory);
     authority.create(10);
-    const file = (name: string) => join(folder, name);
+    const file = (name: string) => join(directory, name);
     cluster.nodes.forEach(({ name, config }, i) => {
       authority.issue(name, ["127.0.0.1"], 10);
       const tls = `tls: { ca: ${file("ca.crt")}, cert: ${file(`${name}.crt`)}, key: ${file(`${name}.key`)} }\n`;
@@ -124,9 +124,9 @@ scrape_configs: [{ job_name: holdfast, static_configs: [{ targets: ${targets} }]
     });
     await fires("HoldfastUnrest");
 
-    const folder = join(cluster.folder, "certs");
+    const directory = join(cluster.folder, "certs");
     const [ca, cert, key] = ["ca.crt", "operator.crt", "operator.key"].map((name) =>
-      readFileSync(join(folder, name)),
+      readFileSync(join(directory, name)),
     );
     assert.ok(ca && cert && key);
     const session = await connect({ nodes: endpoints, tls: { ca, cert, key }, deadlineMs: WITHIN_MS });

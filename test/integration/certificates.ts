@@ -14,9 +14,9 @@ export class TestAuthority {
   readonly ca: string;
   private readonly caKey: string;
 
-  constructor(private readonly folder: string) {
-    this.ca = join(folder, "ca.pem");
-    this.caKey = join(folder, "ca.key");
+  constructor(private readonly directory: string) {
+    this.ca = join(directory, "ca.pem");
+    this.caKey = join(directory, "ca.key");
     openssl(
       "req",
       "-x509",
@@ -36,7 +36,7 @@ export class TestAuthority {
 
   /** A certificate with this common name, good for a client and for a server with these addresses. */
   issue(name: string, addresses = "IP:127.0.0.1,DNS:localhost", days = 2): CertificateFiles {
-    const path = (suffix: string) => join(this.folder, `${name}.${suffix}`);
+    const path = (suffix: string) => join(this.directory, `${name}.${suffix}`);
     openssl(
       "req",
       "-newkey",

@@ -125,9 +125,9 @@ describe("holdfast check failover", function () {
       );
       assert.deepEqual(await cluster.items("ops", "list"), operations);
     }
-    const noFolder = await run(["check", "failover", "--kill-leader", "--yes"]);
-    assert.equal(noFolder.code, 2);
-    assert.match(noFolder.stderr, /require --data/);
+    const noDirectory = await run(["check", "failover", "--kill-leader", "--yes"]);
+    assert.equal(noDirectory.code, 2);
+    assert.match(noDirectory.stderr, /require --data/);
     assert.equal(running(), before);
   });
 });

@@ -27,10 +27,10 @@ describe("the command line against a cluster", function () {
   this.timeout(240_000);
   let cluster: TestCluster;
   let session: Session;
-  let folder: string;
+  let directory: string;
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-cli-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-cli-"));
     cluster = await TestCluster.start();
     session = await connect({ nodes: grpcs(), clientName: "it-client", deadlineMs: 60_000 });
     const handle = await session.open("demo:/open.txt", { disposition: "open-if" });
@@ -39,7 +39,7 @@ describe("the command line against a cluster", function () {
   after(async () => {
     await session?.close();
     await cluster?.destroy();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   const grpcs = () => cluster.nodes.map((node) => node.grpc);
@@ -163,7 +163,7 @@ describe("the command line against a cluster", function () {
   });
 
   it("files: put, ls, stat, cat, get, mv, rm give back what was put in", async () => {
-    const local = join(folder, "local");
+    const local = join(directory, "local");
     const text = "twelve bytes";
     writeFileSync(local, text);
     const ok = async (...args: string[]) => {
@@ -178,8 +178,8 @@ describe("the command line against a cluster", function () {
     assert.match(await ok("stat", "demo:/dir/local"), /file +12/);
     assert.equal(await ok("cat", "demo:/dir/local"), text);
     await ok("mv", "demo:/dir/local", "demo:/dir/renamed");
-    await ok("get", "demo:/dir/renamed", join(folder, "back"));
-    assert.equal(readFileSync(join(folder, "back"), "utf8"), text);
+    await ok("get", "demo:/dir/renamed", join(directory, "back"));
+    assert.equal(readFileSync(join(directory, "back"), "utf8"), text);
     await ok("rm", "demo:/dir/renamed");
     await ok("rm", "-d", "demo:/dir");
     assert.match(await ok("ls"), /demo:\//);
@@ -225,7 +225,7 @@ describe("the command line against a cluster", function () {
       (await documentOf("sessions")).items.filter((row) => row["client"] !== "it-client");
 
     it("a transfer shows a bar, and nothing of it is left", async () => {
-      const local = join(folder, "long");
+      const local = join(directory, "long");
       writeFileSync(local, Buffer.alloc(8 * 2 ** 20));
       const { code, stdout } = await onTerminal(["files", "put", local, "demo:/long"]);
       assert.equal(code, 0, stdout);
@@ -235,12 +235,12 @@ describe("the command line against a cluster", function () {
     });
 
     it("Ctrl-C ends a put and a get: terminal, session and the unfinished file are put right", async () => {
-      const local = join(folder, "endless");
+      const local = join(directory, "endless");
       sparse(local);
       sparse(join(cluster.share, "source"));
       for (const [args, told] of [
         [["put", local, "demo:/endless"], /interrupted/],
-        [["get", "demo:/source", join(folder, "back-again")], /interrupted/],
+        [["get", "demo:/source", join(directory, "back-again")], /interrupted/],
       ] as const) {
         const { code, stdout } = await onTerminal(["files", ...args], /MiB of 64\.0 GiB/);
         assert.equal(code, 130, stdout);
@@ -251,7 +251,7 @@ describe("the command line against a cluster", function () {
           (await ours()).every((row) => row["state"] !== "connected"),
         );
       }
-      const left = readdirSync(folder).filter((name) => name.includes("back-again"));
+      const left = readdirSync(directory).filter((name) => name.includes("back-again"));
       assert.deepEqual(left, []);
       assert.ok(!existsSync(join(cluster.share, "endless")), "a part of the file stands there");
     });
@@ -261,7 +261,7 @@ describe("the command line against a cluster", function () {
         "files",
         "get",
         "demo:/source",
-        join(folder, "no", "folder"),
+        join(directory, "no", "folder"),
       ]);
       assert.equal(code, 2, stdout);
       assert.match(stdout, /cannot be written/);

@@ -74,20 +74,20 @@ describe("client library on a real cluster", function () {
     const addresses = cluster.nodes.map((node) => JSON.stringify(node.grpc)).join(", ");
     const adapted = program.replace(/nodes: \[[^\]]*\]/, `nodes: [${addresses}]`);
     assert.notEqual(adapted, program, "the program names its nodes");
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-readme-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-readme-"));
     try {
       // As `npm link` does, so that it finds the package by its name.
-      mkdirSync(join(folder, "node_modules"));
-      symlinkSync(root, join(folder, "node_modules", "holdfast"));
-      const file = join(folder, "program.mjs");
+      mkdirSync(join(directory, "node_modules"));
+      symlinkSync(root, join(directory, "node_modules", "holdfast"));
+      const file = join(directory, "program.mjs");
       writeFileSync(file, adapted);
       const result = await ended(
-        spawn(process.execPath, [file], { stdio: ["ignore", "pipe", "pipe"], cwd: folder }),
+        spawn(process.execPath, [file], { stdio: ["ignore", "pipe", "pipe"], cwd: directory }),
       );
       assert.equal(result.code, 0, result.stderr);
       assert.equal(result.stdout, "hello\n");
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
     assert.equal(readFileSync(join(cluster.share, "first.txt"), "utf8"), "hello");
   });

@@ -96,11 +96,11 @@ export class TestCluster {
 
   /** Makes folder and configuration; starts nothing. */
   static async create(count = 3, options: Readonly<Record<string, number>> = {}): Promise<TestCluster> {
-    const folder = serviceDirectory("holdfast-it-");
+    const directory = serviceDirectory("holdfast-it-");
     const ports = await freePorts(2 * count);
     const nodes = Array.from({ length: count }, (_, i): LocalNode => {
       const name = `n${i + 1}`;
-      const data = join(folder, name);
+      const data = join(directory, name);
       return {
         name,
         raftId: i + 1,
@@ -110,13 +110,13 @@ export class TestCluster {
         config: join(data, "node.yaml"),
       };
     });
-    const share = join(folder, "share");
+    const share = join(directory, "share");
     mkdirSync(share);
     for (const node of nodes) {
       mkdirSync(node.data);
       writeFileSync(node.config, localConfig(node, nodes, share, options));
     }
-    return new TestCluster(folder, nodes, options);
+    return new TestCluster(directory, nodes, options);
   }
 
   /** Creates and starts a cluster and waits until every node is ready. */
@@ -217,9 +217,9 @@ export class TestCluster {
           if (early !== null && early !== undefined) {
             throw new Error(`${name} ended with ${early}: ${(await this.running.get(name)?.ended)?.stderr}`);
           }
-          const answer = await fetch(`http://${this.node(name).http}/readyz?verbose&exclude=not-cordoned`);
+          const response = await fetch(`http://${this.node(name).http}/readyz?verbose&exclude=not-cordoned`);
           // At the deadline this is what the failure tells.
-          if (!answer.ok) throw new Error(await answer.text());
+          if (!response.ok) throw new Error(await response.text());
           return true;
         }),
       ),
@@ -239,8 +239,8 @@ export class TestCluster {
     const addresses = this.nodes.filter(({ name }) => this.isRunning(name)).map(({ grpc }) => grpc);
     return until("the nodes say how things stand", STATE_WITHIN_MS, async () => {
       const { nodes } = await askAny({ endpoints: addresses, timeoutMs: 5_000 }, "ListNodes", {});
-      const answers = await askEach({ endpoints: addresses, timeoutMs: 5_000 }, "GetStatus", {});
-      const terms = answers.map((answer) => ("value" in answer ? Number(answer.value.term) : 0));
+      const responses = await askEach({ endpoints: addresses, timeoutMs: 5_000 }, "GetStatus", {});
+      const terms = responses.map((response) => ("value" in response ? Number(response.value.term) : 0));
       const own = (nodes ?? []).filter(({ foreign }) => foreign !== true);
       const up = own.map(({ name, incarnation, status }) => [name, incarnation, status]);
       return JSON.stringify([Math.max(...terms), up]);

@@ -58,25 +58,25 @@ describe("a download from the console", function () {
     it(`fails when the file is written meanwhile (${age})`, async () => {
       for (const change of CHANGES) {
         makeFile(path, age);
-        const answer = await get();
+        const response = await get();
         change(path);
-        await assert.rejects(bodyOf(answer));
+        await assert.rejects(bodyOf(response));
       }
     });
 
   it("is whole when the file only grows", async () => {
     makeFile(path, "fresh");
-    const answer = await get();
+    const response = await get();
     append(path);
-    assert.ok((await bodyOf(answer)).equals(readFileSync(path)));
+    assert.ok((await bodyOf(response)).equals(readFileSync(path)));
   });
 
   it("is resumed only while the file is the same", async () => {
     writeFileSync(path, "0123456789");
     const etag = (await get()).resume().headers.etag;
     const told = async (headers: object) => {
-      const answer = await get(headers);
-      return [answer.statusCode, answer.headers["content-range"] ?? null, String(await bodyOf(answer))];
+      const response = await get(headers);
+      return [response.statusCode, response.headers["content-range"] ?? null, String(await bodyOf(response))];
     };
     assert.deepEqual(await told({ range: "bytes=7-", "if-range": etag }), [206, "bytes 7-9/10", "789"]);
     assert.deepEqual(await told({ range: "bytes=2-3" }), [206, "bytes 2-3/10", "23"]);
@@ -101,7 +101,7 @@ describe("a download from the console", function () {
     const { handles } = await until("handles are listed", WITHIN_MS, () => askAny(asked, "ListHandles", {}));
     assert.ok(handles.every(({ kind }) => kind === v1.HandleKind.PLAIN));
     await cluster.kill(dying);
-    for (const answer of running) assert.ok((await bodyOf(answer)).equals(OLD));
+    for (const response of running) assert.ok((await bodyOf(response)).equals(OLD));
     await assert.rejects(bodyOf(broken));
     const resume = { range: `bytes=${SIZE / 2}-`, "if-range": broken.headers.etag };
     const rest = await get(resume, "old", consoles.get(dying === "n1" ? "n2" : "n1"));

@@ -68,8 +68,9 @@ const LIVE_ELSEWHERE = `new Promise((resolve) => {
 
 /** PICTURES=folder keeps what was seen, for people to look at. */
 async function keepPicture(page: Page, name: string): Promise<void> {
-  const folder = process.env["PICTURES"];
-  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true });
+  const directory = process.env["PICTURES"];
+  if (directory !== undefined)
+    await page.screenshot({ path: join(directory, `${name}.png`), fullPage: true });
 }
 
 /** The console that nodes serve, for people who sign in. */
@@ -111,9 +112,9 @@ describe("a node's console", function () {
     assert.match(stranger.headers.get("www-authenticate") ?? "", /^Basic/);
     assert.equal((await ask(addresses[0], "demo", "wrong")).status, 401);
     assert.equal((await ask(addresses[0])).status, 200);
-    const refused = await ask(addresses[2]);
-    assert.equal(refused.status, 403);
-    assert.match(await refused.text(), /add demo to console\.operators/);
+    const rejected = await ask(addresses[2]);
+    assert.equal(rejected.status, 403);
+    assert.match(await rejected.text(), /add demo to console\.operators/);
   });
 
   it("is changed from pages of the cluster alone, which have a pass for all its nodes", async () => {
@@ -129,8 +130,8 @@ describe("a node's console", function () {
       page.headers.get("content-security-policy") ?? "",
       new RegExp(`connect-src [^;]*${addresses[1]}`),
     );
-    const answer = await fetch(`${addresses[0]}/pass`, { headers: { authorization } });
-    const { pass } = (await answer.json()) as { pass: string };
+    const response = await fetch(`${addresses[0]}/pass`, { headers: { authorization } });
+    const { pass } = (await response.json()) as { pass: string };
     assert.equal((await plan(`?pass=${pass}`, elsewhere)).status, 200);
     const [name, , seal] = pass.split(".");
     const later = Buffer.from(String(Date.now() + 3_600_000)).toString("base64url");

@@ -36,8 +36,8 @@ describe("the worst days of a cluster", function () {
   });
 
   it("gives every figure that the alerts and the board ask for", async () => {
-    const answers = cluster.nodes.map(async ({ http }) => (await fetch(`http://${http}/metrics`)).text());
-    const given = new Set((await Promise.all(answers)).join("\n").match(/^holdfast_\w+/gm));
+    const responses = cluster.nodes.map(async ({ http }) => (await fetch(`http://${http}/metrics`)).text());
+    const given = new Set((await Promise.all(responses)).join("\n").match(/^holdfast_\w+/gm));
     const asked = new Set(MONITORING.join("\n").match(/\bholdfast_\w+/g));
     assert.ok(asked.size > 20);
     assert.deepEqual(

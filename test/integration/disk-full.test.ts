@@ -24,11 +24,11 @@ describe("a full disk", function () {
   }
 
   /** A cluster with small disks at the folders that are named; skips where none can be mounted. */
-  async function started(context: Mocha.Context, folders: readonly string[]): Promise<void> {
+  async function started(context: Mocha.Context, directories: readonly string[]): Promise<void> {
     cluster = await TestCluster.create();
     for (const node of cluster.nodes) copyFileSync(node.config, join(scratch, `${node.name}.yaml`));
     try {
-      for (const name of folders) await smallDisk(name, name === "share" ? 24 : 256);
+      for (const name of directories) await smallDisk(name, name === "share" ? 24 : 256);
     } catch (error) {
       console.log(`      SKIPPED: no small file system can be mounted here: ${String(error)}`);
       context.skip();
@@ -71,7 +71,7 @@ describe("a full disk", function () {
     const [first, second, third, fourth] = handles as [Handle, Handle, Handle, Handle];
     await first.lock({ offset: 0, length: 1 });
     // Work goes on while all three disks are used up to the last block, faster than anybody could look.
-    let refused: HoldfastError | null = null;
+    let rejected: HoldfastError | null = null;
     let over = false;
     const work = (async () => {
       while (!over) {
@@ -80,13 +80,13 @@ describe("a full disk", function () {
           await second.unlock({ offset: 0, length: 1 });
         } catch (error) {
           if (!(error instanceof HoldfastError) || error.code !== ErrorCode.DISK_FULL) throw error;
-          refused = error;
+          rejected = error;
           await new Promise((resolve) => setTimeout(resolve, 20));
         }
       }
     })();
     await Promise.all(disks.map((disk) => disk.fill(0)));
-    await until("a lock is refused for lack of room", 60_000, () => refused !== null);
+    await until("a lock is refused for lack of room", 60_000, () => rejected !== null);
     const full = await put(10, "none");
     assert.equal(full.code, 1);
     assert.match(full.said, /DISK_FULL.*Next: /s);

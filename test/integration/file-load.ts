@@ -15,18 +15,18 @@ const MISSED: ReadonlySet<ErrorCode> = new Set([
 
 /** One kind of change, numbered from 1, in a folder of its own. */
 interface Work {
-  begin(session: Session, folder: string): Promise<(n: number) => Promise<unknown>>;
+  begin(session: Session, directory: string): Promise<(n: number) => Promise<unknown>>;
   /** Checks that the files are whole, and answers the number of the last change in them. */
-  last(folder: string): number;
+  last(directory: string): number;
 }
 
 const appends: Work = {
-  async begin(session, folder) {
-    const handle = await session.open(`${folder}/log`, { disposition: "create" });
+  async begin(session, directory) {
+    const handle = await session.open(`${directory}/log`, { disposition: "create" });
     return (n) => handle.append(Buffer.from(`${n}\n`));
   },
-  last(folder) {
-    const lines = readFileSync(join(folder, "log"), "utf8").split("\n");
+  last(directory) {
+    const lines = readFileSync(join(directory, "log"), "utf8").split("\n");
     assert.equal(lines.pop(), "");
     const once = lines.map(Number);
     assert.deepEqual(
@@ -38,27 +38,28 @@ const appends: Work = {
 };
 
 const renames: Work = {
-  async begin(session, folder) {
-    await session.writeFile(`${folder}/0`, "renamed");
-    const handle = await session.open(`${folder}/0`, { access: "all" });
-    return (n) => handle.rename(`${folder}/${n}`);
+  async begin(session, directory) {
+    await session.writeFile(`${directory}/0`, "renamed");
+    const handle = await session.open(`${directory}/0`, { access: "all" });
+    return (n) => handle.rename(`${directory}/${n}`);
   },
-  last(folder) {
-    const names = readdirSync(folder).map(Number);
+  last(directory) {
+    const names = readdirSync(directory).map(Number);
     const last = Math.max(...names);
     assert.ok(
       names.every((n) => n >= last - 1),
       "only the one that was under way may leave both names",
     );
-    assert.equal(readFileSync(join(folder, String(last)), "utf8"), "renamed");
+    assert.equal(readFileSync(join(directory, String(last)), "utf8"), "renamed");
     return last;
   },
 };
 
 const puts = (bytes: number): Work => ({
-  begin: async (session, folder) => (n) => session.writeFile(`${folder}/put`, Buffer.alloc(bytes, `${n} `)),
-  last(folder) {
-    const content = readFileSync(join(folder, "put"));
+  begin: async (session, directory) => (n) =>
+    session.writeFile(`${directory}/put`, Buffer.alloc(bytes, `${n} `)),
+  last(directory) {
+    const content = readFileSync(join(directory, "put"));
     const n = Number.parseInt(content.toString("utf8", 0, 20), 10);
     assert.ok(content.equals(Buffer.alloc(bytes, `${n} `)), "it is one version, whole");
     return n;
@@ -73,20 +74,20 @@ export async function fileLoad(cluster: TestCluster) {
   const all = cluster.endpoints.split(",");
   const begun = cluster.nodes.flatMap(({ name, grpc }) =>
     Object.entries(WORKS).map(async ([kind, work]) => {
-      const folder = `${kind}-${name}`;
-      mkdirSync(join(cluster.share, folder));
+      const directory = `${kind}-${name}`;
+      mkdirSync(join(cluster.share, directory));
       const nodes = [...new Set([grpc, ...all])];
       const session = await connect({ nodes, deadlineMs: WITHIN_MS, sessionTimeoutMs: WITHIN_MS });
-      const change = await work.begin(session, `demo:/${folder}`);
-      let answered = 0;
+      const change = await work.begin(session, `demo:/${directory}`);
+      let responded = 0;
       const run = async () => {
-        for (; !stopped; answered++) await change(answered + 1);
+        for (; !stopped; responded++) await change(responded + 1);
       };
       const failure = run().then(
         () => null,
         (thrown) => HoldfastError.from(thrown),
       );
-      return { folder, work, session, failure, answered: () => answered };
+      return { folder: directory, work, session, failure, answered: () => responded };
     }),
   );
   const clients = await Promise.all(begun);

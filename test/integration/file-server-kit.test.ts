@@ -29,7 +29,7 @@ const STOP = `if (globalThis.answers) {
       process.exit = () => undefined;
       process.kill(process.pid, "SIGSTOP");
     }`;
-const ANSWERS: readonly (readonly [string, string])[] = [
+const RESPONSES: readonly (readonly [string, string])[] = [
   ["const record = await own(key);", "globalThis.answers = false;\n    const record = await own(key);"],
   ["return perform(record, begun", "globalThis.answers = true;\n    return perform(record, begun"],
 ];
@@ -74,7 +74,7 @@ const BROKEN: readonly { what: string; from: string; to: string; noticedBy: RegE
 class Subject implements FileServerUnderTest {
   readonly #cluster: TestCluster;
   readonly #source: string;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #tag: string;
   readonly #servers: Supervised[] = [];
   readonly #copies: string;
@@ -84,8 +84,8 @@ class Subject implements FileServerUnderTest {
     this.#cluster = cluster;
     this.#source = source;
     this.#tag = tag;
-    this.#folder = join(cluster.folder, tag);
-    mkdirSync(this.#folder);
+    this.#directory = join(cluster.folder, tag);
+    mkdirSync(this.#directory);
     // The edited copies stand outside the checkout, which the service user cannot write to.
     this.#copies = join(cluster.folder, `${tag}-copies`);
     mkdirSync(this.#copies);
@@ -96,13 +96,13 @@ class Subject implements FileServerUnderTest {
   }
 
   async start(name: string, incarnation: number, stopAt: StopPoint | null): Promise<RunningServer> {
-    const edits = stopAt === null ? [] : [STOPS[stopAt], ...ANSWERS];
+    const edits = stopAt === null ? [] : [STOPS[stopAt], ...RESPONSES];
     const source = edits.reduce((text, edit) => edited(text, ...edit), this.#source);
     const file = join(this.#copies, `server-${this.#starts++}.mjs`);
     writeFileSync(file, source);
     const [port] = (await freePorts(1)) as [number];
     const me = `${this.#tag}-${name}`;
-    const where = [String(port), this.#folder, this.#cluster.endpoints];
+    const where = [String(port), this.#directory, this.#cluster.endpoints];
     const server = new Supervised(incarnation, (actual) => [file, me, String(actual), ...where]);
     this.#servers.push(server);
     await server.ready();
@@ -110,7 +110,7 @@ class Subject implements FileServerUnderTest {
   }
 
   stored(): Promise<number> {
-    return Promise.resolve(Number(readFileSync(join(this.#folder, `${this.#tag}.hits`), "utf8")));
+    return Promise.resolve(Number(readFileSync(join(this.#directory, `${this.#tag}.hits`), "utf8")));
   }
 
   async close(): Promise<void> {

@@ -21,8 +21,8 @@ describe("a file server that is not ours", function () {
     await cluster?.destroy();
   });
 
-  const start = (name: string, incarnation: number, port: number, folder: string): Supervised => {
-    const where = [String(port), folder, cluster.endpoints];
+  const start = (name: string, incarnation: number, port: number, directory: string): Supervised => {
+    const where = [String(port), directory, cluster.endpoints];
     const server = new Supervised(incarnation, (actual) => [script, name, String(actual), ...where]);
     servers.push(server);
     return server;
@@ -38,11 +38,11 @@ describe("a file server that is not ours", function () {
   });
 
   it("adds each request once, though its servers and the leader die meanwhile", async () => {
-    const folder = join(cluster.folder, "counters");
-    mkdirSync(folder);
+    const directory = join(cluster.folder, "counters");
+    mkdirSync(directory);
     const [portA, portB] = (await freePorts(2)) as [number, number];
-    const first = start("kv-a", 1, portA, folder);
-    start("kv-b", 1, portB, folder);
+    const first = start("kv-a", 1, portA, directory);
+    start("kv-b", 1, portB, directory);
     await until("one of them serves", 60_000, async () => {
       for (const port of [portA, portB]) if ((await add(port, 1)).value === 1) return true;
       return false;
@@ -57,20 +57,20 @@ describe("a file server that is not ours", function () {
     const untilAdded = (request: number): Promise<number> =>
       until(`request ${request} is answered`, 60_000, async () => {
         for (const port of [portA, portB]) {
-          const answer: { value?: number } = await add(port, request).catch(() => ({}));
-          if (answer.value !== undefined) return answer.value;
+          const response: { value?: number } = await add(port, request).catch(() => ({}));
+          if (response.value !== undefined) return response.value;
         }
         return undefined;
       });
     assert.equal(await untilAdded(1), 1, "a repeat gets the first answer");
     for (let request = 2; request <= 30; request++) {
       if (request === 8) await first.kill();
-      if (request === 15) start("kv-a", 2, portA, folder);
+      if (request === 15) start("kv-a", 2, portA, directory);
       if (request === 20) await cluster.kill(await cluster.leader());
       const pending = untilAdded(request);
       if (request === 25) await servers[1]?.kill();
       assert.equal(await pending, request);
     }
-    assert.equal(readFileSync(join(folder, "c.hits"), "utf8"), "30");
+    assert.equal(readFileSync(join(directory, "c.hits"), "utf8"), "30");
   });
 });

@@ -31,10 +31,10 @@ import { bin, type Ended, ended, TestCluster, until } from "./cluster.js";
 describe("the command line's files", function () {
   this.timeout(240_000);
   let cluster: TestCluster;
-  let folder: string;
+  let directory: string;
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-files-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-files-"));
     cluster = await TestCluster.start();
     // What all members are able to do is known a moment after they serve.
     await until("content is put whole", 60_000, async () => {
@@ -47,7 +47,7 @@ describe("the command line's files", function () {
 
   after(async () => {
     await cluster.destroy();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   const files = (...args: string[]): Promise<Ended> => cluster.cli("files", ...args);
@@ -56,15 +56,15 @@ describe("the command line's files", function () {
     return { ...makeContext({ endpoints: cluster.endpoints }, {}), out: quiet, say: quiet };
   };
   const local = (name: string, content: string): string => {
-    writeFileSync(join(folder, name), content);
-    return join(folder, name);
+    writeFileSync(join(directory, name), content);
+    return join(directory, name);
   };
   const fine = async (...args: string[]): Promise<string> => {
     const ended = await files(...args);
     assert.equal(ended.code, 0, `${args.join(" ")}: ${ended.stderr}`);
     return ended.stdout;
   };
-  const refused = async (why: RegExp, ...args: string[]): Promise<void> => {
+  const rejected = async (why: RegExp, ...args: string[]): Promise<void> => {
     const ended = await files(...args);
     assert.equal(ended.code, 1, `${args.join(" ")}: ${ended.stdout}`);
     assert.match(ended.stderr, why);
@@ -76,7 +76,7 @@ describe("the command line's files", function () {
     const b = local("b", "b".repeat(size));
     await fine("put", a, "demo:/both");
     for (let round = 0; round < 3; round++) {
-      const back = join(folder, `back-${round}`);
+      const back = join(directory, `back-${round}`);
       await Promise.all([
         fine("put", a, "demo:/both"),
         fine("put", b, "demo:/both"),
@@ -108,16 +108,16 @@ describe("the command line's files", function () {
     utimesSync(key, then, then);
     await fine("put", key, "demo:/");
     assert.equal(statSync(join(cluster.share, name)).mode & 0o777, 0o710);
-    mkdirSync(join(folder, "into"));
-    await fine("get", `demo:/${name}`, join(folder, "into"));
-    const back = statSync(join(folder, "into", name));
+    mkdirSync(join(directory, "into"));
+    await fine("get", `demo:/${name}`, join(directory, "into"));
+    const back = statSync(join(directory, "into", name));
     assert.deepEqual([back.mode & 0o777, back.mtimeMs], [0o710, then.getTime()]);
 
     const image = local("image", "");
     truncateSync(image, 50_000_000);
     await fine("put", image, "demo:/image");
-    await fine("get", "demo:/image", join(folder, "into"));
-    for (const copy of [join(cluster.share, "image"), join(folder, "into", "image")]) {
+    await fine("get", "demo:/image", join(directory, "into"));
+    for (const copy of [join(cluster.share, "image"), join(directory, "into", "image")]) {
       assert.equal(statSync(copy).size, 50_000_000);
       assert.ok(statSync(copy).blocks * 512 < 1_000_000, `${copy} has lost its holes`);
     }
@@ -125,7 +125,7 @@ describe("the command line's files", function () {
 
   it("are fetched into pipes and links as by cp, and keep the mode of what they replace", async () => {
     await fine("put", local("text", "text"), "demo:/text");
-    const pipe = join(folder, "pipe");
+    const pipe = join(directory, "pipe");
     execFileSync("mkfifo", [pipe]);
     const reader = new Promise<string>((resolve, reject) =>
       readFile(pipe, "utf8", (error, text) => (error === null ? resolve(text) : reject(error))),
@@ -135,19 +135,19 @@ describe("the command line's files", function () {
     assert.ok(statSync(pipe).isFIFO());
 
     chmodSync(local("real", "old"), 0o640);
-    symlinkSync("real", join(folder, "link"));
-    await fine("get", "demo:/text", join(folder, "link"));
-    assert.ok(lstatSync(join(folder, "link")).isSymbolicLink());
-    assert.equal(readFileSync(join(folder, "real"), "utf8"), "text");
-    assert.equal(statSync(join(folder, "real")).mode & 0o777, 0o640);
+    symlinkSync("real", join(directory, "link"));
+    await fine("get", "demo:/text", join(directory, "link"));
+    assert.ok(lstatSync(join(directory, "link")).isSymbolicLink());
+    assert.equal(readFileSync(join(directory, "real"), "utf8"), "text");
+    assert.equal(statSync(join(directory, "real")).mode & 0o777, 0o640);
     assert.deepEqual(
-      readdirSync(folder).filter((name) => name.endsWith(".part")),
+      readdirSync(directory).filter((name) => name.endsWith(".part")),
       [],
     );
   });
 
   it("go as whole folders, and go on where a transfer was broken off", async () => {
-    const tree = join(folder, "tree");
+    const tree = join(directory, "tree");
     mkdirSync(join(tree, "sub", "empty"), { recursive: true });
     for (const path of ["one", "sub/two", "sub/three"]) writeFileSync(join(tree, path), path);
     symlinkSync("one", join(tree, "link"));
@@ -157,17 +157,17 @@ describe("the command line's files", function () {
     // As if it had been broken off before this one.
     rmSync(join(cluster.share, "tree/sub/two"));
     assert.match(await fine("put", "-r", tree, "demo:/tree"), /1 files.*2 already existed/);
-    const back = join(folder, "tree-back");
+    const back = join(directory, "tree-back");
     await fine("get", "-r", "demo:/tree", back);
     assert.match(await fine("get", "-r", "demo:/tree", back), /0 files.*3 already existed/);
     rmSync(join(tree, "link"));
     execFileSync("diff", ["-r", tree, back]);
-    await refused(/tree: the directory holds "one", "sub"/, "rm", "-d", "demo:/tree");
+    await rejected(/tree: the directory holds "one", "sub"/, "rm", "-d", "demo:/tree");
   });
 
   const TREES = [
-    { verb: "put", copy: putTree, ends: (name: string) => [join(folder, name), `demo:/${name}`] as const },
-    { verb: "get", copy: getTree, ends: (name: string) => [`demo:/${name}`, join(folder, name)] as const },
+    { verb: "put", copy: putTree, ends: (name: string) => [join(directory, name), `demo:/${name}`] as const },
+    { verb: "get", copy: getTree, ends: (name: string) => [`demo:/${name}`, join(directory, name)] as const },
   ];
   const onDisk = (path: string) => path.replace("demo:", cluster.share);
   const modeOf = (...path: string[]) => (statSync(join(...path)).mode & 0o7777).toString(8);
@@ -239,7 +239,7 @@ describe("the command line's files", function () {
     });
 
   it("are listed and fetched with a name that begins with a byte order mark", async () => {
-    const [from, to] = [join(cluster.share, "marked-names"), join(folder, "marked-names")];
+    const [from, to] = [join(cluster.share, "marked-names"), join(directory, "marked-names")];
     mkdirSync(from);
     for (const name of ["\ufeffplan", "plan", "\ufeffalone"]) writeFileSync(join(from, name), name);
     await getTree(context(), "demo:/marked-names", to);
@@ -280,9 +280,9 @@ describe("the command line's files", function () {
     await fine("put", local("kept", "kept"), "demo:/kept");
     await fine("put", local("other", "other"), "demo:/other");
     assert.match(await fine("attrib", "--read-only", "demo:/kept"), /yes +demo:\/kept/);
-    await refused(/files attrib --writable demo:\/kept/, "rm", "demo:/kept");
-    await refused(/read-only/, "put", local("new", "new"), "demo:/kept");
-    await refused(/read-only/, "mv", "--replace", "demo:/other", "demo:/kept");
+    await rejected(/files attrib --writable demo:\/kept/, "rm", "demo:/kept");
+    await rejected(/read-only/, "put", local("new", "new"), "demo:/kept");
+    await rejected(/read-only/, "mv", "--replace", "demo:/other", "demo:/kept");
     assert.equal(await fine("cat", "demo:/kept"), "kept");
     assert.match(await fine("attrib", "--writable", "demo:/kept"), /no +demo:\/kept/);
     await fine("mv", "--replace", "demo:/other", "demo:/kept");
@@ -293,13 +293,14 @@ describe("the command line's files", function () {
     const NOTHING =
       /^none: no such file or directory$|^demo:none: does not exist$|there is no directory "none"$/;
     const FILE = /file"?:? (it )?is a file|^file: already exists$/;
-    const FOLDER = /^folder: (it is a directory|already exists)$|^folder is a directory|^demo:folder exists/;
+    const DIRECTORY =
+      /^folder: (it is a directory|already exists)$|^folder is a directory|^demo:folder exists/;
     type Verb = readonly [verb: string, run: (path: string) => Promise<unknown>, other: string | null];
     /** `other`: a folder where the verb wants a file, or a file where it wants a folder. */
     const finding: readonly Verb[] = [
       ["cat", (path) => names.cat(context(), path), "folder"],
-      ["get", (path) => get(context(), path, join(folder, "got")), "folder"],
-      ["get -r", (path) => getTree(context(), path, join(folder, "got-tree")), "file"],
+      ["get", (path) => get(context(), path, join(directory, "got")), "folder"],
+      ["get -r", (path) => getTree(context(), path, join(directory, "got-tree")), "file"],
       ["ls", (path) => names.ls(context(), path), "file"],
       ["stat", (path) => names.stat(context(), path), null],
       ["rm", (path) => names.remove(context(), path, false), "folder"],
@@ -309,7 +310,7 @@ describe("the command line's files", function () {
     ];
     const making: readonly Verb[] = [
       ["put", (path) => put(context(), local("new", "new"), path), "folder"],
-      ["put -r", (path) => putTree(context(), join(folder, "new-tree"), path), "file"],
+      ["put -r", (path) => putTree(context(), join(directory, "new-tree"), path), "file"],
       ["mv to", (path) => names.move(context(), "demo:/file", path, true), "folder"],
       ["mkdir", (path) => names.mkdir(context(), path), "file"],
     ];
@@ -321,8 +322,8 @@ describe("the command line's files", function () {
       });
 
     before(async () => {
-      mkdirSync(join(folder, "new-tree"));
-      writeFileSync(join(folder, "new-tree", "a"), "a");
+      mkdirSync(join(directory, "new-tree"));
+      writeFileSync(join(directory, "new-tree", "a"), "a");
       await fine("put", local("file", "file"), "demo:/file");
       await fine("mkdir", "demo:/folder");
     });
@@ -331,7 +332,7 @@ describe("the command line's files", function () {
       it(verb, async () => {
         if (finding.some(([name]) => name === verb)) await says(run("demo:/none"), NOTHING);
         await says(run("demo:/file/below"), /"file" is a file, not a directory$/);
-        if (other !== null) await says(run(`demo:/${other}`), other === "file" ? FILE : FOLDER);
+        if (other !== null) await says(run(`demo:/${other}`), other === "file" ? FILE : DIRECTORY);
       });
   });
 });

@@ -48,16 +48,16 @@ class Busy {
     session.on("reconnected", () => (backMs = performance.now()));
     this.#loop = (async () => {
       let askedMs = performance.now();
-      for (let answeredMs = askedMs; !this.#stopped; this.answers++) {
+      for (let respondedMs = askedMs; !this.#stopped; this.answers++) {
         const nextMs = performance.now();
         await handle.write(0, new Uint8Array(512));
         if (backMs !== 0) {
-          this.leastMs = backMs - answeredMs;
+          this.leastMs = backMs - respondedMs;
           this.mostMs = performance.now() - askedMs;
         }
         backMs = 0;
         askedMs = nextMs;
-        answeredMs = performance.now();
+        respondedMs = performance.now();
       }
     })();
   }

@@ -29,7 +29,7 @@ const RANDOM_PER_METHOD = 12;
 /** Of a call that may end by its deadline: a stream that is taken, and says nothing. */
 const CALL_MS = 1_500;
 /** Of a call whose answer is what is looked at: a mere bound. */
-const ANSWER_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 
 /** Every method of every service, the peer port's included. */
 const methods = Object.values(services).flatMap((service) => Object.values(service));
@@ -89,12 +89,12 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
         return;
       }
       const call = client.makeBidiStreamRequest(path, identity, identity, new Metadata(), options);
-      let answered = false;
+      let responded = false;
       call.on("data", () => {
-        answered = true;
+        responded = true;
         call.cancel();
       });
-      call.on("error", (error: ServiceError) => resolve(answered ? "answered" : error));
+      call.on("error", (error: ServiceError) => resolve(responded ? "answered" : error));
       call.on("end", () => resolve("answered"));
       call.write(bytes);
       call.end();
@@ -130,7 +130,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
       "/holdfast.v1.Coordinator/Execute",
       "/holdfast.v1.FileService/Open",
     ]) {
-      const result = await send(path, false, cut, ANSWER_MS);
+      const result = await send(path, false, cut, RESPONSE_TIMEOUT_MS);
       assert.notEqual(result, "answered", path);
       const error = fromServiceError(result as ServiceError);
       assert.equal(error.codeName, "INVALID_ARGUMENT", path);
@@ -141,7 +141,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
   it("refuses a message above the limit on each method", async () => {
     const tooLarge = Buffer.alloc(limits.messageBytesMax + 1);
     for (const method of methods) {
-      const result = await send(method.path, isStream(method), tooLarge, ANSWER_MS);
+      const result = await send(method.path, isStream(method), tooLarge, RESPONSE_TIMEOUT_MS);
       assert.notEqual(result, "answered", method.path);
       assert.equal((result as ServiceError).code, 8, `${method.path}: ${(result as ServiceError).details}`);
       assert.equal(fromServiceError(result as ServiceError).code, ErrorCode.LIMIT_EXCEEDED, method.path);
@@ -150,7 +150,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
 
   it("refuses methods that do not exist", async () => {
     for (const path of ["/holdfast.v1.Admin/Explode", "/holdfast.v1.Nobody/Open"]) {
-      const result = await send(path, false, Buffer.alloc(0), ANSWER_MS);
+      const result = await send(path, false, Buffer.alloc(0), RESPONSE_TIMEOUT_MS);
       assert.notEqual(result, "answered", path);
       assert.equal(fromServiceError(result as ServiceError).code, ErrorCode.NOT_SUPPORTED, path);
     }
@@ -178,7 +178,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
         "/holdfast.v1.Coordinator/Execute",
         false,
         Buffer.from(v1.Command.encode(command).finish()),
-        ANSWER_MS,
+        RESPONSE_TIMEOUT_MS,
       );
       assert.notEqual(result, "answered", JSON.stringify(command));
       const error = fromServiceError(result as ServiceError);
@@ -206,7 +206,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
     ];
     for (const each of wrong) {
       const frame = Buffer.from(v1.PeerFrame.encode({ hello: each }).finish());
-      const result = await send("/holdfast.v1.Peer/Link", true, frame, ANSWER_MS);
+      const result = await send("/holdfast.v1.Peer/Link", true, frame, RESPONSE_TIMEOUT_MS);
       assert.notEqual(result, "answered", JSON.stringify(each));
       assert.notEqual((result as ServiceError).code, status.DEADLINE_EXCEEDED, JSON.stringify(each));
     }
@@ -217,7 +217,12 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
       clientGuid: random.bytes(16),
       protocolVersion: 999,
     }).finish();
-    const result = await send("/holdfast.v1.FileService/OpenSession", false, Buffer.from(request), ANSWER_MS);
+    const result = await send(
+      "/holdfast.v1.FileService/OpenSession",
+      false,
+      Buffer.from(request),
+      RESPONSE_TIMEOUT_MS,
+    );
     assert.equal(fromServiceError(result as ServiceError).codeName, "UNSUPPORTED_VERSION");
   });
 
@@ -312,14 +317,14 @@ describe("reflection and health", function () {
     const identity = (value: Buffer) => value;
     return new Promise<Buffer>((resolve, reject) => {
       if (!stream) {
-        client.makeUnaryRequest(path, identity, identity, bytes, (error, answer) =>
-          error === null ? resolve(answer as Buffer) : reject(error),
+        client.makeUnaryRequest(path, identity, identity, bytes, (error, response) =>
+          error === null ? resolve(response as Buffer) : reject(error),
         );
         return;
       }
       const duplex = client.makeBidiStreamRequest(path, identity, identity);
-      duplex.on("data", (answer: Buffer) => {
-        resolve(answer);
+      duplex.on("data", (response: Buffer) => {
+        resolve(response);
         duplex.end();
       });
       duplex.on("error", reject);
@@ -331,11 +336,11 @@ describe("reflection and health", function () {
     // list_services = 7 with a star.
     const request = Buffer.from([0x3a, 0x01, 0x2a]);
     for (const version of ["v1", "v1alpha"]) {
-      const answer = (
+      const response = (
         await call(`/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`, true, request)
       ).toString("latin1");
       for (const name of Object.keys(services))
-        assert.ok(answer.includes(`holdfast.v1.${name}`), `${version}: ${name}`);
+        assert.ok(response.includes(`holdfast.v1.${name}`), `${version}: ${name}`);
     }
   });
 
@@ -358,8 +363,8 @@ describe("reflection and health", function () {
     const client = new contracts.holdfast.v1.FileService(address, credentials.createInsecure());
     const once = (method: string, message: object): Promise<Record<string, unknown>> =>
       new Promise((resolve, reject) =>
-        client[method]?.(message, (error: ServiceError | null, answer: Record<string, unknown>) =>
-          error === null ? resolve(answer) : reject(error),
+        client[method]?.(message, (error: ServiceError | null, response: Record<string, unknown>) =>
+          error === null ? resolve(response) : reject(error),
         ),
       );
     // A node that is short of processor time has no lease now and then, and says so: a client asks again.

@@ -26,13 +26,13 @@ describe("a share that the kernel has frozen", function () {
   this.timeout(240_000);
 
   it("holds the write of an append, and its next owner finds it after the thaw", async function () {
-    const folder = await mkdtemp(join(tmpdir(), "holdfast-hung-"));
+    const directory = await mkdtemp(join(tmpdir(), "holdfast-hung-"));
     let disk: TestDisk;
     try {
-      disk = await createDisk(folder, "share", 64);
+      disk = await createDisk(directory, "share", 64);
     } catch (error) {
       console.log(`      SKIPPED: no small file system can be mounted here: ${String(error)}`);
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
       return this.skip();
     }
     const old = await PosixVfs.open(disk.mountPoint);
@@ -72,7 +72,7 @@ describe("a share that the kernel has frozen", function () {
       await disk.thaw();
       await Promise.all([old.close(), next.close()]);
       await disk.close();
-      await rm(folder, { recursive: true });
+      await rm(directory, { recursive: true });
     }
   });
 });

@@ -237,12 +237,12 @@ describe("a node process", function () {
 
 describe("holdfast up", function () {
   this.timeout(300_000);
-  let folder: TestCluster | undefined;
-  afterEach(() => folder?.destroy());
+  let directory: TestCluster | undefined;
+  afterEach(() => directory?.destroy());
 
   it("starts three nodes, says what to try, stops all three in order at Ctrl-C, and finds its data again", async () => {
-    folder = await TestCluster.create(1);
-    const data = join(folder.folder, "up");
+    directory = await TestCluster.create(1);
+    const data = join(directory.folder, "up");
     const base = await freeBase();
     const endpoints = [0, 1, 2].map((i) => `127.0.0.1:${base + i}`).join(",");
     for (const round of [1, 2]) {
@@ -281,8 +281,8 @@ describe("holdfast up", function () {
   });
 
   it("says in one line what is wrong, and leaves no process behind", async () => {
-    folder = await TestCluster.create(1);
-    const data = join(folder.folder, "up");
+    directory = await TestCluster.create(1);
+    const data = join(directory.folder, "up");
     const base = await freeBase();
     // The other nodes dial this port: a socket that nobody reads would keep the server from closing.
     const blocker = createServer((socket) => socket.destroy());
@@ -303,8 +303,8 @@ describe("holdfast up", function () {
   });
 
   it("does not take the cluster that runs at its ports already for its own", async () => {
-    folder = await TestCluster.create(1);
-    const data = join(folder.folder, "up");
+    directory = await TestCluster.create(1);
+    const data = join(directory.folder, "up");
     const base = await freeBase();
     // Each of them says that it is ready, as the nodes of a cluster that runs already do.
     const others = [100, 101, 102].map((offset) => {
@@ -321,8 +321,8 @@ describe("holdfast up", function () {
   });
 
   it("ends with a failure once none of its nodes is left", async () => {
-    folder = await TestCluster.create(1);
-    const data = join(folder.folder, "up");
+    directory = await TestCluster.create(1);
+    const data = join(directory.folder, "up");
     const base = await freeBase();
     const child = spawn(process.execPath, [bin, "up", "--base-port", String(base), "--data", data], {
       stdio: ["ignore", "pipe", "pipe"],

@@ -66,7 +66,7 @@ class Members {
       storage.identity ??
       (await (joins ? storage.initialise(who, empty) : storage.initialise(who, confState, BOOTSTRAP_INDEX)));
     const server = new Server();
-    const refused: string[] = [];
+    const rejected: string[] = [];
     let transport: GrpcTransport | null = null;
     const replica = await createReplica({
       runtime,
@@ -88,9 +88,9 @@ class Members {
             onConnected: (peer) => events.onConnected(peer),
             onDisconnected: (peer, reason) => events.onDisconnected(peer, reason),
             onSnapshot: (from, first) => events.onSnapshot(from, first),
-            onRefused: (peer, refusal, here) => {
-              refused.push(refusal.codeName);
-              events.onRefused?.(peer, refusal, here);
+            onRefused: (peer, rejection, here) => {
+              rejected.push(rejection.codeName);
+              events.onRefused?.(peer, rejection, here);
             },
           },
           admit: (said) => storage.admitPeer(said),
@@ -103,7 +103,7 @@ class Members {
       createStateMachine: keyMachine,
       diskLow: () => false,
       onFatal: (reason) => log.error({ reason }, "fatal"),
-      onExpelled: (refusal) => log.error({ reason: refusal.message }, "expelled"),
+      onExpelled: (rejection) => log.error({ reason: rejection.message }, "expelled"),
     });
     server.addService(services.Peer, (transport as unknown as GrpcTransport).handlers);
     await new Promise<void>((resolve, reject) =>
@@ -114,7 +114,7 @@ class Members {
     const member: Member = {
       replica,
       log,
-      refused,
+      refused: rejected,
       cut: async () => {
         this.running.delete(raftId);
         server.forceShutdown();
@@ -214,8 +214,8 @@ describe("members over RocksDB and gRPC", function () {
     members.records.push(record);
     const fourth = await members.start(4, true);
     const change = async (action: "add-learner" | "promote" | "remove", member: v1.IMemberRecord) => {
-      const refusal = await (await members.leader()).replica.changeMembers({ action, member });
-      assert.equal(refusal, null);
+      const rejection = await (await members.leader()).replica.changeMembers({ action, member });
+      assert.equal(rejection, null);
     };
     await change("add-learner", record);
     await until("the learner has everything", () => keysAt(fourth) === 300);

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { assertSame, readFolder, replayed } from "../upgrade/folder.js";
+import { assertSame, readDirectory, replayed } from "../upgrade/folder.js";
 import { FIRST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
 import { TestCluster, until } from "./cluster.js";
@@ -45,8 +45,8 @@ describe("a cluster of two programs", function () {
 
   const addresses = () => cluster.nodes.map(({ grpc }) => grpc);
   const statuses = async () =>
-    (await askEach({ endpoints: addresses(), timeoutMs: CALL_MS }, "GetStatus", {})).map((answer) =>
-      "value" in answer ? answer.value : assert.fail(answer.error.message),
+    (await askEach({ endpoints: addresses(), timeoutMs: CALL_MS }, "GetStatus", {})).map((response) =>
+      "value" in response ? response.value : assert.fail(response.error.message),
     );
   const levels = async () => (await statuses()).map(({ clusterLevel }) => clusterLevel || 1);
 
@@ -95,10 +95,10 @@ describe("a cluster of two programs", function () {
   });
 
   it("has one state: each program writes what the other makes of the same log", async () => {
-    const left = new Map<string, Awaited<ReturnType<typeof readFolder>>>();
+    const left = new Map<string, Awaited<ReturnType<typeof readDirectory>>>();
     for (const name of ["n1", "n2"]) {
       await cluster.kill(name, "SIGTERM");
-      left.set(name, await readFolder(cluster.node(name).data));
+      left.set(name, await readDirectory(cluster.node(name).data));
       cluster.startNode(name);
       await cluster.untilReady([name]);
     }
@@ -115,7 +115,7 @@ describe("a cluster of two programs", function () {
     cluster.startNode("n2");
     await cluster.untilReady();
     await until("the level rises", WITHIN_MS, async () =>
-      (await levels()).every((level) => level === NEWEST_LEVEL),
+      (await levels()).every((version) => version === NEWEST_LEVEL),
     );
     await Promise.all(works.map((work) => work.check()));
   });

@@ -211,7 +211,7 @@ async function takeUp(
     channelSequence: 1,
     redirect: true,
   };
-  const refusals: string[] = [];
+  const rejections: string[] = [];
   for (const node of cluster.nodes) {
     if (node.name === not) continue;
     // The fence ends whoever has lost its lease, in a stall of the machine this one too.
@@ -219,10 +219,10 @@ async function takeUp(
     const client = await Raw.dial(network, node.grpc);
     const response = await client.ask({ attach: { resume: { context } } });
     if (!response.error) return client;
-    refusals.push(`${node.name}: ${response.error.message}`);
+    rejections.push(`${node.name}: ${response.error.message}`);
     client.close();
   }
-  throw new Error(refusals.join("; "));
+  throw new Error(rejections.join("; "));
 }
 
 /** Every node that was ended is started, and serves. */
@@ -240,7 +240,7 @@ describe("an owner that is stopped past its lease with writes queued", function 
     cluster = undefined;
   });
 
-  async function started(fence: (folder: string) => string): Promise<TestCluster> {
+  async function started(fence: (directory: string) => string): Promise<TestCluster> {
     cluster = await TestCluster.create();
     for (const node of cluster.nodes) appendFileSync(node.config, `\n${fence(cluster.folder)}\n`);
     cluster.startAll();
@@ -259,7 +259,7 @@ describe("an owner that is stopped past its lease with writes queued", function 
 
   it(`lands none of them with a command that kills, in any of ${TRIES} tries`, async () => {
     const running = await started(
-      (folder) => `fence: { command: ["sh", "-c", "kill -9 $(cat ${folder}/{node}/pid)"] }`,
+      (directory) => `fence: { command: ["sh", "-c", "kill -9 $(cat ${directory}/{node}/pid)"] }`,
     );
     for (let i = 0; i < TRIES; i++) {
       const { late } = await pauseOwner(running, "command", `command-${i}`);

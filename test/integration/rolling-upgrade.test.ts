@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { askEach } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { assertSame, readFolder, replayed } from "../upgrade/folder.js";
+import { assertSame, readDirectory, replayed } from "../upgrade/folder.js";
 import { expectedOf } from "../upgrade/recorded.js";
 import { LATEST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
@@ -67,7 +67,7 @@ describe(`a rolling upgrade from release ${LATEST_RELEASE}, with clients of both
   async function replace(name: string): Promise<void> {
     assert.equal((await cluster.kill(name, "SIGTERM")).code, 0);
     // The release wrote these records, from entries that either program proposed.
-    const { entries, applied, state } = await readFolder(cluster.node(name).data);
+    const { entries, applied, state } = await readDirectory(cluster.node(name).data);
     assertSame(state, replayed(entries, applied), name);
     cluster.programs.delete(name);
     cluster.startNode(name);

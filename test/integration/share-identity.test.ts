@@ -32,8 +32,8 @@ describe("a share that is not there", function () {
       );
       // A lease that it had from before ends by itself.
       const ready = await until("n2 says that it serves nothing", 60_000, async () => {
-        const answer = await fetch(`http://${cluster.node("n2").http}/readyz`);
-        return answer.status === 503 ? answer : null;
+        const response = await fetch(`http://${cluster.node("n2").http}/readyz`);
+        return response.status === 503 ? response : null;
       });
       assert.match(
         await ready.text(),
@@ -65,14 +65,14 @@ describe("a share that is not there", function () {
         rmSync(join(cluster.node(name).data, "db"), { recursive: true });
       }
       cluster.startAll();
-      const refusal = await until("the new cluster refuses it", 60_000, async () =>
+      const rejection = await until("the new cluster refuses it", 60_000, async () =>
         /another cluster \(local\); if that is gone for good, set adopt: ([0-9a-f]{32}) /.exec(
           await errorsOf(cluster, "n1"),
         ),
       );
       for (const { name } of cluster.nodes) {
         await cluster.kill(name, "SIGTERM");
-        setShare(cluster, name, cluster.share, `, adopt: ${refusal[1]}`);
+        setShare(cluster, name, cluster.share, `, adopt: ${rejection[1]}`);
       }
       cluster.startAll();
       await cluster.untilReady();

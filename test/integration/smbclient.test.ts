@@ -32,16 +32,16 @@ async function freeBase(): Promise<number> {
 
 describe("holdfast up, for the user demo", function () {
   this.timeout(180_000);
-  let folder: string;
+  let directory: string;
   let base: number;
   let password: string;
   let said = "";
   let stop: (() => Promise<unknown>) | undefined;
 
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-it-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-it-"));
     base = await freeBase();
-    const up = spawn(process.execPath, [bin, "up", "--base-port", String(base)], { cwd: folder });
+    const up = spawn(process.execPath, [bin, "up", "--base-port", String(base)], { cwd: directory });
     const end = ended(up);
     stop = () => {
       up.kill("SIGTERM");
@@ -50,11 +50,11 @@ describe("holdfast up, for the user demo", function () {
     up.stdout.on("data", (text: string) => (said += text));
     await until("up says what to try", 120_000, () => said.includes("Ctrl-C") || up.exitCode !== null);
     if (up.exitCode !== null) assert.fail((await end).stderr);
-    password = readFileSync(join(folder, "data/demo-password"), "utf8").trim();
+    password = readFileSync(join(directory, "data/demo-password"), "utf8").trim();
   });
   after(async () => {
     await stop?.();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   async function cli(...args: string[]): Promise<string> {
@@ -103,8 +103,8 @@ describe("holdfast up, for the user demo", function () {
     });
 
     async function rclone(...args: string[]) {
-      const env = { ...process.env, HOME: folder, RCLONE_CONFIG: join(folder, "rclone.conf") };
-      const result = await ended(spawn("rclone", args, { cwd: folder, env }));
+      const env = { ...process.env, HOME: directory, RCLONE_CONFIG: join(directory, "rclone.conf") };
+      const result = await ended(spawn("rclone", args, { cwd: directory, env }));
       assert.equal(result.code, 0, result.stderr);
       return result;
     }
@@ -112,7 +112,7 @@ describe("holdfast up, for the user demo", function () {
     it(
       "moves nothing in a second copy at another node, and then only what has changed",
       undisturbed(async () => {
-        const local = mkdtempSync(join(folder, "mirror-"));
+        const local = mkdtempSync(join(directory, "mirror-"));
         mkdirSync(join(local, "sub folder"));
         const sizes = { empty: 0, large: 3_000_000, old: 10, "sub folder/Grüße.txt": 6 };
         for (const [name, size] of Object.entries(sizes)) writeFileSync(join(local, name), randomBytes(size));
@@ -146,13 +146,13 @@ describe("holdfast up, for the user demo", function () {
         console.log("\nSKIPPED: smbclient is not installed (Debian: apt-get install smbclient)");
         this.skip();
       }
-      config = sambaConfig(folder);
+      config = sambaConfig(directory);
     });
 
     function start(node: number, ...args: string[]) {
       const port = String(base + Offset.SMB + node);
       const always = ["-s", config, "-p", port, "-U", `demo%${password}`, "-t", "100"];
-      return spawn("smbclient", [...always, "--client-protection=sign", ...args], { cwd: folder });
+      return spawn("smbclient", [...always, "--client-protection=sign", ...args], { cwd: directory });
     }
 
     async function smbclient(node: number, ...args: string[]): Promise<string> {
@@ -166,12 +166,12 @@ describe("holdfast up, for the user demo", function () {
         `${dialect}: puts 100 MB, and lists and gets them at another node`,
         undisturbed(async () => {
           const content = randomBytes(100_000_000);
-          writeFileSync(join(folder, "large"), content);
+          writeFileSync(join(directory, "large"), content);
           const only = [SHARE, "-m", dialect, `--option=client min protocol=${dialect}`];
           await smbclient(0, ...only, "-c", `put large ${dialect}`);
           const listed = await smbclient(1, ...only, "-c", `ls; get ${dialect} back`);
           assert.match(listed, new RegExp(`${dialect} +A +${content.length} `));
-          assert.ok(readFileSync(join(folder, "back")).equals(content));
+          assert.ok(readFileSync(join(directory, "back")).equals(content));
         }),
       );
 
@@ -183,7 +183,7 @@ describe("holdfast up, for the user demo", function () {
     it(
       "renames, deletes, and gets a whole tree",
       undisturbed(async () => {
-        const local = mkdtempSync(join(folder, "tree-"));
+        const local = mkdtempSync(join(directory, "tree-"));
         const top = basename(local);
         mkdirSync(join(local, "below"));
         for (const name of ["a", "b", "below/c"]) writeFileSync(join(local, name), name);
@@ -200,7 +200,7 @@ describe("holdfast up, for the user demo", function () {
     it(
       "hides a file, which stays hidden when holdfast files attrib switches read-only",
       undisturbed(async () => {
-        writeFileSync(join(folder, "marked"), "marked");
+        writeFileSync(join(directory, "marked"), "marked");
         await smbclient(0, SHARE, "-c", "put marked; setmode marked +hs");
         await cli("files", "attrib", "--read-only", "demo:/marked");
         assert.match(await smbclient(1, SHARE, "-c", "ls marked"), /marked +AHSR /);
@@ -216,7 +216,7 @@ describe("holdfast up, for the user demo", function () {
         await smbclient(0, SHARE, "-c", `mkdir ${name}; setmode ${name} +r`);
         assert.match(await smbclient(1, SHARE, "-c", `ls ${name}`), / DR /);
         // Root could fill it whatever its mode says.
-        assert.equal(statSync(join(folder, "data/share", name)).mode & 0o200, 0o200);
+        assert.equal(statSync(join(directory, "data/share", name)).mode & 0o200, 0o200);
         await smbclient(2, SHARE, "-c", `setmode ${name} -r`);
         assert.match(await smbclient(0, SHARE, "-c", `ls ${name}`), / D /);
       }),
@@ -225,7 +225,7 @@ describe("holdfast up, for the user demo", function () {
     it(
       "holds a file, and holdfast handles shows who",
       undisturbed(async () => {
-        writeFileSync(join(folder, "held.txt"), "held");
+        writeFileSync(join(directory, "held.txt"), "held");
         await smbclient(0, SHARE, "-c", "put held.txt");
         const holder = start(0, SHARE, "--netbiosname=DESK");
         const end = ended(holder);

@@ -87,9 +87,9 @@ describe("a cluster with TLS", function () {
       this.skip();
     }
     cluster = await TestCluster.create();
-    const folder = join(cluster.folder, "certificates");
-    mkdirSync(folder);
-    authority = new TestAuthority(folder);
+    const directory = join(cluster.folder, "certificates");
+    mkdirSync(directory);
+    authority = new TestAuthority(directory);
     alice = authority.issue("alice");
     operator = authority.issue("ops");
     [consolePort = 0] = await freePorts(1);
@@ -157,9 +157,9 @@ describe("a cluster with TLS", function () {
   it("refuses who has no certificate, or another authority's", async () => {
     const none = await run(["--endpoints", byName(cluster.endpoints), "--timeout", "2s", "nodes"]);
     assert.notEqual(none.code, 0);
-    const folder = join(cluster.folder, "strangers");
-    mkdirSync(folder);
-    const stranger = new TestAuthority(folder).issue("alice");
+    const directory = join(cluster.folder, "strangers");
+    mkdirSync(directory);
+    const stranger = new TestAuthority(directory).issue("alice");
     const tls = { ...pem(stranger), ca: readFileSync(alice.ca) };
     await assert.rejects(connect({ nodes: byName(cluster.endpoints).split(","), tls, deadlineMs: 2_000 }));
   });
@@ -207,10 +207,10 @@ describe("a cluster with TLS", function () {
       ["ops", "cancel", "nothing"],
     ];
     for (const args of changes) {
-      const refused = await as(alice, ...args);
-      assert.equal(refused.code, 1, `${args.join(" ")}: ${refused.stdout}${refused.stderr}`);
-      assert.match(refused.stderr, /"alice" is not an operator's/);
-      assert.match(refused.stderr, /--tls-cert/);
+      const rejected = await as(alice, ...args);
+      assert.equal(rejected.code, 1, `${args.join(" ")}: ${rejected.stdout}${rejected.stderr}`);
+      assert.match(rejected.stderr, /"alice" is not an operator's/);
+      assert.match(rejected.stderr, /--tls-cert/);
     }
     assert.deepEqual(await scheduled(), []);
     for (const args of [["nodes"], ["failovers"], ["events"], ["members"], ["explain", "leader"]]) {
@@ -232,11 +232,11 @@ describe("a cluster with TLS", function () {
       const headers = { "x-holdfast-console": "1", "content-length": Buffer.byteLength(body) };
       const options = { method, headers, auth: `demo:${password}`, ca: readFileSync(alice.ca) };
       const sent = httpsRequest(`https://localhost:${consolePort}${path}`, options);
-      const answered = new Promise<IncomingMessage>((resolve, reject) => {
+      const responded = new Promise<IncomingMessage>((resolve, reject) => {
         sent.on("response", resolve).on("error", reject);
       });
       sent.end(body);
-      const response = await answered;
+      const response = await responded;
       return `${response.statusCode} ${await text(response)}`;
     };
     assert.equal(await ask("PUT", "/file?path=demo%3A%2Fby-console&replace=1", "hello"), "200 {}");

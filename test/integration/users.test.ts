@@ -79,7 +79,7 @@ describe("users and rights of a cluster with TLS and no users file", function ()
     });
   }
 
-  const answers = (status: number, ...args: Parameters<typeof ask>) =>
+  const responses = (status: number, ...args: Parameters<typeof ask>) =>
     until(
       `${args[0]} ${args[1]} gets ${status}`,
       WITHIN_MS,
@@ -126,7 +126,7 @@ describe("users and rights of a cluster with TLS and no users file", function ()
   it("end the lock and the upload of a withdrawn token, and the rest with the password", async () => {
     const password = (await holdfast(["users", "token", "anna", "phone"])).trim();
     hashes.push(tokenDigest(password));
-    await answers(200, "HEAD", dav(1), { password });
+    await responses(200, "HEAD", dav(1), { password });
     await lock(dav(1, "phone.txt"), { password });
     await lock(dav(1, "desk.txt"));
     const headers = { "content-length": "2", expect: "100-continue" };
@@ -144,13 +144,13 @@ describe("users and rights of a cluster with TLS and no users file", function ()
 
     await holdfast(["users", "token", "anna", "phone", "--remove"]);
     await cut;
-    await answers(204, "PUT", dav(0, "phone.txt"), BEN);
+    await responses(204, "PUT", dav(0, "phone.txt"), BEN);
     for (const name of ["desk.txt", "mounted.txt"])
       assert.equal((await ask("PUT", dav(0, name), BEN)).status, 423, name);
     assert.equal(existsSync(join(cluster.share, "upload.txt")), false);
 
     await holdfast(["users", "passwd", "anna"], "another\n");
-    for (const name of ["desk.txt", "mounted.txt"]) await answers(204, "PUT", dav(0, name), BEN);
+    for (const name of ["desk.txt", "mounted.txt"]) await responses(204, "PUT", dav(0, name), BEN);
     assert.equal((await smb.connectTree()).status, STATUS_USER_SESSION_DELETED);
     assert.equal((await ask("HEAD", dav(1))).status, 401);
   });
@@ -163,14 +163,14 @@ describe("users and rights of a cluster with TLS and no users file", function ()
     });
     closers.push(() => session.close().catch(() => {}));
     const handle = await session.open("demo:/app.txt", { disposition: "open-if", shareMode: {} });
-    await answers(423, "PUT", dav(0, "app.txt"), BEN);
+    await responses(423, "PUT", dav(0, "app.txt"), BEN);
     useTls(pem(files("app")));
     await assert.rejects(askAny(asked(), "ListUsers"), /operator/);
     await assert.rejects(askAny(asked(), "ChangeUser", { name: "ben", action: "remove" }), /operator/);
     await assert.rejects(askAny(asked(), "ImportUsers"), /operator/);
 
     configure("ops, app", "users: [user:ben]");
-    await answers(204, "PUT", dav(0, "app.txt"), BEN);
+    await responses(204, "PUT", dav(0, "app.txt"), BEN);
     await assert.rejects(handle.write(0, Buffer.from("late")));
     for (const { grpc } of cluster.nodes)
       await until("app is an operator", WITHIN_MS, () => askOne(grpc, "ListUsers", {}, WITHIN_MS));

@@ -227,9 +227,9 @@ describe("an operator's commands on three nodes", function () {
   });
 
   it("lock runs no second one, passes the exit code on, and ends a command whose lock is lost", async () => {
-    const refused = await begin("lock", "--wait", "0", "nightly", "--", "echo", "ran").end;
-    assert.match(refused.stderr, /nightly is held by another client; nothing was run/);
-    assert.deepEqual([refused.code, refused.stdout], [124, ""]);
+    const rejected = await begin("lock", "--wait", "0", "nightly", "--", "echo", "ran").end;
+    assert.match(rejected.stderr, /nightly is held by another client; nothing was run/);
+    assert.deepEqual([rejected.code, rejected.stdout], [124, ""]);
     const next = begin("lock", "nightly", "--", "sh", "-c", "echo $HOLDFAST_TOKEN; read line");
     holder.child.stdin.end("\n");
     assert.equal((await holder.end).code, 42);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { demoPassword, USERS_FILE } from "../../src/cli/demo-user.js";
 import { localConfig } from "../../src/cli/local-cluster.js";
 import { connect } from "../../src/client/index.js";
-import { type Answer, ask, type Ask, LOCK_BODY } from "../protocols/webdav/ask.js";
+import { type Response, ask, type Ask, LOCK_BODY } from "../protocols/webdav/ask.js";
 import { freePorts, TestCluster, until } from "./cluster.js";
 
 const WITHIN_MS = 60_000;
@@ -53,7 +53,7 @@ describe("WebDAV of a cluster", function () {
     ask(method, url(node, path), { ...login, ...more });
 
   /** As clients do: where a connection ends without an answer they come again, and what is answered is final. */
-  async function withRetries(...args: Parameters<typeof once>): Promise<Answer> {
+  async function withRetries(...args: Parameters<typeof once>): Promise<Response> {
     return until(`${args[0]} ${args[2]} is answered`, WITHIN_MS, () => once(...args));
   }
   const status = async (...args: Parameters<typeof once>) => (await withRetries(...args)).status;
@@ -88,18 +88,18 @@ describe("WebDAV of a cluster", function () {
     for (const name of ["n1", "n2"]) cluster.signal(name, "SIGSTOP");
     const ready = async () => (await fetch(`http://${cluster.node("n3").http}/readyz`)).ok;
     await until("n3 knows that it is alone", WITHIN_MS, async () => !(await ready()));
-    const answers: number[] = [];
+    const responses: number[] = [];
     const asked = [
       status("GET", "n3", "held"),
       status("PROPFIND", "n3", "held", { headers: { depth: "0" } }),
       status("PUT", "n3", "held", { body: "new" }),
-    ].map((answer) => answer.then((code) => void answers.push(code)));
+    ].map((response) => response.then((code) => void responses.push(code)));
     // It needs nobody's consent, and came after them.
     assert.equal((await once("OPTIONS", "n3", "held")).status, 200);
-    assert.deepEqual(answers, []);
+    assert.deepEqual(responses, []);
     for (const name of ["n1", "n2"]) cluster.signal(name, "SIGCONT");
     await Promise.all(asked);
-    assert.deepEqual(new Set(answers), new Set([200, 204, 207]));
+    assert.deepEqual(new Set(responses), new Set([200, 204, 207]));
     assert.equal(await content("n3", "held"), "new");
   });
 
@@ -141,11 +141,11 @@ describe("WebDAV of a cluster", function () {
       auth: `${login.user}:${login.password}`,
       headers: { "content-length": SIZE, expect: "100-continue" },
     });
-    const answered = new Promise<number>((resolve, reject) => {
-      sent.once("response", (answer) => resolve(answer.resume().statusCode ?? 0));
+    const responded = new Promise<number>((resolve, reject) => {
+      sent.once("response", (response) => resolve(response.resume().statusCode ?? 0));
       sent.once("error", reject);
     });
-    answered.catch(() => undefined);
+    responded.catch(() => undefined);
     const begun = new Promise<void>((resolve, reject) => {
       sent.once("continue", () => sent.write(half, () => resolve()));
       sent.once("error", reject);
@@ -155,7 +155,7 @@ describe("WebDAV of a cluster", function () {
       begun,
       end: () => {
         sent.end(half);
-        return answered;
+        return responded;
       },
     };
   }

@@ -88,7 +88,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
     return rounds;
   }
 
-  function assertAllAnswered(rounds: readonly Round[]): void {
+  function assertAllCompleted(rounds: readonly Round[]): void {
     const unanswered = rounds.filter(({ result }) => result.stdout.includes(UNANSWERED));
     assert.deepEqual(
       unanswered.map(({ name }) => name),
@@ -124,7 +124,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
         );
       }
     };
-    assertAllAnswered(await workThrough(restartAll, STALL_MS));
+    assertAllCompleted(await workThrough(restartAll, STALL_MS));
   });
 
   it("through a drain", async () => {
@@ -134,7 +134,7 @@ describe("programs on Linux 6.1 mounts of the virtual IP keep their bytes and lo
       await node.untilReady();
       await until("the virtual IP has left", WITHIN_MS, async () => (await owner()) !== node);
     };
-    assertAllAnswered(await workThrough(() => outage(drain, () => must("uncordon", node.name)), STALL_MS));
+    assertAllCompleted(await workThrough(() => outage(drain, () => must("uncordon", node.name)), STALL_MS));
   });
 
   it("through a silent host", async () => {

@@ -36,16 +36,16 @@ function importedBy(url: string): readonly string[] {
 }
 
 function leadsTo(name: string, url: string): boolean {
-  let answers = known.get(name);
-  if (answers === undefined) {
-    answers = new Map(bugNamed(name).patches.map(([file]) => [PRODUCT + file, true]));
-    known.set(name, answers);
+  let responses = known.get(name);
+  if (responses === undefined) {
+    responses = new Map(bugNamed(name).patches.map(([file]) => [PRODUCT + file, true]));
+    known.set(name, responses);
   }
-  let leads = answers.get(url);
+  let leads = responses.get(url);
   if (leads === undefined) {
-    answers.set(url, false);
+    responses.set(url, false);
     leads = importedBy(url).some((next) => leadsTo(name, next));
-    answers.set(url, leads);
+    responses.set(url, leads);
   }
   return leads;
 }
@@ -56,7 +56,7 @@ function parse(url: string): { readonly plain: string; readonly name: string | n
   return at < 0 ? { plain: url, name: null } : { plain: url.slice(0, at), name: url.slice(at + MARK.length) };
 }
 
-type Next<Answer> = (url: string, context: object) => Answer;
+type Next<Response> = (url: string, context: object) => Response;
 
 export function resolve(specifier: string, context: { readonly parentURL?: string }, next: Next<unknown>) {
   const asked = parse(specifier);

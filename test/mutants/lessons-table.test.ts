@@ -24,10 +24,10 @@ const ROWS: readonly Row[] = readFileSync(join(ROOT, "test/mutants/lessons.md"),
 
 /** Sources and tests, by path from the root. */
 const FILES = new Map(
-  ["src", "test"].flatMap((folder) =>
-    readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
+  ["src", "test"].flatMap((directory) =>
+    readdirSync(join(ROOT, directory), { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".ts"))
-      .map((name) => [`${folder}/${name}`, readFileSync(join(ROOT, folder, name), "utf8")] as const),
+      .map((name) => [`${directory}/${name}`, readFileSync(join(ROOT, directory, name), "utf8")] as const),
   ),
 );
 

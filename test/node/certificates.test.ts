@@ -14,18 +14,22 @@ import { openChannel, whenConnected } from "../../src/wire/channels.js";
 import { type CertificateFiles, TestAuthority } from "../integration/certificates.js";
 
 describe("a node's certificates", () => {
-  let folder: string;
+  let directory: string;
   let authority: TestAuthority;
   /** The files that the configuration names. */
   let files: CertificateFiles;
   let log: ReturnType<typeof memoryLog>;
 
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-certificates-"));
-    authority = new TestAuthority(folder);
-    files = { ca: join(folder, "tls.ca"), cert: join(folder, "tls.crt"), key: join(folder, "tls.key") };
+    directory = mkdtempSync(join(tmpdir(), "holdfast-certificates-"));
+    authority = new TestAuthority(directory);
+    files = {
+      ca: join(directory, "tls.ca"),
+      cert: join(directory, "tls.crt"),
+      key: join(directory, "tls.key"),
+    };
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(directory, { recursive: true, force: true }));
   beforeEach(() => {
     log = memoryLog();
   });
@@ -56,7 +60,7 @@ describe("a node's certificates", () => {
     const [before, standing] = await shown(port);
     assert.equal(before, "old");
     // Another authority, too: what is shown, and what is asked of others, change together.
-    const other = mkdtempSync(join(folder, "other-"));
+    const other = mkdtempSync(join(directory, "other-"));
     put(new TestAuthority(other).issue("new"));
     await certificates.look();
     const [after, fresh] = await shown(port);
@@ -107,8 +111,11 @@ describe("a node's certificates", () => {
   it("are refused at the start when they are none, with the way out", () => {
     put(authority.issue("x"));
     writeFileSync(files.key, "no key");
-    const refused = (error: unknown) => error instanceof NodeExitError && error.exitCode === 2;
-    assert.throws(() => new Certificates(files, log), refused);
-    assert.throws(() => new Certificates({ ...files, ca: join(folder, "none") }, log), /tls\.ca is .*none/);
+    const rejected = (error: unknown) => error instanceof NodeExitError && error.exitCode === 2;
+    assert.throws(() => new Certificates(files, log), rejected);
+    assert.throws(
+      () => new Certificates({ ...files, ca: join(directory, "none") }, log),
+      /tls\.ca is .*none/,
+    );
   });
 });

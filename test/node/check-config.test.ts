@@ -9,19 +9,19 @@ const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0
 const OPEN = "gRPC is unauthenticated: any client that reaches 127.0.0.1:7401 can administer the cluster";
 
 describe("holdfast node --check", () => {
-  let folder: string;
+  let directory: string;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-check-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-check-"));
     writeUsers("Carla:*:*\nanna:*:*\nscanner:*:*:user:Devices\n");
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   const writeUsers = (text: string) =>
-    writeFileSync(join(folder, "users"), text, { mode: 0o600, encoding: "latin1" });
+    writeFileSync(join(directory, "users"), text, { mode: 0o600, encoding: "latin1" });
 
   function warnings(fields: object): string[] {
-    const file = join(folder, "node.json");
+    const file = join(directory, "node.json");
     writeFileSync(
       file,
       JSON.stringify({ name: "n1", cluster: { id: "test", members }, data: "data", ...fields }),
@@ -32,19 +32,19 @@ describe("holdfast node --check", () => {
   }
 
   it("refuses the files that a start refuses", () => {
-    const refuses = (fields: object, message: RegExp) =>
+    const rejects = (fields: object, message: RegExp) =>
       assert.throws(() => warnings(fields), { message, exitCode: NODE_EXIT.usage });
-    refuses({ users: "none" }, /users file .*none cannot be read: it is not there/);
-    refuses(
+    rejects({ users: "none" }, /users file .*none cannot be read: it is not there/);
+    rejects(
       { users: "users", dav: { listen: "127.0.0.1:7701", certificate: "c.pem", key: "k.pem" } },
       /certificate of dav .*c\.pem/,
     );
     for (const path of ["none", "users", "users/below"])
-      refuses({ shares: [{ name: "plans", path }] }, /^share plans: there is no directory /);
-    symlinkSync("loop", join(folder, "loop"));
-    refuses({ shares: [{ name: "plans", path: "loop" }] }, /^share plans: .*loop cannot be reached: ELOOP/);
+      rejects({ shares: [{ name: "plans", path }] }, /^share plans: there is no directory /);
+    symlinkSync("loop", join(directory, "loop"));
+    rejects({ shares: [{ name: "plans", path: "loop" }] }, /^share plans: .*loop cannot be reached: ELOOP/);
     writeUsers("anna\n");
-    refuses({ users: "users" }, /line 1/);
+    rejects({ users: "users" }, /line 1/);
   });
 
   it("warns of permissions that name nobody", () => {
@@ -72,8 +72,8 @@ describe("holdfast node --check", () => {
     assert.match(ofAudit("none/audit"), /^audit.file .* cannot be opened: ENOENT/);
     assert.match(ofAudit("users/audit"), /^audit.file .* cannot be opened: ENOTDIR/);
     assert.match(ofAudit("."), /is a directory/);
-    assert.deepEqual(readdirSync(folder).sort(), ["node.json", "users"]);
-    writeFileSync(join(folder, "db"), "");
+    assert.deepEqual(readdirSync(directory).sort(), ["node.json", "users"]);
+    writeFileSync(join(directory, "db"), "");
     assert.match(warnings({ data: "." }).join(), /^data directory .*db/);
   });
 

@@ -7,11 +7,11 @@ import type { v1 } from "../../src/wire/index.js";
 const TIMEOUT_MS = 5_000;
 
 /** A log that gives these refusals in turn, the last one for ever; null: it worked. */
-function rig(...answers: readonly (ErrorCode | null)[]) {
+function rig(...responses: readonly (ErrorCode | null)[]) {
   const world = { nowMs: 0, asked: [] as v1.ICommand[], pauses: [] as number[] };
   const record = { closeReason: "closed by ops" };
   const propose = (command: v1.ICommand): Promise<v1.ICommandResult> => {
-    const code = answers[Math.min(world.asked.length, answers.length - 1)] ?? null;
+    const code = responses[Math.min(world.asked.length, responses.length - 1)] ?? null;
     world.asked.push(command);
     return Promise.resolve(code === null ? { handle: record } : { error: errorDetail(code, "refused") });
   };

@@ -57,32 +57,32 @@ async function coordinator(deaf = 0) {
 
 describe("the companion of a node", function () {
   this.timeout(240_000);
-  let folder = "";
+  let directory = "";
   let watchdog: SocketServer;
   const said: string[] = [];
   const children: ChildProcess[] = [];
   const stops: (() => void)[] = [];
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-companion-"));
-    watchdog = await startWatchdog(folder, (line) => said.push(line));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-companion-"));
+    watchdog = await startWatchdog(directory, (line) => said.push(line));
   });
   afterEach(() => {
     for (const child of children.splice(0)) child.kill("SIGKILL");
     for (const stop of stops.splice(0)) stop();
     watchdog.close();
     said.length = 0;
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   /** A process that stands for the node: it tells its word and lives on. */
   async function node(word: NodeWord): Promise<ChildProcess> {
     const { node: name } = word;
-    const script = join(folder, "node.mjs");
+    const script = join(directory, "node.mjs");
     writeFileSync(
       script,
       `import { WatchdogLink } from ${JSON.stringify(LINK)};
-       const link = new WatchdogLink(${JSON.stringify(folder)}, () => (${JSON.stringify(word)}));
+       const link = new WatchdogLink(${JSON.stringify(directory)}, () => (${JSON.stringify(word)}));
        process.once("SIGUSR2", () => { link.leave(); clearInterval(living); });
        const living = setInterval(() => {}, 1_000);`,
     );
@@ -99,7 +99,7 @@ describe("the companion of a node", function () {
       node: "n1",
       secret: "ab".repeat(32),
       coordinators: [one.address, two.address],
-      writesBack: [folder],
+      writesBack: [directory],
     };
     const child = await node(word);
     child.kill("SIGSTOP");
@@ -119,7 +119,7 @@ describe("the companion of a node", function () {
     const ended = new Promise((resolve) => child.once("exit", resolve));
     child.kill("SIGUSR2");
     await ended;
-    const stranger = connect(join(folder, "companion.sock"));
+    const stranger = connect(join(directory, "companion.sock"));
     stranger.write("no word of a node\n");
     await new Promise((resolve) => stranger.once("close", resolve));
     // A node that comes after them is still heard.
@@ -134,10 +134,10 @@ describe("the companion of a node", function () {
     for (const signal of ["SIGKILL", "SIGUSR2"] as const) {
       said.length = 0;
       const child = await node(word);
-      assert.equal(existsSync(endedFile(folder)), false);
+      assert.equal(existsSync(endedFile(directory)), false);
       child.kill(signal);
-      await until("it is there", WITHIN_MS, () => existsSync(endedFile(folder)));
-      await until("it says so", WITHIN_MS, () => readFileSync(endedFile(folder), "utf8") === "1\n");
+      await until("it is there", WITHIN_MS, () => existsSync(endedFile(directory)));
+      await until("it says so", WITHIN_MS, () => readFileSync(endedFile(directory), "utf8") === "1\n");
     }
   });
 
@@ -148,26 +148,26 @@ describe("the companion of a node", function () {
     return { heard, word: { node: "n1", secret: "00", coordinators: [address], writesBack } };
   }
 
-  /** Puts a process in the companion's place, with the command of its unit. Programs in `folder` come first for it. */
+  /** Puts a process in the companion's place, with the command of its unit. Programs in `directory` come first for it. */
   async function deployed(log: "pipe" | number = "pipe"): Promise<ChildProcess> {
     await new Promise((resolve) => watchdog.close(resolve));
     const unit = readFileSync("deploy/holdfast-companion.service", "utf8");
     const [, line = ""] = /^ExecStart=\S+node (.*)$/m.exec(unit) ?? assert.fail(unit);
     const args = line
       .split(" ")
-      .map((arg) => arg.replace("/opt/holdfast", ".").replace("/var/lib/holdfast", folder));
-    const env = { PATH: `${folder}:${process.env["PATH"]}` };
+      .map((arg) => arg.replace("/opt/holdfast", ".").replace("/var/lib/holdfast", directory));
+    const env = { PATH: `${directory}:${process.env["PATH"]}` };
     const child = spawn(process.execPath, args, { env, stdio: ["ignore", "ignore", log] });
     children.push(child);
     if (child.stderr) createInterface(child.stderr).on("line", (text) => said.push(text));
-    await until("it listens", WITHIN_MS, () => existsSync(watchdogSocket(folder)));
+    await until("it listens", WITHIN_MS, () => existsSync(watchdogSocket(directory)));
     return child;
   }
 
   it("reports the end when the data disk is full", async () => {
     const { heard, word } = await cluster();
     const child = await node(word);
-    symlinkSync("/dev/full", endedFile(folder));
+    symlinkSync("/dev/full", endedFile(directory));
     child.kill("SIGKILL");
     await until("it is reported", WITHIN_MS, () => heard.length > 0);
     assert.match(said.join("\n"), /keepalived could not be notified.*ENOSPC/);
@@ -179,7 +179,7 @@ describe("the companion of a node", function () {
     stops.push(() => closeSync(full));
     const child = await deployed(full);
     await until("it is reported", WITHIN_MS, () => {
-      connect(watchdogSocket(folder))
+      connect(watchdogSocket(directory))
         .on("error", () => undefined)
         .end(`${JSON.stringify(word)}\n`);
       return heard.length > 0 || child.exitCode !== null;
@@ -193,7 +193,7 @@ describe("the companion of a node", function () {
       ["garbled", "no word\n"],
       ["endless", "x".repeat(100_000)],
     ] as const) {
-      const living = connect(watchdogSocket(folder)).on("error", () => undefined);
+      const living = connect(watchdogSocket(directory)).on("error", () => undefined);
       living.write(`${JSON.stringify({ ...word, node })}\n`);
       await until("they have met", WITHIN_MS, () => said.includes(`${node} is here`));
       await new Promise((resolve) => living.once("close", resolve).write(nonsense));
@@ -210,15 +210,15 @@ describe("the companion of a node", function () {
 
   it("does not stop a node that cannot remove the mark of its last end", async () => {
     const { word } = await cluster();
-    mkdirSync(endedFile(folder));
-    const link = new WatchdogLink(folder, () => word);
+    mkdirSync(endedFile(directory));
+    const link = new WatchdogLink(directory, () => word);
     await until("they have met", WITHIN_MS, () => said.includes("n1 is here"));
     assert.match(link.problem(), /keepalived may consider this node down/);
-    rmSync(endedFile(folder), { recursive: true });
+    rmSync(endedFile(directory), { recursive: true });
     link.look();
     assert.equal(link.problem(), "");
     link.leave();
-    await until("it has left", WITHIN_MS, () => existsSync(endedFile(folder)));
+    await until("it has left", WITHIN_MS, () => existsSync(endedFile(directory)));
   });
 
   for (const [what, code, outcome, reported] of [
@@ -227,9 +227,9 @@ describe("the companion of a node", function () {
   ] as const)
     it(what, async () => {
       const { heard, word } = await cluster("/the/share");
-      const running = join(folder, "sync.runs");
+      const running = join(directory, "sync.runs");
       const script = `#!/bin/sh\necho "$@" >"$0.runs"\nwhile [ -e "$0.runs" ]; do sleep 0.02; done\nexit ${code}\n`;
-      writeFileSync(join(folder, "sync"), script, { mode: 0o755 });
+      writeFileSync(join(directory, "sync"), script, { mode: 0o755 });
       await deployed();
       (await node(word)).kill("SIGKILL");
       await until("the sync runs", WITHIN_MS, () => readFileSync(running, "utf8") === "-f /the/share\n");
@@ -267,9 +267,9 @@ describe("the companion of a node", function () {
   it("is missed by its node when it was there and does not come back", async () => {
     watchdog.close();
     let met: Socket | undefined;
-    const passing = createServer((socket) => (met = socket)).listen(watchdogSocket(folder));
+    const passing = createServer((socket) => (met = socket)).listen(watchdogSocket(directory));
     const word = { node: "n1", secret: "", coordinators: [], writesBack: [] };
-    const link = new WatchdogLink(folder, () => word);
+    const link = new WatchdogLink(directory, () => word);
     await until("they have met", WITHIN_MS, () => (met?.bytesRead ?? 0) > 0);
     assert.equal(link.problem(), "");
     passing.close();

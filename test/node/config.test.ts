@@ -17,7 +17,7 @@ const members = [
 ];
 const minimal = { name: "n1", cluster: { id: "test", members }, data: "d/n1" };
 
-function refusal(raw: unknown): NodeExitError {
+function rejection(raw: unknown): NodeExitError {
   try {
     checkConfig(raw, "/base");
   } catch (error) {
@@ -42,17 +42,17 @@ describe("node configuration", () => {
   });
 
   it("names the field and the value of what is wrong", () => {
-    assert.match(refusal({ ...minimal, name: "n 1" }).message, /name is "n 1"/);
-    assert.match(refusal({ ...minimal, datta: 1 }).message, /no field datta/);
-    assert.match(refusal({ ...minimal, data: undefined }).message, /data is missing/);
-    assert.match(refusal({ ...minimal, options: { leaseMs: 1.5 } }).message, /options\.leaseMs is 1\.5/);
+    assert.match(rejection({ ...minimal, name: "n 1" }).message, /name is "n 1"/);
+    assert.match(rejection({ ...minimal, datta: 1 }).message, /no field datta/);
+    assert.match(rejection({ ...minimal, data: undefined }).message, /data is missing/);
+    assert.match(rejection({ ...minimal, options: { leaseMs: 1.5 } }).message, /options\.leaseMs is 1\.5/);
     assert.match(
-      refusal({ ...minimal, options: { leazeMs: 1 } }).message,
+      rejection({ ...minimal, options: { leazeMs: 1 } }).message,
       /options: there is no field leazeMs/,
     );
-    assert.match(refusal({ ...minimal, name: "n9" }).message, /not in cluster\.members \(n1, n2\)/);
-    assert.match(refusal({ ...minimal, roles: ["file-node"] }).message, /roles has no coordinator/);
-    assert.match(refusal(null).message, /configuration/);
+    assert.match(rejection({ ...minimal, name: "n9" }).message, /not in cluster\.members \(n1, n2\)/);
+    assert.match(rejection({ ...minimal, roles: ["file-node"] }).message, /roles has no coordinator/);
+    assert.match(rejection(null).message, /configuration/);
   });
 
   it("refuses writers of a share who may not use it", () => {
@@ -68,7 +68,7 @@ describe("node configuration", () => {
     for (const field of ["name", "raftId", "grpc"] as const) {
       const twice = [first, { ...second, [field]: first?.[field] }];
       assert.match(
-        refusal({ ...minimal, cluster: { id: "t", members: twice } }).message,
+        rejection({ ...minimal, cluster: { id: "t", members: twice } }).message,
         new RegExp(`${field} .+ twice`),
       );
     }
@@ -76,7 +76,7 @@ describe("node configuration", () => {
 
   it("listens beyond loopback only with TLS or insecure: true", () => {
     const open = { ...minimal, listen: { grpc: "0.0.0.0:7401" } };
-    assert.match(refusal(open).message, /listen\.grpc is 0\.0\.0\.0:7401, beyond loopback, without tls/);
+    assert.match(rejection(open).message, /listen\.grpc is 0\.0\.0\.0:7401, beyond loopback, without tls/);
     assert.equal(checkConfig({ ...open, insecure: true }, "/").listen.grpc, "0.0.0.0:7401");
     const tls = { cert: "a", key: "b", ca: "/c" };
     assert.deepEqual(checkConfig({ ...open, tls }, "/base").tls, {
@@ -88,7 +88,7 @@ describe("node configuration", () => {
     assert.deepEqual(checkConfig({ ...open, tls: { ...tls, operators } }, "/base").tls?.operators, operators);
     // Nobody at all would be allowed to, or a name that no certificate has.
     for (const wrong of [[], ["x".repeat(65)], [""], "ops", Array.from({ length: 257 }, (_, i) => `op${i}`)])
-      assert.match(refusal({ ...open, tls: { ...tls, operators: wrong } }).message, /tls\.operators/);
+      assert.match(rejection({ ...open, tls: { ...tls, operators: wrong } }).message, /tls\.operators/);
     for (const loopback of ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "localhost:1"]) {
       assert.equal(checkConfig({ ...minimal, listen: { grpc: loopback } }, "/").listen.grpc, loopback);
     }
@@ -108,7 +108,7 @@ describe("node configuration", () => {
     ];
     for (const [good, bad, message] of edges) {
       checkConfig({ ...minimal, options: good }, "/");
-      assert.match(refusal({ ...minimal, options: bad }).message, message);
+      assert.match(rejection({ ...minimal, options: bad }).message, message);
     }
   });
 
@@ -126,7 +126,7 @@ describe("node configuration", () => {
       ...minimal,
       shares: names.map((name) => ({ name, path: name })),
     });
-    assert.match(refusal(shares("plans", "plans")).message, /plans appears twice/);
+    assert.match(rejection(shares("plans", "plans")).message, /plans appears twice/);
     assert.equal(checkConfig(shares("plans", "Plans"), "/").shares.length, 2);
   });
 
@@ -157,14 +157,14 @@ describe("node configuration", () => {
     };
     assert.deepEqual(checkConfig(withDav(good), "/").dav, withDav(good).dav);
     for (const pathPrefix of ["files", "//files", "/a/../b", "/a?b"])
-      assert.match(refusal(withDav({ pathPrefix })).message, /dav\.pathPrefix .* a path such as/);
+      assert.match(rejection(withDav({ pathPrefix })).message, /dav\.pathPrefix .* a path such as/);
     for (const proxy of ["proxy.example", "10.0.0.0/33", "::/129", "10.0.0.1:80", "10.0.0.0/"])
       assert.match(
-        refusal(withDav({ trustedProxies: [proxy] })).message,
+        rejection(withDav({ trustedProxies: [proxy] })).message,
         /dav\.trustedProxies\.0 .* an IP address/,
       );
     for (const origin of ["*", "null", "a.example", "https://a.example/"])
-      assert.match(refusal(withDav({ corsOrigins: [origin] })).message, /dav\.corsOrigins\.0 .* an origin/);
+      assert.match(rejection(withDav({ corsOrigins: [origin] })).message, /dav\.corsOrigins\.0 .* an origin/);
     const file = fileURLToPath(new URL("../../../deploy/n1.yaml", import.meta.url));
     const env = { HOLDFAST_NODE_DAV_TRUSTEDPROXIES: "10.0.0.1, ::1" };
     const { dav } = loadConfig({ file, env, settings: ["users=users", "dav.listen=127.0.0.1:7701"] });
@@ -183,9 +183,9 @@ describe("node configuration", () => {
   });
 
   it("takes file, then environment, then flags", () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-config-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-config-"));
     try {
-      const file = join(folder, "node.yaml");
+      const file = join(directory, "node.yaml");
       writeFileSync(file, JSON.stringify({ ...minimal, options: { leaseMs: 1100, tickMs: 21 } }));
       const env = {
         HOLDFAST_NODE_OPTIONS_LEASEMS: "1200",
@@ -196,7 +196,7 @@ describe("node configuration", () => {
       assert.equal(config.options.leaseMs, 1300);
       assert.equal(config.options.tickMs, 21);
       assert.equal(config.data, "/other");
-      assert.equal(loadConfig({ file, env: {}, settings: [] }).data, join(folder, "d/n1"));
+      assert.equal(loadConfig({ file, env: {}, settings: [] }).data, join(directory, "d/n1"));
       const bad = (run: () => unknown, pattern: RegExp) =>
         assert.throws(run, (error) => error instanceof NodeExitError && pattern.test(error.message));
       bad(() => loadConfig({ env: {}, settings: [] }), /a node requires a configuration/);
@@ -224,11 +224,11 @@ describe("node configuration", () => {
         );
       bad(() => loadConfig({ file, env: {}, settings: ["frob=1"] }), /no setting frob/);
       bad(() => loadConfig({ file, env: {}, settings: ["frob"] }), /expected path=value/);
-      bad(() => loadConfig({ file: join(folder, "none"), env: {}, settings: [] }), /cannot be read/);
+      bad(() => loadConfig({ file: join(directory, "none"), env: {}, settings: [] }), /cannot be read/);
       writeFileSync(file, "name: [");
       bad(() => loadConfig({ file, env: {}, settings: [] }), /line 1/);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 
@@ -248,21 +248,21 @@ describe("node configuration", () => {
   });
 
   it("says whether a file is right, without starting anything", () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-config-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-config-"));
     try {
-      const file = join(folder, "node.json");
+      const file = join(directory, "node.json");
       const config = { ...minimal, shares: [{ name: "demo", path: "share" }] };
       writeFileSync(file, JSON.stringify(config));
       const sources = { file, env: {}, settings: [] };
       assert.throws(() => checkedConfig(sources), /share demo: there is no directory .*share/);
-      mkdirSync(join(folder, "share"));
+      mkdirSync(join(directory, "share"));
       assert.match(
         checkedConfig(sources).join("\n"),
         /is valid: n1 of cluster test \(n1, n2\)\nit serves demo/,
       );
-      assert.deepEqual(readdirSync(folder).sort(), ["node.json", "share"]);
+      assert.deepEqual(readdirSync(directory).sort(), ["node.json", "share"]);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

@@ -6,7 +6,7 @@ import { HoldfastError } from "../../src/wire/errors.js";
 const fence = (command: readonly string[], timeoutMs = 5000) =>
   fenceCommand({ command, timeoutMs, log: memoryLog() });
 
-async function refuses(why: RegExp, run: Promise<string>): Promise<void> {
+async function rejects(why: RegExp, run: Promise<string>): Promise<void> {
   await assert.rejects(run, (error) => error instanceof HoldfastError && why.test(error.message));
 }
 
@@ -22,9 +22,9 @@ describe("a fence command", () => {
   });
 
   it("confirms nothing when it fails, dies, cannot be started or takes too long", async () => {
-    await refuses(/exit code 3: no power/, fence(["sh", "-c", "echo no power >&2; exit 3"])("n2", 1));
-    await refuses(/SIGTERM/, fence(["sh", "-c", "kill -TERM $$"])("n2", 1));
-    await refuses(/ENOENT/, fence(["/nothing/there"])("n2", 1));
-    await refuses(/timed out after 50 ms/, fence(["sleep", "60"], 50)("n2", 1));
+    await rejects(/exit code 3: no power/, fence(["sh", "-c", "echo no power >&2; exit 3"])("n2", 1));
+    await rejects(/SIGTERM/, fence(["sh", "-c", "kill -TERM $$"])("n2", 1));
+    await rejects(/ENOENT/, fence(["/nothing/there"])("n2", 1));
+    await rejects(/timed out after 50 ms/, fence(["sleep", "60"], 50)("n2", 1));
   });
 });

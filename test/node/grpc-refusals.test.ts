@@ -60,7 +60,7 @@ describe("calls that are refused before a handler sees them", () => {
   });
 
   /** Sends bytes as they are and leaves the call open; answers what the server ended it with. */
-  async function refused(path: string, bytes: Buffer, headers: Record<string, string> = {}) {
+  async function rejected(path: string, bytes: Buffer, headers: Record<string, string> = {}) {
     const stream = session.request({
       ":method": "POST",
       ":path": path,
@@ -93,7 +93,7 @@ describe("calls that are refused before a handler sees them", () => {
 
   for (const path of [UNARY, STREAM, PEERS]) {
     it(`a message above the limit, by its announced length, at ${path}`, async () => {
-      const end = await refused(path, announced(limits.messageBytesMax + 1));
+      const end = await rejected(path, announced(limits.messageBytesMax + 1));
       assert.deepEqual([end.status, end.code], [status.RESOURCE_EXHAUSTED, ErrorCode.LIMIT_EXCEEDED]);
       assert.ok(end.text.includes(String(limits.messageBytesMax + 1)), end.text);
       assert.ok(end.text.includes(path), end.text);
@@ -101,45 +101,45 @@ describe("calls that are refused before a handler sees them", () => {
     });
 
     it(`what is no message of its type, at ${path}`, async () => {
-      const end = await refused(path, NOT_PROTOBUF);
+      const end = await rejected(path, NOT_PROTOBUF);
       assert.deepEqual([end.status, end.code], [status.INVALID_ARGUMENT, ErrorCode.INVALID_ARGUMENT]);
     });
 
     it(`a deadline that passes, at ${path}`, async () => {
-      const end = await refused(path, message(Buffer.alloc(0)), { "grpc-timeout": "20m" });
+      const end = await rejected(path, message(Buffer.alloc(0)), { "grpc-timeout": "20m" });
       assert.deepEqual([end.status, end.code], [status.DEADLINE_EXCEEDED, ErrorCode.DEADLINE_EXCEEDED]);
     });
   }
 
   it("a frame above the limit behind good ones", async () => {
     const good = message(v1.CoordinatorRequest.encode({ id: 1 }).finish());
-    const end = await refused(STREAM, Buffer.concat([good, good, announced(0xffff_ffff)]));
+    const end = await rejected(STREAM, Buffer.concat([good, good, announced(0xffff_ffff)]));
     assert.equal(end.code, ErrorCode.LIMIT_EXCEEDED);
   });
 
   it("a message that grows above the limit when it is unpacked", async () => {
     const packed = gzipSync(Buffer.alloc(limits.messageBytesMax + 1));
-    const end = await refused(UNARY, message(packed, true), { "grpc-encoding": "gzip" });
+    const end = await rejected(UNARY, message(packed, true), { "grpc-encoding": "gzip" });
     assert.deepEqual([end.status, end.code], [status.RESOURCE_EXHAUSTED, ErrorCode.LIMIT_EXCEEDED]);
   });
 
   it("a message that cannot be unpacked, and one packed in a way that is not known", async () => {
     const packed = message(Buffer.from("nothing of the kind"), true);
-    const bad = await refused(UNARY, packed, { "grpc-encoding": "gzip" });
+    const bad = await rejected(UNARY, packed, { "grpc-encoding": "gzip" });
     assert.equal(bad.code, ErrorCode.INVALID_ARGUMENT, bad.text);
-    const unknown = await refused(UNARY, packed, { "grpc-encoding": "lzma" });
+    const unknown = await rejected(UNARY, packed, { "grpc-encoding": "lzma" });
     assert.deepEqual([unknown.status, unknown.code], [status.UNIMPLEMENTED, ErrorCode.NOT_SUPPORTED]);
   });
 
   it("a deadline that is none", async () => {
-    const end = await refused(UNARY, message(Buffer.alloc(0)), { "grpc-timeout": "soon" });
+    const end = await rejected(UNARY, message(Buffer.alloc(0)), { "grpc-timeout": "soon" });
     assert.equal(end.code, ErrorCode.INVALID_ARGUMENT, end.text);
     assert.match(end.text, /soon/);
   });
 
   it("a method and a service that do not exist", async () => {
     for (const path of ["/holdfast.v1.Coordinator/Explode", "/holdfast.v2.Files/Open", "/x"]) {
-      const end = await refused(path, message(Buffer.alloc(0)));
+      const end = await rejected(path, message(Buffer.alloc(0)));
       assert.deepEqual([end.status, end.code], [status.UNIMPLEMENTED, ErrorCode.NOT_SUPPORTED]);
       assert.ok(end.text.includes(path), end.text);
       assert.notEqual(end.next, "");

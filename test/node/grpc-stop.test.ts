@@ -24,11 +24,11 @@ describe("a gRPC server that stops", () => {
   let client: Client;
   let port: number;
   /** What the running calls wait for. */
-  let answer: (() => void)[];
+  let response: (() => void)[];
   let ended: string[];
 
   beforeEach(async () => {
-    answer = [];
+    response = [];
     ended = [];
     const member = { name: "n1", raftId: 1, grpc: "localhost:0", http: "127.0.0.1:0" };
     // Nobody is given up for an answer that comes late.
@@ -41,7 +41,7 @@ describe("a gRPC server that stops", () => {
       definition: services.Coordinator,
       handlers: {
         execute: (_: unknown, done: sendUnaryData<v1.ICommandResult>) =>
-          void answer.push(() => done(null, {})),
+          void response.push(() => done(null, {})),
         stream: (call: ServerDuplexStream<unknown, unknown>) => {
           call.write({});
           call.on("cancelled", () => ended.push("stream"));
@@ -58,7 +58,7 @@ describe("a gRPC server that stops", () => {
       client.makeUnaryRequest("/holdfast.v1.Coordinator/Execute", bytes, bytes, Buffer.alloc(0), resolve),
     );
   const running = async (count: number) => {
-    while (answer.length < count) await new Promise((resolve) => setImmediate(resolve));
+    while (response.length < count) await new Promise((resolve) => setImmediate(resolve));
   };
 
   it("waits for the answers of calls that run, for as long as it is told", async () => {
@@ -72,7 +72,7 @@ describe("a gRPC server that stops", () => {
         mock.timers.tick(ms);
         await new Promise((resolve) => setImmediate(resolve));
       }
-      for (const each of answer) each();
+      for (const each of response) each();
       assert.deepEqual(await Promise.all(calls), [null, null]);
       await closed;
     } finally {
@@ -122,7 +122,7 @@ describe("a gRPC server that stops", () => {
     // A deadline in the past would have ended them before the answer of a later call.
     const last = execute();
     await running(calls.length + 1);
-    for (const each of answer.toReversed()) each();
+    for (const each of response.toReversed()) each();
     await last;
     assert.deepEqual(
       await Promise.all(calls),

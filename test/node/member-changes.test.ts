@@ -9,14 +9,14 @@ class Leader {
   readonly asked: MemberChange[] = [];
   nowMs = 0;
 
-  constructor(private readonly answers: readonly (v1.IErrorDetail | null)[]) {}
+  constructor(private readonly responses: readonly (v1.IErrorDetail | null)[]) {}
 
   readonly replica = {
     state: { members: () => [{ name: "n2", raftId: 2 }] },
     status: () => ({ raft: { id: 1, config: conf, progress: [] } }),
     changeMembers: (change: MemberChange) => {
       this.asked.push(change);
-      return Promise.resolve(this.answers[this.asked.length - 1] ?? this.answers.at(-1) ?? null);
+      return Promise.resolve(this.responses[this.asked.length - 1] ?? this.responses.at(-1) ?? null);
     },
   } as unknown as Replica;
 

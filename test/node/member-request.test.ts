@@ -9,7 +9,7 @@ const PRESENT = [
 ];
 const NEW = { raftId: 4, name: "n4", grpcAddress: "10.0.0.4:7401", httpAddress: "10.0.0.4:7501" };
 
-function refusal(asked: object): HoldfastError {
+function rejection(asked: object): HoldfastError {
   try {
     memberOf("add-learner", { ...NEW, ...asked }, PRESENT);
   } catch (error) {
@@ -42,7 +42,7 @@ describe("a member to be added", () => {
     ["another member's address", { grpcAddress: "10.0.0.1:7401" }, /n1 \(member 1\) has the address 10/],
   ] as const)
     it(`is refused with ${what}`, () => {
-      const error = refusal(asked);
+      const error = rejection(asked);
       assert.equal(error.code, ErrorCode.INVALID_ARGUMENT, error.message);
       assert.match(error.message, words);
       assert.ok(error.extras.next);
@@ -64,7 +64,7 @@ describe("a member to be added", () => {
 
   it("that is there already, just so, is no change: the command may be repeated", () => {
     const [n1] = PRESENT;
-    assert.equal(refusal(n1 as object).code, ErrorCode.NO_CHANGE);
+    assert.equal(rejection(n1 as object).code, ErrorCode.NO_CHANGE);
   });
 });
 

@@ -8,13 +8,13 @@ describe("a member whose configuration names another address than the cluster kn
   it("tells it, once there is a leader who takes it, and says so in the log", async () => {
     const known = { raftId: 1, name: "n1", grpcAddress: "10.0.0.1:7401", httpAddress: "10.0.0.1:7501" };
     const proposed: unknown[] = [];
-    let refused = 0;
+    let rejected = 0;
     const replica = {
       leader: () => ({ leaderId: 1 }),
       status: () => ({ waitsFor: "" }),
       state: { members: () => [known] },
       propose: async (command: { setMember: { member: object } }) => {
-        if (refused++ === 0) return { error: { code: 1 } };
+        if (rejected++ === 0) return { error: { code: 1 } };
         proposed.push(command.setMember.member);
         Object.assign(known, command.setMember.member);
         return {};

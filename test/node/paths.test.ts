@@ -11,12 +11,12 @@ import { serviceNode, servicePath, serviceUser } from "../service-user.js";
 const HOME = "/home/op";
 
 describe("paths of the configuration", () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-paths-"));
-  after(() => rmSync(folder, { recursive: true, force: true }));
-  const found = (text: string) => findPath(text, folder, HOME);
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-paths-"));
+  after(() => rmSync(directory, { recursive: true, force: true }));
+  const found = (text: string) => findPath(text, directory, HOME);
 
   it("count from the configuration file, and ~ is this user's home", () => {
-    assert.deepEqual(found("data"), { path: join(folder, "data") });
+    assert.deepEqual(found("data"), { path: join(directory, "data") });
     assert.deepEqual(found("/srv/it's 5$"), { path: "/srv/it's 5$" });
     assert.deepEqual(found("~/data"), { path: "/home/op/data" });
     assert.deepEqual(found("~"), { path: "/home/op" });
@@ -27,7 +27,7 @@ describe("paths of the configuration", () => {
     const script = `import(${JSON.stringify(module)}).then(({ findPath }) => console.log(findPath("data", "/srv").path))`;
     const said = execFileSync(...serviceNode(["-e", script]), { ...serviceUser, env: {}, encoding: "utf8" });
     assert.equal(said, "/srv/data\n");
-    assert.deepEqual(findPath("~/data", folder, null), {
+    assert.deepEqual(findPath("~/data", directory, null), {
       why: "this user has no home directory",
       next: "write the full path, or set HOME",
     });
@@ -43,15 +43,15 @@ describe("paths of the configuration", () => {
     ["~other/data", /home directory can be abbreviated/],
   ] as const)
     it(`that cannot be meant are refused, with what to write: ${text}`, () => {
-      const refused = found(text);
-      assert.ok("why" in refused);
-      assert.match(refused.why, why);
-      assert.ok(refused.next);
+      const rejected = found(text);
+      assert.ok("why" in rejected);
+      assert.match(rejected.why, why);
+      assert.ok(rejected.next);
     });
 
   it("are taken to the letter where such a folder is there", () => {
-    mkdirSync(join(folder, "$HOME", "x"), { recursive: true });
-    assert.deepEqual(found("$HOME/x"), { path: join(folder, "$HOME", "x") });
+    mkdirSync(join(directory, "$HOME", "x"), { recursive: true });
+    assert.deepEqual(found("$HOME/x"), { path: join(directory, "$HOME", "x") });
   });
 
   it("with quotes around them are refused in the environment, like any other value", () => {

@@ -19,13 +19,13 @@ const withRights = (users: string[], operators: string[]) => ({
 });
 
 describe("the rights in the configuration file", () => {
-  let folder: string;
+  let directory: string;
   let rights: Rights;
   let changes: number;
   let due: (() => void) | null;
   const scheduler: Scheduler = { after: (_ms, run) => ((due = run), { cancel() {} }), soon: (run) => run() };
   const write = (config: object | string) =>
-    writeFileSync(join(folder, "node.yaml"), typeof config === "string" ? config : JSON.stringify(config));
+    writeFileSync(join(directory, "node.yaml"), typeof config === "string" ? config : JSON.stringify(config));
   const inForce = () => [rights.rightOf("user:anna", "plans"), rights.operators, rights.consoleOperators];
   const BEFORE = ["write", ["alice"], ["alice"]];
 
@@ -39,15 +39,15 @@ describe("the rights in the configuration file", () => {
   }
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-rights-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-rights-"));
     write(withRights(["user:anna"], ["alice"]));
-    const sources = { file: join(folder, "node.yaml"), env: {}, settings: [] };
+    const sources = { file: join(directory, "node.yaml"), env: {}, settings: [] };
     rights = new Rights(loadConfig(sources), nullLog, sources);
     changes = 0;
     rights.onChange(() => changes++);
     rights.watch(scheduler);
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("are taken when the file has come to rest, or at once when asked", async () => {
     write({ ...minimal, shares: [{ name: "plans", path: "." }], tls });
@@ -65,7 +65,7 @@ describe("the rights in the configuration file", () => {
     for (const damage of [
       () => write("shares: ["),
       () => write("a: *b"),
-      () => rmSync(join(folder, "node.yaml")),
+      () => rmSync(join(directory, "node.yaml")),
     ]) {
       damage();
       await look(2);

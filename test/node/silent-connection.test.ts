@@ -110,13 +110,13 @@ describe("a connection whose client is silent", () => {
 
   it("may be silent for a while: the answer that it waits for is its own, not a lost connection", async () => {
     const { valve, call } = await open({ connectionSilenceMsMax: 60_000 });
-    const refused = call(Buffer.alloc(limits.messageBytesMax + 2_000_000));
+    const rejected = call(Buffer.alloc(limits.messageBytesMax + 2_000_000));
     valve.hold();
     mock.timers.tick(PROBE_MS);
     await valve.untilAsked();
     mock.timers.tick(59_999);
     valve.release();
-    const error = await refused;
+    const error = await rejected;
     assert.equal(error.code, status.RESOURCE_EXHAUSTED, error.details);
     const [encoded] = error.metadata.get(ERROR_DETAIL_TRAILER);
     assert.equal(v1.ErrorDetail.decode(encoded as Buffer).code, ErrorCode.LIMIT_EXCEEDED);

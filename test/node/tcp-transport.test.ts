@@ -79,7 +79,7 @@ async function failure(call: TwoWayCall<Buffer>): Promise<HoldfastError> {
   return fromServiceError((await once(call, "error"))[0] as ServiceError);
 }
 
-async function answerTo(call: TwoWayCall<Buffer>, text: string): Promise<string> {
+async function responseTo(call: TwoWayCall<Buffer>, text: string): Promise<string> {
   call.write(Buffer.from(text));
   return String((await once(call, "data"))[0]);
 }
@@ -119,11 +119,11 @@ describe("the raw TCP transport", () => {
   });
 
   it("ends with the error of its handler, of an unknown method, and of a node that stops", async () => {
-    const refusal = toServiceError(new HoldfastError(ErrorCode.WRONG_CLUSTER, "not here", { next: "go" }));
-    const { port, server } = await node((call) => void call.on("data", () => call.emit("error", refusal)));
-    const refused = await open(at(port));
-    refused.write(Buffer.of(1));
-    const { code, message, extras } = await failure(refused);
+    const rejection = toServiceError(new HoldfastError(ErrorCode.WRONG_CLUSTER, "not here", { next: "go" }));
+    const { port, server } = await node((call) => void call.on("data", () => call.emit("error", rejection)));
+    const rejected = await open(at(port));
+    rejected.write(Buffer.of(1));
+    const { code, message, extras } = await failure(rejected);
     assert.deepEqual([code, message, extras.next], [ErrorCode.WRONG_CLUSTER, "not here", "go"]);
     for (const path of ["/none", "/grpc.health.v1.Health/Check"])
       assert.equal((await failure(await open(at(port), { ...Talk, path }))).code, ErrorCode.NOT_SUPPORTED);
@@ -163,7 +163,7 @@ describe("the raw TCP transport", () => {
       silent.write(OPENING);
       await closed(silent);
     }
-    assert.equal(await answerTo(idle, "still here"), "still here");
+    assert.equal(await responseTo(idle, "still here"), "still here");
   });
 
   it("is given up by the caller when its node is silent", async () => {
@@ -194,19 +194,19 @@ describe("the raw TCP transport", () => {
       await new Promise((resolve) => call.on("end", resolve).on("error", resolve));
     });
     await fc.assert(property, { seed: 7, numRuns: 200 });
-    assert.equal(await answerTo(await open(at(port)), "well"), "well");
+    assert.equal(await responseTo(await open(at(port)), "well"), "well");
   });
 
   describe("with certificates, and beside servers of gRPC alone", () => {
-    let folder: string;
+    let directory: string;
     let own: CertificateFiles;
     let foreign: CertificateFiles;
     before(() => {
-      folder = mkdtempSync(join(tmpdir(), "holdfast-direct-"));
-      own = new TestAuthority(folder).issue("n1");
-      foreign = new TestAuthority(mkdtempSync(join(folder, "other-"))).issue("n1");
+      directory = mkdtempSync(join(tmpdir(), "holdfast-direct-"));
+      own = new TestAuthority(directory).issue("n1");
+      foreign = new TestAuthority(mkdtempSync(join(directory, "other-"))).issue("n1");
     });
-    after(() => rmSync(folder, { recursive: true }));
+    after(() => rmSync(directory, { recursive: true }));
 
     const pem = ({ ca, cert, key }: CertificateFiles) => ({
       ca: readFileSync(ca),
@@ -222,7 +222,7 @@ describe("the raw TCP transport", () => {
       }, own);
       const text = "0123456789a".repeat(100_000);
       assert.ok(
-        (await answerTo(await open(at(port, { security: clientSecurity(pem(own)) })), text)) === text,
+        (await responseTo(await open(at(port, { security: clientSecurity(pem(own)) })), text)) === text,
       );
       assert.deepEqual(names, ["n1"]);
     });
@@ -245,14 +245,14 @@ describe("the raw TCP transport", () => {
         const off = at((await node(echo, secure ? own : undefined, 60_000, "grpc")).port, { security });
         assert.equal(await dialTcp(off, Talk), null);
         const call = (await callNode(off, Talk)).on("error", () => undefined);
-        assert.equal(await answerTo(call, "by gRPC"), "by gRPC");
+        assert.equal(await responseTo(call, "by gRPC"), "by gRPC");
 
         const { port } = await node(echo, secure ? own : undefined);
         const certificates = secure ? new Certificates(own, memoryLog()) : undefined;
         const dialling = (transport: "tcp" | "grpc") =>
           at(port, { security: dialSecurity({ transport }, certificates) });
         assert.equal(await dialTcp(dialling("grpc"), Talk), null);
-        assert.equal(await answerTo(await open(dialling("tcp")), "by TCP"), "by TCP");
+        assert.equal(await responseTo(await open(dialling("tcp")), "by TCP"), "by TCP");
       });
 
     for (const secure of [false, true])
@@ -271,7 +271,7 @@ describe("the raw TCP transport", () => {
           at(port, { security: clientSecurity(secure ? pem(own) : undefined) }),
           Talk,
         );
-        assert.equal(await answerTo(call, "as ever"), "as ever");
+        assert.equal(await responseTo(call, "as ever"), "as ever");
         call.on("error", () => undefined).cancel();
       });
   });

@@ -88,12 +88,12 @@ export function runOracle(dir: string, divergences: readonly Divergence[] = DIVE
   const files: FileReport[] = [];
   const seen = new Set<Divergence>();
   for (const kind of Object.keys(DRIVERS)) {
-    const folder = join(dir, kind);
-    if (!existsSync(folder) || !statSync(folder).isDirectory()) continue;
-    const names = readdirSync(folder).filter((name) => name.endsWith(".txt"));
+    const directory = join(dir, kind);
+    if (!existsSync(directory) || !statSync(directory).isDirectory()) continue;
+    const names = readdirSync(directory).filter((name) => name.endsWith(".txt"));
     for (const name of names.sort()) {
       const file = `${kind}/${name}`;
-      const { passed, failures } = runFile(kind, readFileSync(join(folder, name), "utf8"));
+      const { passed, failures } = runFile(kind, readFileSync(join(directory, name), "utf8"));
       const listed = (failure: Failure): boolean => {
         const entry = divergences.find((d) => d.file === file && d.line === failure.line);
         if (entry !== undefined) seen.add(entry);

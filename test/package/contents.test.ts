@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
 import { declarationsIn } from "../compat/declarations.js";
-import { newFolder, root, runIn, succeed } from "./npm.js";
+import { newDirectory, root, runIn, succeed } from "./npm.js";
 
 interface Listing {
   readonly files: readonly { readonly path: string }[];
@@ -85,18 +85,18 @@ describe("what is packed", function () {
   });
 
   it("says in one line that it is not built", async () => {
-    const folder = newFolder();
+    const directory = newDirectory();
     try {
-      cpSync(join(root, "bin"), join(folder, "bin"), { recursive: true });
-      cpSync(join(root, "package.json"), join(folder, "package.json"));
+      cpSync(join(root, "bin"), join(directory, "bin"), { recursive: true });
+      cpSync(join(root, "package.json"), join(directory, "package.json"));
       const command = [process.execPath, "bin/holdfast.js", "status"] as const;
-      const installed = await runIn(folder, ...command);
+      const installed = await runIn(directory, ...command);
       assert.match(installed.stderr, /^holdfast: not built: .*Next: npm install .*\n$/);
-      cpSync(join(root, "Makefile"), join(folder, "Makefile"));
-      const checkout = await runIn(folder, ...command);
+      cpSync(join(root, "Makefile"), join(directory, "Makefile"));
+      const checkout = await runIn(directory, ...command);
       assert.deepEqual([checkout.code, checkout.stderr], [1, "holdfast: not built yet. Next: make build\n"]);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

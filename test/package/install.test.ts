@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { SOAK } from "../soak.js";
-import { freeBasePort, freshClone, needRegistry, newFolder, root, runIn, succeed, Up } from "./npm.js";
+import { freeBasePort, freshClone, needRegistry, newDirectory, root, runIn, succeed, Up } from "./npm.js";
 import { firstProgram } from "./readme.js";
 
 /** What does not compile: each line would, were the types of messages `any`. */
@@ -55,21 +55,21 @@ const CLIENT_BYTES_MAX = 25 * 2 ** 20;
 
 describe("an installation in an empty project", function () {
   this.timeout(900_000);
-  let folder: string;
+  let directory: string;
   let clone: string;
   let tarball: string;
 
   before(async function () {
     await needRegistry(this);
-    folder = newFolder();
-    clone = await freshClone(folder);
+    directory = newDirectory();
+    clone = await freshClone(directory);
   });
   after(() => {
-    if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
+    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
   });
 
   async function install(name: string, ...what: string[]): Promise<string> {
-    const project = join(folder, name);
+    const project = join(directory, name);
     mkdirSync(project);
     writeFileSync(
       join(project, "package.json"),
@@ -110,7 +110,7 @@ describe("an installation in an empty project", function () {
   }
 
   it("npx in a fresh clone says that nothing is built yet", async () => {
-    const own = `--cache=${join(folder, "npx")}`;
+    const own = `--cache=${join(directory, "npx")}`;
     const { stderr } = await runIn(clone, "npx", "--yes", own, "holdfast", "status");
     assert.equal(stderr, "holdfast: not built yet. Next: make build\n");
   });
@@ -118,8 +118,8 @@ describe("an installation in an empty project", function () {
   it("a fresh clone is packed with what it is built to, and built once", async () => {
     // As after `npm ci`, in a moment.
     symlinkSync(join(root, "node_modules"), join(clone, "node_modules"));
-    const packed = await succeed(clone, "npm", "pack", "--silent", "--pack-destination", folder);
-    tarball = join(folder, packed.trim());
+    const packed = await succeed(clone, "npm", "pack", "--silent", "--pack-destination", directory);
+    tarball = join(directory, packed.trim());
     const main = join(clone, "dist/src/client/index.js");
     const built = statSync(main).mtimeMs;
     await succeed(clone, process.execPath, "scripts/build.mjs");
@@ -137,7 +137,7 @@ describe("an installation in an empty project", function () {
   if (SOAK)
     it("from the repository's URL: the very same files", async () => {
       const project = await install("url", "--allow-git=root", `git+file://${clone}`);
-      const installed = (name: string) => contentOf(join(folder, name, "node_modules", "holdfast"));
+      const installed = (name: string) => contentOf(join(directory, name, "node_modules", "holdfast"));
       assert.deepEqual(installed("url"), installed("tarball"));
       const said = await succeed(project, "npx", "--no-install", "holdfast", "--version");
       assert.match(said, /^\d+\.\d+\.\d+\n$/);
@@ -164,9 +164,12 @@ describe("an installation in an empty project", function () {
       status.stderr,
     );
     for (const command of [["up"], ["demo"], ["node", "--config", "node.yaml"]]) {
-      const refused = await holdfast(...command);
-      assert.equal(refused.code, 2, command.join(" "));
-      assert.match(refused.stderr, /^holdfast: .*nodes need .*pino.*Next: npm install --include=optional\n$/);
+      const rejected = await holdfast(...command);
+      assert.equal(rejected.code, 2, command.join(" "));
+      assert.match(
+        rejected.stderr,
+        /^holdfast: .*nodes need .*pino.*Next: npm install --include=optional\n$/,
+      );
     }
     assert.ok(!existsSync(join(project, "data")), "nothing was begun");
   });

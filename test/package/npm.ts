@@ -16,13 +16,13 @@ const environment = {
 };
 
 /** Runs a program in a folder to its end. */
-export function runIn(folder: string, command: string, ...args: string[]): Promise<Ended> {
-  return ended(spawn(command, args, { cwd: folder, stdio: ["ignore", "pipe", "pipe"], env: environment }));
+export function runIn(directory: string, command: string, ...args: string[]): Promise<Ended> {
+  return ended(spawn(command, args, { cwd: directory, stdio: ["ignore", "pipe", "pipe"], env: environment }));
 }
 
 /** The same, for what has to succeed; answers what it says on stdout. */
-export async function succeed(folder: string, command: string, ...args: string[]): Promise<string> {
-  const { code, signal, stdout, stderr } = await runIn(folder, command, ...args);
+export async function succeed(directory: string, command: string, ...args: string[]): Promise<string> {
+  const { code, signal, stdout, stderr } = await runIn(directory, command, ...args);
   if (code === 0) return stdout;
   throw new Error(`${command} ${args.join(" ")}: ${signal ?? `exit code ${code}`}\n${stdout}${stderr}`);
 }
@@ -30,20 +30,20 @@ export async function succeed(folder: string, command: string, ...args: string[]
 /** Ends the tests of a suite, loudly, where the npm registry cannot be reached. */
 export async function needRegistry(suite: Mocha.Context): Promise<void> {
   const quick = ["--fetch-retries=1", "--fetch-retry-mintimeout=1000", "--fetch-timeout=20000"];
-  const answer = await runIn(tmpdir(), "npm", "view", "typescript", "name", ...quick);
-  if (answer.code === 0) return;
-  const [why] = answer.stderr.split("\n");
+  const response = await runIn(tmpdir(), "npm", "view", "typescript", "name", ...quick);
+  if (response.code === 0) return;
+  const [why] = response.stderr.split("\n");
   console.log(`\nSKIPPED, the npm registry cannot be reached: ${suite.test?.parent?.title} (${why})`);
   suite.skip();
 }
 
-export function newFolder(): string {
+export function newDirectory(): string {
   return serviceDirectory("holdfast-package-");
 }
 
 /** A repository with the files of this checkout as they are now, committed or not, and nothing that was installed or built. */
-export async function freshClone(folder: string): Promise<string> {
-  const clone = join(folder, "clone");
+export async function freshClone(directory: string): Promise<string> {
+  const clone = join(directory, "clone");
   const listed = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
   const files = spawnSync("git", listed, { cwd: root, encoding: "utf8" }).stdout.split("\0");
   for (const file of new Set(files.filter((name) => name !== ""))) {
@@ -66,19 +66,19 @@ export async function freeBasePort(): Promise<number> {
   }
 }
 
-/** `holdfast up` as a process of its own. The service user runs it, and is given `folder`. */
+/** `holdfast up` as a process of its own. The service user runs it, and is given `directory`. */
 export class Up {
   private output = "";
   private readonly ended: Promise<Ended>;
   private readonly child;
 
-  constructor(folder: string, command: string, args: readonly string[]) {
-    giveToService(folder);
+  constructor(directory: string, command: string, args: readonly string[]) {
+    giveToService(directory);
     const [node, readableArgs] = serviceNode(args);
     const env = { ...environment, PATH: `${dirname(node)}${delimiter}${environment.PATH}` };
     this.child = spawn(command, readableArgs, {
       ...serviceUser,
-      cwd: folder,
+      cwd: directory,
       stdio: ["ignore", "pipe", "pipe"],
       env,
     });

@@ -147,12 +147,12 @@ describe("a reused buffer is never handed out while something reads it", functio
   it("an SMB write keeps it for the rest of its compound", async () => {
     const { talker, write } = await smb();
     beforeWrite = overwriteFree;
-    const answers = await talker.ask(write(randomBytes(PIECE)), {
+    const responses = await talker.ask(write(randomBytes(PIECE)), {
       ...write(Buffer.from("second")),
       charge: 1,
     });
     assert.deepEqual(
-      answers.map(({ status }) => status),
+      responses.map(({ status }) => status),
       [0, 0],
     );
     assert.equal(stored().toString("latin1", 0, 6), "second");

@@ -31,7 +31,7 @@ function vote(
   return message;
 }
 
-function answers(node: TestNode, kind: MessageKind): Message[] {
+function responses(node: TestNode, kind: MessageKind): Message[] {
   return node.turn().filter((m) => m.kind === kind);
 }
 
@@ -60,7 +60,7 @@ describe("raft lessons: elections and terms", () => {
     node.turn();
     node.member.step(vote(3, 3, 1, 1, MessageKind.PreVote));
     assert.deepEqual(
-      answers(node, MessageKind.PreVoteResponse).map((m) => m.reject),
+      responses(node, MessageKind.PreVoteResponse).map((m) => m.reject),
       [false],
     );
   });
@@ -68,9 +68,9 @@ describe("raft lessons: elections and terms", () => {
   it("L3: a pre-vote refused for its term makes the asker adopt the higher one", () => {
     const node = memberWith(2);
     node.member.campaign();
-    const refusal = new Message(MessageKind.PreVoteResponse, 2, 1, 7);
-    refusal.reject = true;
-    node.member.step(refusal);
+    const rejection = new Message(MessageKind.PreVoteResponse, 2, 1, 7);
+    rejection.reject = true;
+    node.member.step(rejection);
     assert.deepEqual([node.core.role, node.core.term], ["follower", 7]);
   });
 
@@ -79,10 +79,10 @@ describe("raft lessons: elections and terms", () => {
     node.member.step(new Message(MessageKind.Heartbeat, 2, 1, 2));
     node.turn();
     node.member.step(vote(3, 3, 9, 2, MessageKind.PreVote));
-    assert.deepEqual(answers(node, MessageKind.PreVoteResponse), []);
+    assert.deepEqual(responses(node, MessageKind.PreVoteResponse), []);
     node.member.step(vote(2, 3, 9, 2, MessageKind.PreVote));
     assert.deepEqual(
-      answers(node, MessageKind.PreVoteResponse).map((m) => m.reject),
+      responses(node, MessageKind.PreVoteResponse).map((m) => m.reject),
       [false],
     );
   });
@@ -101,7 +101,7 @@ describe("raft lessons: elections and terms", () => {
     node.restart();
     node.member.step(vote(3, 3, 9, 2));
     assert.deepEqual(
-      answers(node, MessageKind.VoteResponse).map((m) => m.reject),
+      responses(node, MessageKind.VoteResponse).map((m) => m.reject),
       [true],
     );
   });
@@ -145,7 +145,7 @@ describe("raft lessons: elections and terms", () => {
     cases.forEach(([index, term, granted], i) => {
       node.member.step(vote(2, 4 + i, index, term));
       assert.deepEqual(
-        answers(node, MessageKind.VoteResponse).map((m) => !m.reject),
+        responses(node, MessageKind.VoteResponse).map((m) => !m.reject),
         [granted],
       );
     });

@@ -262,10 +262,10 @@ describe("raft lessons: transfer", () => {
       { target: 2, reason: "superseded" },
       { target: 3, reason: "target-unreachable" },
     ]);
-    const refusal = cluster.node(2).core.message(MessageKind.TransferLeader, 1);
-    refusal.reject = true;
+    const rejection = cluster.node(2).core.message(MessageKind.TransferLeader, 1);
+    rejection.reject = true;
     leader.member.transferLeader(2);
-    leader.member.step(refusal);
+    leader.member.step(rejection);
     leader.turn();
     assert.deepEqual(leader.transfers.at(-1), { target: 2, reason: "target-refused" });
   });

@@ -42,12 +42,12 @@ describe("raft: commit by two of three", () => {
     const cluster = elected();
     const { index, follower } = told(cluster, 2);
     assert.ok(follower.core.log.committed < index, "its own disk does not have it yet");
-    const answers = follower.sync();
+    const responses = follower.sync();
     follower.turn();
     assert.equal(follower.core.log.committed, index);
     assert.equal(follower.appliedIndex, index);
     assert.ok(cluster.node(1).core.log.committed < index, "the leader has not heard of the follower's disk");
-    deliver(cluster, answers, 1);
+    deliver(cluster, responses, 1);
     assert.equal(cluster.node(1).core.log.committed, index);
   });
 

@@ -45,8 +45,8 @@ export function bareMember(parts: BareParts = {}): Member {
       onFatal: (reason) => {
         throw new Error(reason);
       },
-      onExpelled: (refusal) => {
-        throw refusal;
+      onExpelled: (rejection) => {
+        throw rejection;
       },
     },
     {

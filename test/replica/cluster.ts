@@ -76,8 +76,8 @@ export class TestCluster {
       createTransport: (events, introductions) => this.network.join(id, events, introductions),
       createStateMachine: this.machine,
       diskLow: () => member.diskLow,
-      onExpelled: (refusal) => {
-        member.fatal = refusal.message;
+      onExpelled: (rejection) => {
+        member.fatal = rejection.message;
         this.network.leave(id);
       },
       onFatal: (reason, exitCode, next) => {

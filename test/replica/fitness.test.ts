@@ -62,8 +62,8 @@ describe("replica, fitness to lead and time", () => {
     const follower = cluster.follower();
     cluster.member(leader.raftId).diskLow = true;
     for (const at of [leader, follower]) {
-      const refused = await cluster.world.settled(at.propose(storeKey("z")));
-      assert.equal(refused.error?.code, ErrorCode.DISK_FULL);
+      const rejected = await cluster.world.settled(at.propose(storeKey("z")));
+      assert.equal(rejected.error?.code, ErrorCode.DISK_FULL);
       assert.equal((await cluster.world.settled(at.propose({ releaseKey: { key: "z" } }))).error, undefined);
     }
     cluster.member(leader.raftId).diskLow = false;

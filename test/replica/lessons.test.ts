@@ -6,11 +6,11 @@ import type { v1 } from "../../src/wire/index.js";
 /** One proposal that was sent in `term`, and what it was told. */
 function sentIn(term: number): { book: ProposalBook; sent: Proposal; answers: v1.ICommandResult[] } {
   const book = new ProposalBook(10);
-  const answers: v1.ICommandResult[] = [];
-  assert.ok(book.add(Uint8Array.of(1), 1_000, (result) => answers.push(result)));
+  const responses: v1.ICommandResult[] = [];
+  assert.ok(book.add(Uint8Array.of(1), 1_000, (result) => responses.push(result)));
   const [sent] = book.takeWaiting();
   book.markSent([sent as Proposal], term, 0);
-  return { book, sent: sent as Proposal, answers };
+  return { book, sent: sent as Proposal, answers: responses };
 }
 
 describe("lesson L44: the outcome of a proposal has three answers", () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { NODE_EXIT } from "../../src/runtime/exit-codes.js";
-import { commonLevel, introductions, peerAccepted } from "../../src/replica/meetings.js";
+import { commonVersion, introductions, peerAccepted } from "../../src/replica/meetings.js";
 import type { ReplicaNode } from "../../src/replica/replica.js";
-import { createStateMachine, levelOf, NEWEST_LEVEL } from "../../src/state/index.js";
+import { createStateMachine, clusterVersionOf, NEWEST_LEVEL } from "../../src/state/index.js";
 import { bareMember } from "./bare-member.js";
 import { conf, memberRecord, TestCluster } from "./cluster.js";
 
@@ -15,14 +15,15 @@ async function clusterWith(...older: number[]): Promise<TestCluster> {
   return cluster;
 }
 
-const levels = (cluster: TestCluster) => cluster.running.map(({ state }) => levelOf(state.cluster()));
+const versions = (cluster: TestCluster) =>
+  cluster.running.map(({ state }) => clusterVersionOf(state.cluster()));
 
 /** More than enough for a leader that wants to raise the level. */
 const LONG_MS = 3_000;
 
 async function raised(cluster: TestCluster): Promise<void> {
   await cluster.world.until("all are at the newest level", () =>
-    levels(cluster).every((level) => level === NEWEST_LEVEL),
+    versions(cluster).every((version) => version === NEWEST_LEVEL),
   );
 }
 
@@ -51,7 +52,7 @@ describe("the cluster level", () => {
           await cluster.world.settled((leader as ReplicaNode).transferLeadership(id));
         await cluster.ready();
         await cluster.world.pass(LONG_MS);
-        assert.deepEqual(levels(cluster), [1, 1, 1]);
+        assert.deepEqual(versions(cluster), [1, 1, 1]);
       }
       await restart(cluster, older, false);
       await raised(cluster);
@@ -66,11 +67,11 @@ describe("the cluster level", () => {
     await cluster.add(4, conf());
     cluster.crash(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(levels(cluster), [1, 1, 1]);
+    assert.deepEqual(versions(cluster), [1, 1, 1]);
     cluster.older.delete(2);
     await cluster.start(2);
     await cluster.world.pass(LONG_MS);
-    assert.deepEqual(levels(cluster), [1, 1, 1, 1]);
+    assert.deepEqual(versions(cluster), [1, 1, 1, 1]);
     await restart(cluster, 4, false);
     await raised(cluster);
   });
@@ -108,9 +109,9 @@ describe("the cluster level", () => {
     words.hear(2, { level: 1 });
     peerAccepted(member, 2);
     words.hear(2, { level: 2 });
-    assert.equal(commonLevel(member), 1);
+    assert.equal(commonVersion(member), 1);
     peerAccepted(member, 2);
-    assert.equal(commonLevel(member), 2);
+    assert.equal(commonVersion(member), 2);
   });
 
   it("ends a member that finds it raised beyond what it can apply, and nobody else", async () => {

@@ -14,15 +14,15 @@ async function change(
   action: "remove" | "demote",
   id: number,
 ): Promise<v1.IErrorDetail[]> {
-  const refusals: v1.IErrorDetail[] = [];
+  const rejections: v1.IErrorDetail[] = [];
   for (let tries = 0; tries < 20; tries++) {
     const leader = await cluster.ready();
-    const refused = await cluster.world.settled(leader.changeMembers({ action, member: memberRecord(id) }));
-    if (refused === null) return refusals;
-    refusals.push(refused);
+    const rejected = await cluster.world.settled(leader.changeMembers({ action, member: memberRecord(id) }));
+    if (rejected === null) return rejections;
+    rejections.push(rejected);
     await cluster.world.pass(50);
   }
-  throw new Error(`never done: ${refusals.map(({ message }) => message).join("; ")}`);
+  throw new Error(`never done: ${rejections.map(({ message }) => message).join("; ")}`);
 }
 
 /** Somebody leads and takes commands. */
@@ -48,9 +48,9 @@ describe("replica, a voter goes", () => {
     it(`the leader of two: once it is answered (${action}), it may be stopped for good`, async () => {
       const cluster = await clusterOf(2);
       const { raftId } = await cluster.ready();
-      const [refused] = await change(cluster, action, raftId);
-      assert.equal(refused?.code, ErrorCode.NOT_LEADER, "it hands over first");
-      assert.equal(refused?.leader?.node, `n${3 - raftId}`);
+      const [rejected] = await change(cluster, action, raftId);
+      assert.equal(rejected?.code, ErrorCode.NOT_LEADER, "it hands over first");
+      assert.equal(rejected?.leader?.node, `n${3 - raftId}`);
       cluster.crash(raftId);
       await serves(cluster);
     });
@@ -91,9 +91,9 @@ describe("replica, a voter goes", () => {
     for (const id of [1, 2, 3]) if (id !== leader.raftId) cluster.network.cut(id, leader.raftId);
     await cluster.world.pass(5);
     const member = memberRecord(leader.raftId);
-    const refused = await cluster.world.settled(leader.changeMembers({ action: "remove", member }));
-    assert.equal(refused?.code, ErrorCode.PRECONDITION_FAILED);
-    assert.match(refused?.message ?? "", /leads, and no other voter can take over/);
+    const rejected = await cluster.world.settled(leader.changeMembers({ action: "remove", member }));
+    assert.equal(rejected?.code, ErrorCode.PRECONDITION_FAILED);
+    assert.match(rejected?.message ?? "", /leads, and no other voter can take over/);
   });
 
   // Found by the simulator, cluster seed 2060053: the record names those of the configuration file, so it brought back
@@ -109,9 +109,9 @@ describe("replica, a voter goes", () => {
     assert.equal(early.state.cluster().clusterId ?? "", "", "else the test comes too late to test anything");
     const gone = [1, 2, 3].find((id) => id !== early.raftId) as number;
     const asked = early.changeMembers({ action: "remove", member: memberRecord(gone) });
-    const refused = await cluster.world.settled(asked);
-    assert.equal(refused?.code, ErrorCode.NOT_READY);
-    assert.match(refused?.message ?? "", /not been bootstrapped/);
+    const rejected = await cluster.world.settled(asked);
+    assert.equal(rejected?.code, ErrorCode.NOT_READY);
+    assert.match(rejected?.message ?? "", /not been bootstrapped/);
     assert.deepEqual(await change(cluster, "remove", gone), []);
     cluster.crash(gone);
     await cluster.converged();

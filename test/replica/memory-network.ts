@@ -83,11 +83,11 @@ export class MemoryNetwork {
 
   /** The handshake of one link; who is refused hears why, as often as it tries. */
   private welcome(from: Endpoint, to: Endpoint): boolean {
-    const refusal = to.introductions?.hear(from.id, from.introductions?.say() ?? {}) ?? null;
-    if (refusal !== null) {
-      this.refusals.push(refusal.message);
+    const rejection = to.introductions?.hear(from.id, from.introductions?.say() ?? {}) ?? null;
+    if (rejection !== null) {
+      this.refusals.push(rejection.message);
       this.world.scheduler.soon(() => {
-        if (!from.closed) from.events.onRefused?.(to.id, refusal);
+        if (!from.closed) from.events.onRefused?.(to.id, rejection);
       });
       return false;
     }

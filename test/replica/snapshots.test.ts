@@ -175,10 +175,10 @@ describe("replica, snapshots and compaction", () => {
     cluster.crash(gone);
     await cluster.world.pass(1_500);
     const other = [1, 2, 3].find((id) => id !== gone && id !== leader.raftId) as number;
-    const refused = await cluster.world.settled(
+    const rejected = await cluster.world.settled(
       leader.changeMembers({ action: "remove", member: memberRecord(other) }),
     );
-    assert.match(refused?.message ?? "", /quorum would be lost/);
+    assert.match(rejected?.message ?? "", /quorum would be lost/);
     const stale = await cluster.world.settled(
       leader.changeMembers({ action: "remove", member: memberRecord(gone), ifConfIndex: 999 }),
     );

@@ -24,8 +24,8 @@ describe("replica: members compare their states", () => {
     await world.until("it is found", () => WRONG.test(errors(cluster, id)));
     const tookMs = world.sim.nowUs / 1_000 - beganMs;
     assert.ok(tookMs < 3_000, `found after ${tookMs} ms`);
-    const refused = await world.settled(cluster.replica(id).propose({ advanceTime: {} }));
-    assert.match(refused.error?.message ?? "", WRONG, "it does not serve");
+    const rejected = await world.settled(cluster.replica(id).propose({ advanceTime: {} }));
+    assert.match(rejected.error?.message ?? "", WRONG, "it does not serve");
     await world.until("it has the others' state", () => !WRONG.test(errors(cluster, id)));
     await cluster.converged();
     const digests = new Set(cluster.running.map((replica) => replica.machine().digest()));

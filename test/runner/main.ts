@@ -33,21 +33,21 @@ let interrupted = false;
 
 const secondsSince = (ms: number) => `${((performance.now() - ms) / 1000).toFixed(1)} s`;
 
-function refuse(why: string): never {
+function reject(why: string): never {
   console.error(why);
   process.exit(2);
 }
 
 function chosenJobs(): Job[] {
   const problems = problemsOf(all, files);
-  if (problems.length > 0) refuse(`${problems.join("\n")}\nNext: correct test/runner/plan.ts`);
+  if (problems.length > 0) reject(`${problems.join("\n")}\nNext: correct test/runner/plan.ts`);
   try {
     return select(
       jobsOf(tier, all, tier === "soak" ? soakingFiles(root, files) : []),
       process.env["ONLY"] ?? "",
     );
   } catch (error) {
-    if (error instanceof UnknownArea) refuse(error.message);
+    if (error instanceof UnknownArea) reject(error.message);
     throw error;
   }
 }

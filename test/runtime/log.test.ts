@@ -32,9 +32,9 @@ function textOf(stream: NodeJS.ReadableStream): Promise<string> {
 
 describe("log", () => {
   it("goes on in a new file once the old one was moved away, and loses no line", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-log-"));
     try {
-      const file = join(folder, "node.log");
+      const file = join(directory, "node.log");
       const log = openLog({ level: "info", target: { file } });
       const numbers = (name: string) =>
         [...readFileSync(name, "utf8").matchAll(/"number":(\d+)/g)].map((match) => Number(match[1]));
@@ -53,14 +53,14 @@ describe("log", () => {
       );
       assert.ok(old.includes(0) && fresh.includes(299));
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 
   it("writes one JSON object a line, with base fields and those of children", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-log-"));
     try {
-      const file = join(folder, "node.log");
+      const file = join(directory, "node.log");
       const log = openLog({ level: "info", target: { file }, base: { node: "n1" } });
       log.debug({}, "not at this level");
       log.info({ term: 3 }, "elected");
@@ -87,7 +87,7 @@ describe("log", () => {
       );
       assert(lines.every(({ time }) => !Number.isNaN(Date.parse(time))));
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 

@@ -5,7 +5,7 @@ import type * as oracle from "../oracle/oracle.js";
 import * as sound from "./worlds.js";
 
 /** etcd's files, which see what no safety checker can: who talks, and when. Tried after this many seeds. */
-const ORACLE_FOLDER = process.env.DIR || "../shared/oracle/etcd-raft";
+const ORACLE_DIRECTORY = process.env.DIR || "../shared/oracle/etcd-raft";
 const SEEDS_BEFORE_ORACLE = 60;
 
 /** What became of a planted bug. `killer` is null when it survived. */
@@ -66,10 +66,10 @@ function spent(begun: NodeJS.CpuUsage): number {
 
 /** Which of etcd's files no longer agree; null when all do or none are there. */
 async function oracleDiffers(name: BugName): Promise<string | null> {
-  if (!existsSync(ORACLE_FOLDER)) return null;
+  if (!existsSync(ORACLE_DIRECTORY)) return null;
   const { runOracle } = await planted<typeof oracle>(name, import.meta.resolve("../oracle/oracle.js"));
   try {
-    const { files, failed } = runOracle(ORACLE_FOLDER);
+    const { files, failed } = runOracle(ORACLE_DIRECTORY);
     if (failed === 0) return null;
     return files
       .filter(({ failures }) => failures.length > 0)

@@ -19,9 +19,9 @@ describe("the outcome of an effect", () => {
       fileId: "f1",
     };
     for (const createAction of [5, 99, -1]) {
-      const refused = world.run({ finishEffect: { ...outcome, createAction } });
-      assert.equal(refused.error?.code, ErrorCode.INVALID_ARGUMENT, `${createAction}`);
-      assert.match(refused.error?.message ?? "", new RegExp(`create action ${createAction}`));
+      const rejected = world.run({ finishEffect: { ...outcome, createAction } });
+      assert.equal(rejected.error?.code, ErrorCode.INVALID_ARGUMENT, `${createAction}`);
+      assert.match(rejected.error?.message ?? "", new RegExp(`create action ${createAction}`));
     }
     const done = world.run({ finishEffect: { ...outcome, createAction: v1.CreateAction.CREATED } });
     assert.equal(done.error, undefined);

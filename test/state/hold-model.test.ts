@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { v1 } from "../../src/wire/index.js";
 import { type Client, effectOf, guid, READ, World, WRITE } from "./harness.js";
-import { describePrograms, sameAnswer, shareModeOf, startAgain } from "./model/programs.js";
+import { describePrograms, sameResponse, shareModeOf, startAgain } from "./model/programs.js";
 import { conflicts } from "./model/rules.js";
 
 /**
@@ -25,7 +25,7 @@ interface ModelHold {
   made: ModelHandle[];
 }
 
-const FOLDER = "d";
+const DIRECTORY = "d";
 /** In the folder, and one beside it. */
 const PATHS = ["d/a", "d/b", "d/c", "b"];
 const CLIENTS = 3;
@@ -79,7 +79,7 @@ class Runner {
 
   constructor(Machine: typeof World) {
     this.world = new Machine({ nodes: NODES, level: 3 });
-    this.world.file(FOLDER, true);
+    this.world.file(DIRECTORY, true);
     this.world.file("b");
     this.clients = Array.from({ length: CLIENTS }, (_, i) => this.world.client(`c${i}`, NODES[i % 2]));
   }
@@ -110,10 +110,10 @@ class Runner {
   }
 
   private take(number: number): void {
-    const effect = { kind: v1.EffectKind.EFFECT_HOLD, share: "ca", path: FOLDER };
+    const effect = { kind: v1.EffectKind.EFFECT_HOLD, share: "ca", path: DIRECTORY };
     const result = this.world.run({ beginEffect: { fence: this.world.fence(this.at(number)), effect } });
-    const inUse = this.hold !== null || this.handles.some(({ path }) => path.startsWith(`${FOLDER}/`));
-    sameAnswer(inUse ? ErrorCode.SHARING_VIOLATION : "done", result);
+    const inUse = this.hold !== null || this.handles.some(({ path }) => path.startsWith(`${DIRECTORY}/`));
+    sameResponse(inUse ? ErrorCode.SHARING_VIOLATION : "done", result);
     if (!inUse) this.hold = { client: number, effect: effectOf(result) ?? {}, made: [] };
   }
 
@@ -137,16 +137,16 @@ class Runner {
     const spec = { id, path, access, shareMode: shareModeOf(one.share), disposition: v1.Disposition.OPEN };
     const command = this.world.openCommand(this.at(one.client), { ...spec, kind: v1.HandleKind.PLAIN });
     const result = this.world.run(command);
-    if (this.hold !== null && path.startsWith(`${FOLDER}/`)) {
-      sameAnswer("wait", result);
+    if (this.hold !== null && path.startsWith(`${DIRECTORY}/`)) {
+      sameResponse("wait", result);
       const asked = this.world.eventsOf("effect-needed").map(({ node, effect }) => [node, effect?.id]);
       assert.deepEqual(asked, [[this.hold.effect.owner, this.hold.effect.id]], "its owner is asked for it");
       this.waiters.push(result.open?.pendingId ?? 0);
       return;
     }
-    const refused = this.handles.some((other) => other.path === path && conflicts(other, wanted));
-    sameAnswer(refused ? ErrorCode.SHARING_VIOLATION : "done", result);
-    if (!refused) this.handles.push(wanted);
+    const rejected = this.handles.some((other) => other.path === path && conflicts(other, wanted));
+    sameResponse(rejected ? ErrorCode.SHARING_VIOLATION : "done", result);
+    if (!rejected) this.handles.push(wanted);
   }
 
   private close(number: number, pick: number): void {
@@ -157,7 +157,7 @@ class Runner {
       this.hold.made = this.hold.made.filter((other) => other !== handle);
       return;
     }
-    sameAnswer("done", this.world.close(this.at(number), { id: guid(handle.id) }));
+    sameResponse("done", this.world.close(this.at(number), { id: guid(handle.id) }));
     this.handles = this.handles.filter((other) => other !== handle);
   }
 
@@ -197,7 +197,7 @@ class Runner {
       done.map(({ pendingId }) => pendingId),
       this.waiters,
     );
-    for (const { result } of done) sameAnswer(ErrorCode.NOT_READY, result ?? {});
+    for (const { result } of done) sameResponse(ErrorCode.NOT_READY, result ?? {});
     this.waiters = [];
   }
 

@@ -4,10 +4,10 @@ import { v1 } from "../../src/wire/index.js";
 import { type Client, effectOf, guid, READ, World, WRITE } from "./harness.js";
 import { LeaseBook, type ModelLease } from "./model/lease-book.js";
 import {
-  type Answer,
+  type Response,
   describePrograms,
   leaseKeyOf,
-  sameAnswer,
+  sameResponse,
   sameLease,
   startAgain,
 } from "./model/programs.js";
@@ -36,7 +36,7 @@ interface Waiter {
   readonly pendingId: number;
   readonly client: number;
   readonly path: string;
-  readonly attempt: () => Answer;
+  readonly attempt: () => Response;
 }
 
 const DIRECTORY = "d";
@@ -194,7 +194,7 @@ class Runner {
     const parent = this.parentOf(one);
     const { id, command } = this.openCommand(one, where, v1.Disposition.OPEN);
     const result = this.world.run(command);
-    const attempt = (): Answer => {
+    const attempt = (): Response => {
       const others = this.handles.filter((handle) => handle.path === where);
       // A holder that is away and cannot be asked to share closes the file to everybody.
       const shut = others.some(({ connected, lease }) => !connected && ((lease?.state ?? 0) & H) === 0);
@@ -254,7 +254,7 @@ class Runner {
     const { id, command } = this.openCommand(one, where, v1.Disposition.CREATE);
     const result = this.world.run(command);
     assert.notEqual(effectOf(result), null, result.error?.message ?? "");
-    sameAnswer("done", this.world.perform(result));
+    sameResponse("done", this.world.perform(result));
     const parent = this.parentOf(one);
     const lease = key === "" ? null : this.book.grant(one.client, key, where, one.asked, parent);
     this.add(id, one.client, where, lease);
@@ -279,7 +279,7 @@ class Runner {
         },
       },
     });
-    sameAnswer("done", this.world.perform(result));
+    sameResponse("done", this.world.perform(result));
     this.listed(where, one.client, parent);
     this.letGo(where);
   }
@@ -301,7 +301,7 @@ class Runner {
       },
     });
     if (handle.connected) handle.used = true;
-    const attempt = (): Answer => {
+    const attempt = (): Response => {
       if (!handle.connected) return ErrorCode.FILE_CLOSED;
       const mustWait = this.book.breakOthers(handle.path, number, handle.lease?.key ?? "", changesData);
       if (mustWait) return "wait";
@@ -314,13 +314,13 @@ class Runner {
   private begin(
     number: number,
     where: string,
-    attempt: () => Answer,
+    attempt: () => Response,
     result: v1.ICommandResult,
     pendingId: number,
   ): void {
-    const answer = attempt();
-    sameAnswer(answer, result);
-    if (answer === "wait") this.waiters.push({ pendingId, client: number, path: where, attempt });
+    const response = attempt();
+    sameResponse(response, result);
+    if (response === "wait") this.waiters.push({ pendingId, client: number, path: where, attempt });
   }
 
   private ack(one: Step & { op: "ack" }): void {
@@ -329,12 +329,12 @@ class Runner {
     if (key === "") return;
     const result = this.world.ack(this.at(one.client), key, one.state);
     const lease = this.book.of(one.client, key);
-    if (lease === undefined) return sameAnswer(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
+    if (lease === undefined) return sameResponse(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
     const { breaking } = lease;
-    if (breaking === null || breaking.stored) return sameAnswer(ErrorCode.UNSUCCESSFUL, result);
+    if (breaking === null || breaking.stored) return sameResponse(ErrorCode.UNSUCCESSFUL, result);
     if (!STATES.includes(one.state) || (one.state & ~breaking.told) !== 0)
-      return sameAnswer(ErrorCode.REQUEST_NOT_ACCEPTED, result);
-    sameAnswer("done", result);
+      return sameResponse(ErrorCode.REQUEST_NOT_ACCEPTED, result);
+    sameResponse("done", result);
     for (const handle of this.handles) if (handle.lease === lease) handle.used = true;
     this.book.acknowledged(lease, one.state);
     this.letGo(lease.path);
@@ -354,8 +354,8 @@ class Runner {
     const handle = this.own(number, pick);
     if (!handle || !this.connected[number] || this.waits(number)) return;
     const result = this.world.close(this.at(number), { id: guid(handle.id) });
-    if (!handle.connected) return sameAnswer(ErrorCode.FILE_CLOSED, result);
-    sameAnswer("done", result);
+    if (!handle.connected) return sameResponse(ErrorCode.FILE_CLOSED, result);
+    sameResponse("done", result);
     this.handles = this.handles.filter((other) => other !== handle);
     const { lease } = handle;
     if (handle.used && handle.path !== DIRECTORY) this.listed(handle.path, number, lease?.parent ?? "");
@@ -368,8 +368,8 @@ class Runner {
     if (!handle || !this.connected[number]) return;
     const record = this.world.handle({ id: guid(handle.id) });
     const result = this.world.reconnect(this.at(number), record);
-    if (handle.connected) return sameAnswer(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
-    sameAnswer("done", result);
+    if (handle.connected) return sameResponse(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
+    sameResponse("done", result);
     handle.connected = true;
     handle.used = true;
     assert.equal(result.open?.lease?.state ?? 0, handle.lease?.state ?? 0, "what it had stays as it was");
@@ -383,11 +383,11 @@ class Runner {
     for (let again = true; again; ) {
       again = false;
       for (const waiter of this.waiters.filter((one) => near(one.path, where))) {
-        const answer = waiter.attempt();
-        if (answer === "wait") continue;
+        const response = waiter.attempt();
+        if (response === "wait") continue;
         const next = done.shift();
         assert.equal(next?.pendingId, waiter.pendingId, "let go in order");
-        sameAnswer(answer, next?.result ?? {});
+        sameResponse(response, next?.result ?? {});
         this.waiters = this.waiters.filter((one) => one !== waiter);
         again = true;
       }

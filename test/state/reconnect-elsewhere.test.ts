@@ -39,13 +39,13 @@ describe("a handle that its client takes up at another node while it is connecte
   });
 
   it("is not there for anybody who does not prove to be its client, and nobody is asked", () => {
-    const refused: [Client, Partial<v1.IReconnectHandle>, v1.ErrorCode][] = [
+    const rejected: [Client, Partial<v1.IReconnectHandle>, v1.ErrorCode][] = [
       [again(), { createGuid: guid("other") }, ErrorCode.OBJECT_NAME_NOT_FOUND],
       [again("n2", { principal: "b" }), {}, ErrorCode.ACCESS_DENIED],
       [again("n2", { clientGuid: guid("b") }), {}, ErrorCode.OBJECT_NAME_NOT_FOUND],
       [again("n1"), {}, ErrorCode.OBJECT_NAME_NOT_FOUND],
     ];
-    for (const [client, more, code] of refused) {
+    for (const [client, more, code] of rejected) {
       assertCode(world.reconnect(client, handle, more), code);
       assert.deepEqual(world.eventsOf("session-ending"), []);
     }

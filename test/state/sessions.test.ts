@@ -70,10 +70,10 @@ describe("smb2.session", () => {
   it("elsewhere: allowed when the owner is down or said that the client is gone, otherwise NOT_OWNER", () => {
     const world = new World();
     const a = world.client("a");
-    const refused = world.run(world.connectCommand(a, "n2"));
-    assertCode(refused, ErrorCode.NOT_OWNER);
-    assert.equal(refused.error?.owner?.grpcAddress, "n1:1");
-    assert.equal(refused.error?.epoch, 1);
+    const rejected = world.run(world.connectCommand(a, "n2"));
+    assertCode(rejected, ErrorCode.NOT_OWNER);
+    assert.equal(rejected.error?.owner?.grpcAddress, "n1:1");
+    assert.equal(rejected.error?.epoch, 1);
     world.disconnect(a);
     world.connect(a, "n2");
     assert.equal(world.session(a).owner, "n2");

@@ -130,10 +130,10 @@ describe("transfers", () => {
     it("is not its old session's any more, which is told where it is", () => {
       const { world, a, handle, session } = moved();
       assertCode(world.lock(a, handle, 20, 1), ErrorCode.FILE_CLOSED);
-      const refused = world.reconnect(a, handle).error;
-      assert.equal(refused?.code, ErrorCode.NOT_OWNER);
-      assert.equal(refused?.sessionId, session.id);
-      assert.equal(refused?.owner?.node, "n2");
+      const rejected = world.reconnect(a, handle).error;
+      assert.equal(rejected?.code, ErrorCode.NOT_OWNER);
+      assert.equal(rejected?.sessionId, session.id);
+      assert.equal(rejected?.owner?.node, "n2");
     });
 
     it("takes lock, bucket and lease along, and outlives the next owner too", () => {

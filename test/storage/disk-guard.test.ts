@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Scheduler } from "../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../src/testing/memory-runtime.js";
-import { DiskGuard, folderSpace, type DiskSpace } from "../../src/storage/index.js";
+import { DiskGuard, directorySpace, type DiskSpace } from "../../src/storage/index.js";
 
 /** A disk of a size that the test sets, and a scheduler that the test drives. */
 function bench(freeBytes: number) {
@@ -126,14 +126,14 @@ describe("DiskGuard", () => {
   });
 });
 
-describe("folderSpace", () => {
+describe("directorySpace", () => {
   it("keeps a real file of the asked size, once, and gives it back", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-space-"));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-space-"));
     try {
-      const space = folderSpace(folder);
+      const space = directorySpace(directory);
       assert((await space.freeBytes()) > 0);
       assert.equal(await space.reserve(3_000_000), true);
-      const file = join(folder, "reserve");
+      const file = join(directory, "reserve");
       const { size, blocks, mtimeMs } = statSync(file);
       assert.equal(size, 3_000_000);
       assert(blocks * 512 >= 3_000_000, "a file with holes reserves nothing");
@@ -148,9 +148,9 @@ describe("folderSpace", () => {
       assert.deepEqual([statSync(file).size, statSync(file).blocks * 512 >= 3_000_000], [3_000_000, true]);
       assert.equal(await space.release(4_000_000), 3_000_000);
       assert.equal(await space.release(1), 0);
-      assert.deepEqual(readdirSync(folder), []);
+      assert.deepEqual(readdirSync(directory), []);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

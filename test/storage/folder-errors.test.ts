@@ -3,18 +3,18 @@ import { isFull, isOutOfSpace, openError } from "../../src/storage/folder-errors
 import type { StorageTrouble } from "../../src/storage/errors.js";
 
 /** A path with words in it that mean something elsewhere. */
-const FOLDER = "/srv/holdfast lock held/no space left on device: 2/damaged/db";
+const DIRECTORY = "/srv/holdfast lock held/no space left on device: 2/damaged/db";
 
 const inDatabase = (doing: string, words: string) =>
-  new Error(`IO error: ${doing}: ${FOLDER}/000012.sst: ${words}`);
+  new Error(`IO error: ${doing}: ${DIRECTORY}/000012.sst: ${words}`);
 const inSystem = (code: string) =>
-  Object.assign(new Error(`${code}: something, open '${FOLDER}/CURRENT'`), { code });
+  Object.assign(new Error(`${code}: something, open '${DIRECTORY}/CURRENT'`), { code });
 
 const CASES: readonly [error: Error, trouble: StorageTrouble, says: RegExp][] = [
   [inDatabase("While lock file", "Resource temporarily unavailable"), "inUse", /in use by another process/],
   [
     new Error(
-      `IO error: lock hold by current process, acquire time 1 acquiring thread 2: ${FOLDER}/LOCK: No locks available`,
+      `IO error: lock hold by current process, acquire time 1 acquiring thread 2: ${DIRECTORY}/LOCK: No locks available`,
     ),
     "inUse",
     /in use by another process/,
@@ -40,7 +40,7 @@ const CASES: readonly [error: Error, trouble: StorageTrouble, says: RegExp][] = 
   [inDatabase("While pread offset 0 len 53", "Connection timed out"), "failed", /cannot be used/],
   [inDatabase("While open a file for random read", "No such file or directory"), "damaged", /is corrupt/],
   [
-    new Error(`Corruption: block checksum mismatch in ${FOLDER}/000012.sst offset 0`),
+    new Error(`Corruption: block checksum mismatch in ${DIRECTORY}/000012.sst offset 0`),
     "damaged",
     /is corrupt/,
   ],
@@ -48,10 +48,10 @@ const CASES: readonly [error: Error, trouble: StorageTrouble, says: RegExp][] = 
 
 describe("what RocksDB and the system say about a data folder", () => {
   for (const [error, trouble, says] of CASES)
-    it(`is told as what it is: ${error.message.replaceAll(FOLDER, "FOLDER")}`, () => {
-      const told = openError(FOLDER, error);
+    it(`is told as what it is: ${error.message.replaceAll(DIRECTORY, "FOLDER")}`, () => {
+      const told = openError(DIRECTORY, error);
       assert.equal(told.trouble, trouble);
-      assert.match(told.message.replaceAll(FOLDER, "FOLDER"), says);
+      assert.match(told.message.replaceAll(DIRECTORY, "FOLDER"), says);
       assert.equal(/members remove/.test(told.extras.next ?? ""), trouble === "damaged");
     });
 
@@ -62,7 +62,7 @@ describe("what RocksDB and the system say about a data folder", () => {
     );
     assert.deepEqual([isFull(full), isOutOfSpace(full)], [true, true]);
     assert.deepEqual([isFull(sync), isOutOfSpace(sync)], [true, false]);
-    assert.equal(isOutOfSpace(openError(FOLDER, full)), true, "also in our own words");
+    assert.equal(isOutOfSpace(openError(DIRECTORY, full)), true, "also in our own words");
     assert.equal(isOutOfSpace(inDatabase("While appending to file", "Input/output error")), false);
   });
 });

@@ -14,7 +14,7 @@ describe("the lock on a folder", function () {
   after(() => rmSync(base, { recursive: true, force: true }));
 
   /** What another process comes to with `lockDirectory` and with `openStore`. */
-  function second(folder: string, lacks: readonly ("koffi" | "flock")[]): string {
+  function second(directory: string, lacks: readonly ("koffi" | "flock")[]): string {
     const script = join(base, "second.mjs");
     writeFileSync(
       script,
@@ -24,7 +24,7 @@ describe("the lock on a folder", function () {
     );
     const flags = lacks.includes("koffi") ? without("koffi") : [];
     const env = { ...process.env, ...(lacks.includes("flock") && { PATH: "/nonexistent" }) };
-    const { stdout, stderr } = spawnSync(process.execPath, [...flags, script, folder], {
+    const { stdout, stderr } = spawnSync(process.execPath, [...flags, script, directory], {
       env,
       encoding: "utf8",
     });
@@ -32,14 +32,14 @@ describe("the lock on a folder", function () {
   }
 
   it("is the same with the package and with the command, and is given back", async () => {
-    const folder = join(base, "held");
-    const store = await openStore(folder);
-    const unlock = await lockDirectory(folder);
-    assert.equal(second(folder, ["flock"]), "inUse inUse");
-    assert.equal(second(folder, ["koffi"]), "inUse inUse");
+    const directory = join(base, "held");
+    const store = await openStore(directory);
+    const unlock = await lockDirectory(directory);
+    assert.equal(second(directory, ["flock"]), "inUse inUse");
+    assert.equal(second(directory, ["koffi"]), "inUse inUse");
     await store.close();
     unlock();
-    assert.equal(second(folder, ["koffi"]), "taken taken");
+    assert.equal(second(directory, ["koffi"]), "taken taken");
   });
 
   it("keeps a folder closed where there is neither", () => {

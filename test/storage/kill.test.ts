@@ -9,11 +9,11 @@ import { opened, stateOf } from "./fixtures.js";
 const url = (path: string) => JSON.stringify(new URL(path, import.meta.url).href);
 
 /** A member that writes as fast as it can, and says what was acknowledged. */
-const script = (folder: string, options: object) => `
+const script = (directory: string, options: object) => `
   import { openStore } from ${url("../../src/storage/index.js")};
   import { batch, change, conf, entry, opened } from ${url("./fixtures.js")};
   const { storage, durable } = await opened(
-    await openStore(${JSON.stringify(folder)}, ${JSON.stringify(options)}),
+    await openStore(${JSON.stringify(directory)}, ${JSON.stringify(options)}),
   );
   let index = durable.snapshotIndex + durable.entries.length;
   let applied = storage.applied.index;
@@ -48,10 +48,10 @@ for (const options of STORES)
     after(() => rmSync(base, { recursive: true, force: true }));
 
     it("keeps all that it acknowledged when the process is killed in full flight, ten times over", async () => {
-      const folder = join(base, "db");
+      const directory = join(base, "db");
       let acknowledged = 0;
       for (let round = 0; round < 10; round++) {
-        const child = spawn(process.execPath, ["--input-type=module", "-e", script(folder, options)], {
+        const child = spawn(process.execPath, ["--input-type=module", "-e", script(directory, options)], {
           stdio: ["ignore", "pipe", "inherit"],
         });
         const target = acknowledged + 400;
@@ -66,7 +66,7 @@ for (const options of STORES)
           child.once("close", (...how) => resolve(how)),
         );
         assert.equal(signal, "SIGKILL");
-        const { storage, durable } = await opened(await openStore(folder, options));
+        const { storage, durable } = await opened(await openStore(directory, options));
         const last = durable.snapshotIndex + durable.entries.length;
         assert(last >= acknowledged, `acknowledged ${acknowledged}, found ${last}`);
         const state = await stateOf(storage);

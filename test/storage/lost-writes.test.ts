@@ -36,14 +36,14 @@ const OF_THE_WITNESS: Harms = {
 };
 
 /** A folder as an earlier release leaves it when it is killed at once: with a witness that is still empty. */
-const EARLIER: Record<StoreKind, (folder: string) => Promise<void>> = {
-  async journal(folder) {
-    await (await openStore(folder)).close();
-    const { journalFrom, tables } = readCatalog(realFiles, folder);
-    writeCatalog(realFiles, folder, { journalFrom, tables });
+const EARLIER: Record<StoreKind, (directory: string) => Promise<void>> = {
+  async journal(directory) {
+    await (await openStore(directory)).close();
+    const { journalFrom, tables } = readCatalog(realFiles, directory);
+    writeCatalog(realFiles, directory, { journalFrom, tables });
   },
-  async rocksdb(folder) {
-    const db = newRocksDatabase(folder);
+  async rocksdb(directory) {
+    const db = newRocksDatabase(directory);
     await new Promise((opened) => db.open({ createIfMissing: true, errorIfExists: true }, opened));
     await closeDatabase(db);
   },
@@ -56,8 +56,8 @@ for (const store of ["journal", "rocksdb"] as const)
     const killed = join(base, "killed");
     const log = () => readdirSync(killed).find((name) => /^\d+\.(journal|log)$/.test(name)) as string;
 
-    async function write(folder: string, then: () => void = () => undefined): Promise<void> {
-      const kv = await openStore(folder, { store });
+    async function write(directory: string, then: () => void = () => undefined): Promise<void> {
+      const kv = await openStore(directory, { store });
       for (let i = 0; i < WRITES; i++) {
         const op = { type: "put", key: Buffer.from(`k${i}`), value: Buffer.alloc(VALUE_BYTES, 7) } as const;
         await settled((done) => kv.write([op], { sync: true }, done));
@@ -67,13 +67,13 @@ for (const store of ["journal", "rocksdb"] as const)
     }
 
     function copy(): string {
-      const folder = mkdtempSync(join(base, "copy-"));
-      cpSync(killed, folder, { recursive: true });
-      return folder;
+      const directory = mkdtempSync(join(base, "copy-"));
+      cpSync(killed, directory, { recursive: true });
+      return directory;
     }
 
-    const refused = (folder: string) =>
-      assert.rejects(async () => (await openStore(folder)).close(), isDamage);
+    const rejected = (directory: string) =>
+      assert.rejects(async () => (await openStore(directory)).close(), isDamage);
 
     before(() => write(join(base, "live"), () => cpSync(join(base, "live"), killed, { recursive: true })));
     after(() => rmSync(base, { recursive: true, force: true }));
@@ -90,18 +90,18 @@ for (const store of ["journal", "rocksdb"] as const)
     ] as const)
       for (const [how, harm] of Object.entries(harms))
         it(`is refused, at every start: ${what} ${how}`, async () => {
-          const folder = copy();
-          harm(join(folder, name()));
-          await refused(folder);
-          await refused(folder);
+          const directory = copy();
+          harm(join(directory, name()));
+          await rejected(directory);
+          await rejected(directory);
         });
 
     it("opens with the empty SYNCED of an earlier release, and guards it from then on", async () => {
-      const folder = join(base, "earlier");
-      await EARLIER[store](folder);
-      writeFileSync(join(folder, "SYNCED"), "");
-      await write(folder);
-      writeFileSync(join(folder, "SYNCED"), "");
-      await refused(folder);
+      const directory = join(base, "earlier");
+      await EARLIER[store](directory);
+      writeFileSync(join(directory, "SYNCED"), "");
+      await write(directory);
+      writeFileSync(join(directory, "SYNCED"), "");
+      await rejected(directory);
     });
   });

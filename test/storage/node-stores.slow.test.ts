@@ -15,33 +15,33 @@ const NO_ROCKSDB = without("@salto-io/rocksdb");
 
 describe("a node and its store", function () {
   this.timeout(300_000);
-  let folder: string;
+  let directory: string;
   let children: ChildProcess[];
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-stores-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-stores-"));
     children = [];
     const [grpc, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const cluster = { id: "stores", members: [{ name: "n1", raftId: 1, grpc, http }] };
     writeFileSync(
-      join(folder, "node.yaml"),
+      join(directory, "node.yaml"),
       JSON.stringify({ name: "n1", cluster, roles: ["coordinator"], data: "data" }),
     );
   });
   afterEach(async () => {
     for (const child of children) await kill(child);
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   function start(store: string, flags: readonly string[] = [], env = process.env): ChildProcess {
-    const args = [HOLDFAST, "node", "--config", join(folder, "node.yaml"), "--set", `store=${store}`];
+    const args = [HOLDFAST, "node", "--config", join(directory, "node.yaml"), "--set", `store=${store}`];
     const child = spawn(process.execPath, [...flags, ...args], { env, stdio: ["ignore", "pipe", "pipe"] });
     children.push(child);
     return child;
   }
 
   async function running(child: ChildProcess): Promise<ChildProcess> {
-    const pid = join(folder, "data", "pid");
+    const pid = join(directory, "data", "pid");
     await until("the node has opened its store", 120_000, () => {
       assert.equal(child.exitCode, null);
       return existsSync(pid) && Number(readFileSync(pid, "utf8")) === child.pid;
@@ -53,7 +53,7 @@ describe("a node and its store", function () {
     if (child.kill("SIGKILL")) await once(child, "exit");
   }
 
-  const has = (name: string) => existsSync(join(folder, "data", "db", name));
+  const has = (name: string) => existsSync(join(directory, "data", "db", name));
 
   it("runs on the journal without the package of RocksDB, and a second process exits 67 at the same ports", async () => {
     await running(start("journal", NO_ROCKSDB));

@@ -9,17 +9,17 @@ describe("openStore", () => {
   after(() => rmSync(base, { recursive: true, force: true }));
 
   it("makes a journal in a new folder, also beside what a disk of its own brings along", async () => {
-    const folder = join(base, "new");
-    mkdirSync(join(folder, "lost+found"), { recursive: true });
-    for (let i = 0; i < 2; i++) await (await openStore(folder)).close();
-    assert(readdirSync(folder).includes("MANIFEST-format-2"));
+    const directory = join(base, "new");
+    mkdirSync(join(directory, "lost+found"), { recursive: true });
+    for (let i = 0; i < 2; i++) await (await openStore(directory)).close();
+    assert(readdirSync(directory).includes("MANIFEST-format-2"));
   });
 
   it("leaves a folder of format 1 to RocksDB", async () => {
-    const folder = join(base, "old");
-    await (await openRocks(folder)).close();
-    await (await openStore(folder)).close();
-    const names = readdirSync(folder);
+    const directory = join(base, "old");
+    await (await openRocks(directory)).close();
+    await (await openStore(directory)).close();
+    const names = readdirSync(directory);
     assert(names.includes("CURRENT"));
     assert.equal(names.includes("MANIFEST-format-2"), false);
   });
@@ -29,27 +29,28 @@ describe("openStore", () => {
       ["rocksdb", "journal", "CURRENT"],
       ["journal", "rocksdb", "MANIFEST-format-2"],
     ] as const) {
-      const folder = join(base, store);
-      await (await openStore(folder, { store })).close();
-      await (await openStore(folder, { store: other })).close();
-      const marks = readdirSync(folder).filter((name) => ["CURRENT", "MANIFEST-format-2"].includes(name));
+      const directory = join(base, store);
+      await (await openStore(directory, { store })).close();
+      await (await openStore(directory, { store: other })).close();
+      const marks = readdirSync(directory).filter((name) => ["CURRENT", "MANIFEST-format-2"].includes(name));
       assert.deepEqual(marks, [file]);
     }
   });
 
   it("goes on where RocksDB was killed while it made its database", async () => {
-    const folder = join(base, "half-made");
-    mkdirSync(folder);
-    for (const name of ["LOCK", "LOG", "IDENTITY", "MANIFEST-000001"]) writeFileSync(join(folder, name), "");
-    await (await openStore(folder)).close();
+    const directory = join(base, "half-made");
+    mkdirSync(directory);
+    for (const name of ["LOCK", "LOG", "IDENTITY", "MANIFEST-000001"])
+      writeFileSync(join(directory, name), "");
+    await (await openStore(directory)).close();
   });
 
   it("refuses the remains of either", async () => {
     for (const name of ["SYNCED", "000004.log", "000005.sst", "00000001.journal", "00000001.table"]) {
-      const folder = join(base, `only-${name}`);
-      mkdirSync(folder);
-      writeFileSync(join(folder, name), "x");
-      await assert.rejects(openStore(folder), isDamage, name);
+      const directory = join(base, `only-${name}`);
+      mkdirSync(directory);
+      writeFileSync(join(directory, name), "x");
+      await assert.rejects(openStore(directory), isDamage, name);
     }
   });
 });

@@ -34,18 +34,18 @@ async function linesOf(child: ReturnType<typeof run>, onLine: (line: string) => 
 describe("node storage on RocksDB, for real", function () {
   // Seven processes and thousands of synced batches, on a disk that other tests use at the same time.
   this.timeout(60_000);
-  const folders: string[] = [];
-  const folder = () => {
+  const directories: string[] = [];
+  const directory = () => {
     const made = mkdtempSync(join(tmpdir(), "holdfast-crash-"));
-    folders.push(made);
+    directories.push(made);
     return made;
   };
   after(() => {
-    for (const made of folders) rmSync(made, { recursive: true, force: true });
+    for (const made of directories) rmSync(made, { recursive: true, force: true });
   });
 
   it("keeps all that it acknowledged when the process is killed in full flight, five times over", async () => {
-    const path = join(folder(), "db");
+    const path = join(directory(), "db");
     let acknowledged = 0;
     for (let round = 0; round < 5; round++) {
       const child = run(
@@ -88,7 +88,7 @@ describe("node storage on RocksDB, for real", function () {
   });
 
   it("latches at the first write that the disk refuses, and finds what it acknowledged afterwards", async () => {
-    const path = join(folder(), "db");
+    const path = join(directory(), "db");
     // No file may grow beyond 200 KB: the write-ahead log hits that as it would hit the end of the disk.
     const child = run(
       `

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realScheduler, type KvStore } from "../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../src/testing/memory-runtime.js";
-import { DiskGuard, folderSpace, openRocks } from "../../src/storage/index.js";
+import { DiskGuard, directorySpace, openRocks } from "../../src/storage/index.js";
 import { createDisk, type TestDisk } from "../chaos/disks.js";
 import { until } from "../until.js";
 
@@ -13,16 +13,16 @@ const RESERVE_BYTES = 16 * MIB;
 
 describe("a disk that becomes full at once, on a small file system", function () {
   this.timeout(60_000);
-  let folder = "";
+  let directory = "";
   let disk: TestDisk;
   let guard: DiskGuard;
   let store: KvStore;
   const written: number[] = [];
 
   before(async function () {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-full-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-full-"));
     try {
-      disk = await createDisk(folder, "disk", 160);
+      disk = await createDisk(directory, "disk", 160);
     } catch (error) {
       console.log(`      SKIPPED: no small file system can be mounted here: ${String(error)}`);
       this.skip();
@@ -32,7 +32,7 @@ describe("a disk that becomes full at once, on a small file system", function ()
   after(async () => {
     await guard?.stop();
     await disk?.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Writes until `until` writes are under way or done; answers when the last has been answered. */
@@ -60,7 +60,7 @@ describe("a disk that becomes full at once, on a small file system", function ()
 
   it("goes on at once with what was set aside, and keeps all that it acknowledged", async () => {
     guard = new DiskGuard(
-      folderSpace(disk.mountPoint),
+      directorySpace(disk.mountPoint),
       { scheduler: realScheduler, log: memoryLog(), meter: memoryMeter() },
       // Looks so seldom that only a failed write can tell it.
       { reserveBytes: RESERVE_BYTES, fullBytes: MIB, intervalMs: 3_600_000 },
@@ -83,7 +83,7 @@ describe("a disk that becomes full at once, on a small file system", function ()
     await until(
       "the disk is used up",
       20_000,
-      async () => (await folderSpace(disk.mountPoint).freeBytes()) < MIB,
+      async () => (await directorySpace(disk.mountPoint).freeBytes()) < MIB,
     );
     const view = store.iterate.bind(store);
     await until("the database is away", 20_000, () => {
@@ -116,7 +116,7 @@ describe("a disk that becomes full at once, on a small file system", function ()
   describe("with a reserve and somebody who takes whatever is free", () => {
     beforeEach(async () => {
       guard = new DiskGuard(
-        folderSpace(disk.mountPoint),
+        directorySpace(disk.mountPoint),
         { scheduler: realScheduler, log: memoryLog(), meter: memoryMeter() },
         { reserveBytes: RESERVE_BYTES, fullBytes: MIB, intervalMs: 3_600_000 },
       );

@@ -17,11 +17,11 @@ import { kvStoreConformance } from "../../src/testing/kv-conformance.js";
 import { openRocks } from "../../src/storage/rocksdb/rocks-kv.js";
 import { HoldfastError } from "../../src/wire/errors.js";
 
-const folders: string[] = [];
+const directories: string[] = [];
 
-function folder(): string {
+function directory(): string {
   const made = mkdtempSync(join(tmpdir(), "holdfast-rocks-"));
-  folders.push(made);
+  directories.push(made);
   return made;
 }
 
@@ -32,7 +32,7 @@ function put(store: KvStore, key: string, value: string, sync = true): Promise<v
   );
 }
 
-function refused(code: string, words: RegExp) {
+function rejected(code: string, words: RegExp) {
   return (error: unknown) => {
     assert(error instanceof HoldfastError, String(error));
     assert.equal(error.codeName, code);
@@ -43,11 +43,11 @@ function refused(code: string, words: RegExp) {
 }
 
 after(() => {
-  for (const made of folders) rmSync(made, { recursive: true, force: true });
+  for (const made of directories) rmSync(made, { recursive: true, force: true });
 });
 
 kvStoreConformance({ describe, it }, "RocksDB", async () => {
-  let path = join(folder(), "db");
+  let path = join(directory(), "db");
   let store = await openRocks(path);
   return {
     store,
@@ -72,7 +72,7 @@ kvStoreConformance({ describe, it }, "RocksDB", async () => {
 
 describe("openRocks", () => {
   it("makes the folders that are missing", async () => {
-    const path = join(folder(), "a", "b");
+    const path = join(directory(), "a", "b");
     const store = await openRocks(path);
     await put(store, "k", "v");
     await store.close();
@@ -80,7 +80,7 @@ describe("openRocks", () => {
   });
 
   it("refuses a folder that another process has open, and says so", async () => {
-    const path = join(folder(), "db");
+    const path = join(directory(), "db");
     const script = `import { openRocks } from ${JSON.stringify(new URL("../../src/storage/rocksdb/rocks-kv.js", import.meta.url).href)};
       await openRocks(${JSON.stringify(path)}); console.log("open"); setInterval(() => {}, 1000);`;
     const child = spawn(process.execPath, ["--input-type=module", "-e", script], {
@@ -88,7 +88,7 @@ describe("openRocks", () => {
     });
     try {
       await new Promise((resolve) => child.stdout.once("data", resolve));
-      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /in use by another process/));
+      await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /in use by another process/));
     } finally {
       child.kill("SIGKILL");
       await new Promise((resolve) => child.once("exit", resolve));
@@ -98,15 +98,15 @@ describe("openRocks", () => {
   });
 
   it("refuses a path that cannot be a folder", async () => {
-    const path = join(folder(), "file");
+    const path = join(directory(), "file");
     writeFileSync(path, "x");
-    await assert.rejects(openRocks(join(path, "db")), refused("STORAGE_FAILED", /corrupt|not/));
+    await assert.rejects(openRocks(join(path, "db")), rejected("STORAGE_FAILED", /corrupt|not/));
   });
 
   it("refuses a folder whose CURRENT file is gone instead of making an empty database in its place", async () => {
     const path = await filled();
     rmSync(join(path, "CURRENT"));
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /no CURRENT file/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /no CURRENT file/));
   });
 
   it("refuses a folder whose MANIFEST is damaged", async () => {
@@ -114,14 +114,14 @@ describe("openRocks", () => {
     const manifest = readdirSync(path).find((name) => name.startsWith("MANIFEST"));
     assert(manifest);
     writeFileSync(join(path, manifest), "garbage");
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /corrupt/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /corrupt/));
   });
 
   it("refuses a folder whose write-ahead log was cut below what was acknowledged", async () => {
     const path = await filled();
     const log = largestLog(path);
     truncateSync(log, Math.floor(writtenBytes(log) / 2));
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /lost acknowledged writes/));
   });
 
   it("refuses a folder with a flipped bit in the middle of its write-ahead log", async () => {
@@ -131,7 +131,7 @@ describe("openRocks", () => {
     const middle = Math.floor(writtenBytes(log) / 2);
     bytes[middle] = (bytes[middle] as number) ^ 4;
     writeFileSync(log, bytes);
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
   });
 
   it("refuses a folder with any byte flipped in a write-ahead log of several blocks", async () => {
@@ -145,7 +145,7 @@ describe("openRocks", () => {
       const flipped = Buffer.from(bytes);
       flipped[at] = (flipped[at] as number) ^ 0xff;
       writeFileSync(log, flipped);
-      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is corrupt: \d+\.log, byte \d+/));
+      await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /is corrupt: \d+\.log, byte \d+/));
     }
     // None of these attempts may have changed anything else.
     writeFileSync(log, bytes);
@@ -157,7 +157,7 @@ describe("openRocks", () => {
   it("refuses a folder whose write-ahead log was deleted", async () => {
     const path = await filled();
     rmSync(largestLog(path));
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /lost acknowledged writes|corrupt/));
   });
 
   for (const [what, harm] of [
@@ -167,7 +167,7 @@ describe("openRocks", () => {
     ["has one flipped bit", (file: string) => flipBits(file, Infinity)],
   ] as const)
     it(`refuses a folder of which a table file ${what}`, async () => {
-      const path = join(folder(), "db");
+      const path = join(directory(), "db");
       const store = await openRocks(path, { writeBufferBytes: 64 * 1024 });
       const value = "v".repeat(1000);
       for (let i = 0; i < 400; i++) await put(store, `k${String(i).padStart(4, "0")}`, value, i % 20 === 0);
@@ -175,11 +175,11 @@ describe("openRocks", () => {
       const tables = readdirSync(path).filter((name) => name.endsWith(".sst"));
       assert(tables.length >= 1, "the data lies in tables");
       harm(join(path, tables[0] as string));
-      await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /is corrupt: \d+\.sst/));
+      await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /is corrupt: \d+\.sst/));
     });
 
   it("a large last write that was torn by a crash is dropped whole, the ones before it stay", async () => {
-    const path = join(folder(), "db");
+    const path = join(directory(), "db");
     const store = await openRocks(path);
     await put(store, "k1", "1".repeat(100));
     // Several blocks of the log: its first parts are whole, the rest reads as zeros.
@@ -199,7 +199,7 @@ describe("openRocks", () => {
   });
 
   it("says so when a table turns out damaged while it is read, and lets the process end", async () => {
-    const path = join(folder(), "db");
+    const path = join(directory(), "db");
     // The next open makes one table of the log. Several would be compacted, and vanish before they are damaged.
     const store = await openRocks(path);
     for (let i = 0; i < 400; i++) await put(store, `k${i}`, "v".repeat(1000), i % 20 === 0);
@@ -228,7 +228,7 @@ describe("openRocks", () => {
     const size = statSync(log).size;
     truncateSync(log, Math.floor(writtenBytes(log) / 2));
     truncateSync(log, size);
-    await assert.rejects(openRocks(path), refused("STORAGE_FAILED", /lost acknowledged writes/));
+    await assert.rejects(openRocks(path), rejected("STORAGE_FAILED", /lost acknowledged writes/));
   });
 
   it("drops a torn last write that was never acknowledged", async () => {
@@ -251,7 +251,7 @@ function flipBits(file: string, distance: number): void {
 
 /** The files of a store that was killed after 100 synced writes. */
 async function filled(valueBytes = 0): Promise<string> {
-  const path = join(folder(), "db");
+  const path = join(directory(), "db");
   const store = await openRocks(path);
   for (let i = 0; i < 100; i++) await put(store, `k${i}`, `value ${i}`.padEnd(valueBytes, "."));
   const copy = `${path}-killed`;

@@ -14,15 +14,15 @@ describe("a node with a folder of RocksDB on a platform without it", () => {
     ["musl", { LIBC: "musl" }],
   ] as const)
     it(`says so in one line and ends: ${platform}`, async () => {
-      const folder = mkdtempSync(join(tmpdir(), "holdfast-platform-"));
+      const directory = mkdtempSync(join(tmpdir(), "holdfast-platform-"));
       try {
-        const config = join(folder, "node.yaml");
+        const config = join(directory, "node.yaml");
         const member = '{ name: n1, raftId: 1, grpc: "127.0.0.1:21990", http: "127.0.0.1:21991" }';
         writeFileSync(
           config,
-          `name: n1\ncluster:\n  id: platform\n  members: [${member}]\nroles: [coordinator]\ndata: ${folder}/data\n`,
+          `name: n1\ncluster:\n  id: platform\n  members: [${member}]\nroles: [coordinator]\ndata: ${directory}/data\n`,
         );
-        await (await openRocks(join(folder, "data", "db"))).close();
+        await (await openRocks(join(directory, "data", "db"))).close();
         const { status, stderr } = spawnSync(process.execPath, [HOLDFAST, "node", "--config", config], {
           env: { ...process.env, ...environment },
           encoding: "utf8",
@@ -34,7 +34,7 @@ describe("a node with a folder of RocksDB on a platform without it", () => {
         );
         assert.equal(status, 73);
       } finally {
-        rmSync(folder, { recursive: true, force: true });
+        rmSync(directory, { recursive: true, force: true });
       }
     });
 });

@@ -203,18 +203,18 @@ export class TortureClient {
   }
 
   private heard(response: v1.IFileResponse): void {
-    const answer = this.waiting.get(response.id ?? 0);
+    const respond = this.waiting.get(response.id ?? 0);
     this.waiting.delete(response.id ?? 0);
     if (response.notice) this.notices.push(response.notice);
-    else answer?.(response);
+    else respond?.(response);
   }
 
   private hungUp(reason: string): void {
     const { waiting } = this;
-    const answers = [...waiting.values()];
+    const responses = [...waiting.values()];
     waiting.clear();
     const error = { code: ErrorCode.SERVER_UNAVAILABLE, message: `the stream ended: ${reason}` };
-    for (const answer of answers) answer({ error });
+    for (const respond of responses) respond({ error });
   }
 
   /** Sends a request as it is; a stream that ends answers SERVER_UNAVAILABLE. */

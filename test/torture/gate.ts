@@ -57,11 +57,11 @@ export class Gate {
     events: StreamEvents<v1.IFileResponse>,
   ): Promise<ClientStream<v1.IFileRequest>> {
     let stream: ClientStream<v1.IFileRequest> | null = null;
-    const refuse = async (): Promise<never> => {
+    const reject = async (): Promise<never> => {
       await new Promise<void>((go) => this.sim.after(1_000, go));
       throw new HoldfastError(ErrorCode.SERVER_UNAVAILABLE, `${address}: the client is cut off`);
     };
-    if (this.away || (this.only !== null && this.only !== address)) return refuse();
+    if (this.away || (this.only !== null && this.only !== address)) return reject();
     stream = await inner.openFileStream(address, timeoutMs, {
       onMessage: (message) => events.onMessage(message),
       onClosed: (reason) => {
@@ -71,7 +71,7 @@ export class Gate {
     });
     if (this.away) {
       stream.close();
-      return refuse();
+      return reject();
     }
     this.open.set(stream, events);
     return stream;

@@ -170,8 +170,8 @@ describe(`a handle is moved alone (SEED=${SEED})`, function () {
       const plain = await session.open("ca:/plain", { disposition: "create", kind: "plain" });
       const handle = await session.open("ca:/planned", { disposition: "create" });
       const handleId = Buffer.from(handle.id, "hex");
-      const refused = await world.plan({ handleId: Buffer.from(plain.id, "hex") });
-      assert.match(refused.blockers?.join() ?? "", /not persistent/);
+      const rejected = await world.plan({ handleId: Buffer.from(plain.id, "hex") });
+      assert.match(rejected.blockers?.join() ?? "", /not persistent/);
       const plan = await world.plan({ handleId });
       assert.deepEqual(plan.blockers, []);
       assert.deepEqual(Buffer.from(plan.items?.[0]?.handleId ?? []), handleId);

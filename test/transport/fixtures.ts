@@ -61,7 +61,7 @@ export async function startNode(raftId: number, setup: NodeSetup = {}): Promise<
   const told = { received: [] as Node["received"][0][], turns: [] as number[] };
   const connected: number[] = [];
   const disconnected: { peer: number; reason: string }[] = [];
-  const refused: { peer: number; code: string }[] = [];
+  const rejected: { peer: number; code: string }[] = [];
   const log = memoryLog();
   const meter = memoryMeter();
   const transport = new GrpcTransport({
@@ -73,7 +73,7 @@ export async function startNode(raftId: number, setup: NodeSetup = {}): Promise<
       },
       onConnected: (peer) => connected.push(peer),
       onDisconnected: (peer, reason) => disconnected.push({ peer, reason }),
-      onRefused: (peer, refusal) => refused.push({ peer, code: refusal.codeName }),
+      onRefused: (peer, rejection) => rejected.push({ peer, code: rejection.codeName }),
       onSnapshot: setup.onSnapshot ?? (() => null),
     },
     admit: setup.admit ?? (() => null),
@@ -99,7 +99,7 @@ export async function startNode(raftId: number, setup: NodeSetup = {}): Promise<
     ...told,
     connected,
     disconnected,
-    refused,
+    refused: rejected,
     log,
     meter,
     stop: async () => {

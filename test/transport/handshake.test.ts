@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import {
   makeHello,
   makeWelcome,
-  refuseHello,
-  refuseWelcome,
+  rejectHello,
+  rejectWelcome,
   type SelfIdentity,
 } from "../../src/transport/handshake.js";
 import { PROTOCOL_VERSION } from "../../src/transport/options.js";
@@ -17,9 +17,9 @@ describe("peer handshake", () => {
   const hello = makeHello(PEER, 2, 3);
 
   it("lets a matching peer in, also one that does not know the incarnation yet", () => {
-    assert.equal(refuseHello(hello, ME, welcome, proven), null);
-    assert.equal(refuseHello(makeHello(PEER, 2, 0), ME, welcome, proven), null);
-    assert.equal(refuseWelcome(makeWelcome(ME), 2, PEER, welcome), null);
+    assert.equal(rejectHello(hello, ME, welcome, proven), null);
+    assert.equal(rejectHello(makeHello(PEER, 2, 0), ME, welcome, proven), null);
+    assert.equal(rejectWelcome(makeWelcome(ME), 2, PEER, welcome), null);
   });
 
   for (const [what, change, code, words] of [
@@ -44,14 +44,14 @@ describe("peer handshake", () => {
     ["an endless disk id", { fromDisk: "x".repeat(65) }, "INVALID_ARGUMENT", /which disk/],
   ] as const)
     it(`refuses ${what}`, () => {
-      const refusal = refuseHello({ ...hello, ...change }, ME, welcome, proven);
-      assert.equal(refusal?.codeName, code);
-      assert.match(refusal?.message ?? "", words);
-      assert(refusal?.extras.next, "says what to do next");
+      const rejection = rejectHello({ ...hello, ...change }, ME, welcome, proven);
+      assert.equal(rejection?.codeName, code);
+      assert.match(rejection?.message ?? "", words);
+      assert(rejection?.extras.next, "says what to do next");
     });
 
   it("refuses a first frame that is no hello", () => {
-    assert.equal(refuseHello(undefined, ME, welcome, proven)?.codeName, "INVALID_ARGUMENT");
+    assert.equal(rejectHello(undefined, ME, welcome, proven)?.codeName, "INVALID_ARGUMENT");
   });
 
   it("refuses a peer that cannot prove its name, before its disk is remembered", () => {
@@ -60,14 +60,14 @@ describe("peer handshake", () => {
       asked++;
       return null;
     };
-    const refusal = refuseHello(
+    const rejection = rejectHello(
       hello,
       ME,
       admit,
       (raftId, name) => `certificate of n9, not ${raftId} ${name}`,
     );
-    assert.equal(refusal?.codeName, "ACCESS_DENIED");
-    assert.match(refusal?.message ?? "", /n9, not 1 n1/);
+    assert.equal(rejection?.codeName, "ACCESS_DENIED");
+    assert.match(rejection?.message ?? "", /n9, not 1 n1/);
     assert.equal(asked, 0);
   });
 
@@ -77,13 +77,13 @@ describe("peer handshake", () => {
       asked.push(said);
       return "wiped";
     };
-    refuseHello({ ...hello, clusterId: "c2" }, ME, admit, proven);
+    rejectHello({ ...hello, clusterId: "c2" }, ME, admit, proven);
     assert.deepEqual(asked, []);
-    assert.match(refuseHello(hello, ME, admit, proven)?.message ?? "", /wiped/);
+    assert.match(rejectHello(hello, ME, admit, proven)?.message ?? "", /wiped/);
     assert.deepEqual(asked, [{ raftId: 1, incarnation: 1, diskId: "d1" }]);
-    assert.match(refuseWelcome(makeWelcome(ME), 2, PEER, admit)?.message ?? "", /wiped/);
+    assert.match(rejectWelcome(makeWelcome(ME), 2, PEER, admit)?.message ?? "", /wiped/);
     assert.match(
-      refuseWelcome(makeWelcome(ME), 3, PEER, welcome)?.message ?? "",
+      rejectWelcome(makeWelcome(ME), 3, PEER, welcome)?.message ?? "",
       /member 2 responds at the address of member 3/,
     );
   });

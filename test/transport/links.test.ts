@@ -245,7 +245,7 @@ describe("peer links", () => {
   });
 
   describe("refuse", () => {
-    async function refusal(dialler: NodeSetup, acceptor: NodeSetup = {}): Promise<string> {
+    async function rejection(dialler: NodeSetup, acceptor: NodeSetup = {}): Promise<string> {
       const b = await start(2, acceptor);
       const a = await start(1, dialler);
       a.transport.setPeers([b.target]);
@@ -256,11 +256,11 @@ describe("peer links", () => {
     }
 
     it("another cluster, naming both", async () => {
-      assert.match(await refusal({ self: { clusterId: "other" } }), /WRONG_CLUSTER.*other.*c1/);
+      assert.match(await rejection({ self: { clusterId: "other" } }), /WRONG_CLUSTER.*other.*c1/);
     });
 
     it("a node that is not the one that was dialled", async () => {
-      assert.match(await refusal({}, { self: { raftId: 3 } }), /UNKNOWN_MEMBER.*member 2.*member 3/);
+      assert.match(await rejection({}, { self: { raftId: 3 } }), /UNKNOWN_MEMBER.*member 2.*member 3/);
     });
 
     it("a program older than the cluster, with one line at both ends, whoever dials", async () => {
@@ -301,12 +301,12 @@ describe("peer links", () => {
     it("an old incarnation", async () => {
       const admit = (said: { incarnation: number }) =>
         said.incarnation < 2 ? "incarnation 2 has taken its place" : null;
-      assert.match(await refusal({}, { admit }), /PERMISSION_DENIED.*incarnation 2/);
+      assert.match(await rejection({}, { admit }), /PERMISSION_DENIED.*incarnation 2/);
     });
 
     it("a peer whose disk is not the one it had, also from the dialling side", async () => {
       const admit = (said: { raftId: number }) => (said.raftId === 2 ? "its data folder was wiped" : null);
-      assert.match(await refusal({ admit }), /wiped/);
+      assert.match(await rejection({ admit }), /wiped/);
     });
   });
 

@@ -81,13 +81,13 @@ describe("a peer that is known by name", () => {
   });
 
   describe("with TLS", () => {
-    let folder: string;
+    let directory: string;
     let authority: TestAuthority;
     before(() => {
-      folder = mkdtempSync(join(tmpdir(), "holdfast-names-"));
-      authority = new TestAuthority(folder);
+      directory = mkdtempSync(join(tmpdir(), "holdfast-names-"));
+      authority = new TestAuthority(directory);
     });
-    after(() => rmSync(folder, { recursive: true, force: true }));
+    after(() => rmSync(directory, { recursive: true, force: true }));
 
     it("has to show that name, and needs no IP address in its certificate, for links and for snapshots", async () => {
       const stored: number[] = [];

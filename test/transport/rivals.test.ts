@@ -14,7 +14,7 @@ describe("two processes with copies of one data folder", () => {
   afterEach(async () => {
     for (const node of nodes.splice(0)) await node.stop();
   });
-  const refusals = (node: Node) => node.refused.filter(({ code }) => code === "NOT_OWNER").length;
+  const rejections = (node: Node) => node.refused.filter(({ code }) => code === "NOT_OWNER").length;
 
   it("the one at the member's address stays linked; the other is refused until the first has ended", async () => {
     const [first, second] = [await start(1, 11), await start(2, 22)];
@@ -23,7 +23,7 @@ describe("two processes with copies of one data folder", () => {
     await until("both ways are up", () => first.connected.length + second.connected.length === 2);
     const copy = await start(1, 12);
     copy.transport.setPeers([second.target]);
-    await until("the copy is refused again and again", () => refusals(copy) > 5);
+    await until("the copy is refused again and again", () => rejections(copy) > 5);
     assert.deepEqual([copy.connected, first.disconnected, second.disconnected], [[], [], []]);
     assert.ok(
       second.log.lines.some(({ fields }) =>
@@ -47,9 +47,9 @@ describe("two processes with copies of one data folder", () => {
       "the first one is linked both ways",
       () => first.connected.length > 0 && second.connected.length > 0,
     );
-    await until("the copy is out", () => refusals(copy) > 5);
+    await until("the copy is out", () => rejections(copy) > 5);
     const { length } = first.disconnected;
-    await until("and stays out", () => refusals(copy) > 15);
+    await until("and stays out", () => rejections(copy) > 15);
     assert.equal(first.disconnected.length, length);
     assert.equal(copy.connected.length, 1);
   });

@@ -173,8 +173,8 @@ describe("snapshot streams", () => {
     };
     const stubborn = new Sink();
     stubborn.installs = false;
-    const answers: (Sink | null)[] = [null, stubborn, failing];
-    const b = await start(2, { onSnapshot: () => answers.shift() ?? null });
+    const responses: (Sink | null)[] = [null, stubborn, failing];
+    const b = await start(2, { onSnapshot: () => responses.shift() ?? null });
     const a = await start(1);
     a.transport.setPeers([b.target]);
     for (const words of [/not wanted/, /not installed/, /disk full/]) {

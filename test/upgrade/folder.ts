@@ -44,7 +44,10 @@ export interface Left {
 }
 
 /** Reads the data folder of a node that does not run, with the storage code of this program or of a release. */
-export async function readFolder(data: string, { openStore, NodeStorage } = presentStorage): Promise<Left> {
+export async function readDirectory(
+  data: string,
+  { openStore, NodeStorage } = presentStorage,
+): Promise<Left> {
   const kv = await openStore(join(data, "db"));
   const storage = await NodeStorage.open(kv, quietRuntime);
   const { entries } = await storage.loadDurable();

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
-import { assertLists, assertSame, opened, readFolder, replayed } from "./folder.js";
+import { assertLists, assertSame, opened, readDirectory, replayed } from "./folder.js";
 import { assertReplays, commandsIn } from "./logs.js";
 import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
 import { LATEST_RELEASE } from "./release-program.js";
@@ -38,7 +38,7 @@ for (const commit of recordedReleases())
       await writeTree(files, "n1", directory);
       const names = readdirSync(join(directory, "n1", "db")).join();
       for (const part of [".journal", ".table", "MANIFEST-format-2"]) assert.ok(names.includes(part), part);
-      const { entries, applied, state } = await readFolder(join(directory, "n1"));
+      const { entries, applied, state } = await readDirectory(join(directory, "n1"));
       assert.deepEqual({ entries: entries.length, applied, records: state.size }, stored);
       assertSame(state, replayed(entries, applied), "n1");
     });

@@ -41,9 +41,9 @@ describe("an error as a unary call's client reads it", () => {
 
     before(async () => {
       server = new Server();
-      const answer = (_: ServerUnaryCall<unknown, unknown>, callback: sendUnaryData<unknown>) =>
+      const respond = (_: ServerUnaryCall<unknown, unknown>, callback: sendUnaryData<unknown>) =>
         callback(toServiceError(thrown));
-      server.addService(services.FileService, { stat: answer });
+      server.addService(services.FileService, { stat: respond });
       port = await new Promise<number>((resolve, reject) =>
         server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, bound) =>
           error === null ? resolve(bound) : reject(error),
@@ -102,10 +102,10 @@ describe("an error as a unary call's client reads it", () => {
 
   it("says the same as its stored form where the state cuts a text through a character", () => {
     const path = `a//${"b".repeat(73)}\u{1F600}ccccccccc`;
-    const refusal = pathProblem("path", path);
-    assert.ok(refusal);
-    const stored = v1.CommandResult.decode(v1.CommandResult.encode(refusal).finish());
-    assert.match(refusal.error?.message ?? "", /bbb\uFFFD\.\.\." has an empty/);
-    assert.equal(refusal.error?.message, stored.error?.message);
+    const rejection = pathProblem("path", path);
+    assert.ok(rejection);
+    const stored = v1.CommandResult.decode(v1.CommandResult.encode(rejection).finish());
+    assert.match(rejection.error?.message ?? "", /bbb\uFFFD\.\.\." has an empty/);
+    assert.equal(rejection.error?.message, stored.error?.message);
   });
 });

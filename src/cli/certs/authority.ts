@@ -21,15 +21,15 @@ const newKey = () => generateKeyPairSync("ec", { namedCurve: "prime256v1" }).pri
 
 /** An authority of one's own in a folder, with the certificates that it has signed: NAME.crt and NAME.key. */
 export class Authority {
-  constructor(private readonly folder: string) {}
+  constructor(private readonly directory: string) {}
 
   /** Makes it; refuses where there is one, whose certificates would be good for nothing then. */
   create(days: number): Issued {
     if (existsSync(this.file(CA, "key")))
-      throw new HoldfastError(ErrorCode.NO_CHANGE, `${this.folder} already has a CA`, {
+      throw new HoldfastError(ErrorCode.NO_CHANGE, `${this.directory} already has a CA`, {
         next: `holdfast certs node NAME HOST, or another directory with --folder`,
       });
-    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    mkdirSync(this.directory, { recursive: true, mode: 0o700 });
     const key = newKey();
     this.put(caCertificate("Holdfast authority", key, days), CA, "crt", 0o644);
     this.putKey(key, CA);
@@ -39,15 +39,15 @@ export class Authority {
   /** Signs a certificate for a name. `hosts`: of a node, where others reach it. One that exists is renewed, with its key and hosts. */
   issue(name: string, hosts: readonly string[], days: number): Issued {
     if (!existsSync(this.file(CA, "key")))
-      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${this.folder} has no CA (ca.key)`, {
-        next: `holdfast certs authority --folder ${quoted(this.folder)}`,
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${this.directory} has no CA (ca.key)`, {
+        next: `holdfast certs authority --folder ${quoted(this.directory)}`,
       });
     if (name === CA) throw usageError("ca is the authority itself", "give another name");
     const renewed = existsSync(this.file(name, "key"));
     const before = renewed ? this.read(name).hosts : [];
     const ca = { certificate: new X509Certificate(readFileSync(this.file(CA, "crt"))), key: this.key(CA) };
     if (!ca.certificate.checkPrivateKey(ca.key))
-      throw usageError(`ca.key in ${this.folder} is not the key of ca.crt`, "put the matching pair there");
+      throw usageError(`ca.key in ${this.directory} is not the key of ca.crt`, "put the matching pair there");
     const key = renewed ? this.key(name) : newKey();
     const certificate = leafCertificate(ca, { name, key, hosts: hosts.length > 0 ? hosts : before }, days);
     if (!renewed) this.putKey(key, name);
@@ -57,11 +57,11 @@ export class Authority {
 
   /** All that lie here, the authority first. */
   list(): Issued[] {
-    if (!existsSync(this.folder))
-      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `there is no directory ${this.folder}`, {
+    if (!existsSync(this.directory))
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `there is no directory ${this.directory}`, {
         next: "holdfast certs authority creates it, --folder names another one",
       });
-    const names = readdirSync(this.folder).flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? []);
+    const names = readdirSync(this.directory).flatMap((file) => /^(.+)\.crt$/.exec(file)?.[1] ?? []);
     return names
       .sort((a, b) => Number(b === CA) - Number(a === CA) || a.localeCompare(b))
       .map((name) => this.read(name));
@@ -100,6 +100,6 @@ export class Authority {
   }
 
   private file(name: string, suffix: string): string {
-    return join(this.folder, `${name}.${suffix}`);
+    return join(this.directory, `${name}.${suffix}`);
   }
 }

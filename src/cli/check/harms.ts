@@ -139,11 +139,11 @@ export function nodePid(data: string, node: string): number {
       { next, cause: error },
     );
   }
-  const folder = join(resolve(data), node);
-  if (!Number.isInteger(pid) || pid <= 1 || !line.includes(" node ") || !line.includes(folder))
+  const directory = join(resolve(data), node);
+  if (!Number.isInteger(pid) || pid <= 1 || !line.includes(" node ") || !line.includes(directory))
     throw new HoldfastError(
       ErrorCode.PRECONDITION_FAILED,
-      `process ${pid} of ${file} is not a node with its data directory at ${folder}`,
+      `process ${pid} of ${file} is not a node with its data directory at ${directory}`,
       { next },
     );
   return pid;

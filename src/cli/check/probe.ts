@@ -74,14 +74,14 @@ export class Probe {
     let pauseMs = 0;
     let over = false;
     let failed: unknown = null;
-    const answered = () => {
+    const responded = () => {
       const now = performance.now();
       pauseMs = Math.max(pauseMs, now - last);
       last = now;
     };
     const harmAtMs = last + leadMs;
     do {
-      await this.round(Math.max(budgetMs, UNDISTURBED_WITHIN_MS), answered);
+      await this.round(Math.max(budgetMs, UNDISTURBED_WITHIN_MS), responded);
       if (pauseMs > budgetMs) return { pauseMs, exceeded: true, undisturbed: true };
     } while (last < harmAtMs);
     pauseMs = 0;
@@ -94,7 +94,7 @@ export class Probe {
         over = true;
       },
     );
-    const exceeded = await this.rounds(budgetMs, answered, () => over);
+    const exceeded = await this.rounds(budgetMs, responded, () => over);
     if (exceeded) pauseMs = Math.max(pauseMs, performance.now() - last);
     await harming;
     if (failed !== null && !exceeded) throw failed;
@@ -102,11 +102,11 @@ export class Probe {
   }
 
   /** Rounds until one has begun after `over`; true when one was not answered within the budget. */
-  private async rounds(budgetMs: number, answered: () => void, over: () => boolean): Promise<boolean> {
+  private async rounds(budgetMs: number, responded: () => void, over: () => boolean): Promise<boolean> {
     for (let ended = false; ; ) {
       ended = over();
       try {
-        await this.round(budgetMs, answered);
+        await this.round(budgetMs, responded);
       } catch (thrown) {
         const error = HoldfastError.from(thrown);
         // A call that was refused until its deadline has the code of the refusal, and the deadline as its cause.
@@ -120,18 +120,18 @@ export class Probe {
     }
   }
 
-  private async round(budgetMs: number, answered: () => void): Promise<void> {
+  private async round(budgetMs: number, responded: () => void): Promise<void> {
     const options = { deadlineMs: budgetMs };
     await this.handle.lock(RANGE, options);
-    answered();
+    responded();
     const bytes = await this.handle.read(0, CONTENT.length, options);
-    answered();
+    responded();
     if (!Buffer.from(bytes).equals(CONTENT))
       throw new HoldfastError(ErrorCode.INTERNAL, "the probe file's content differs from what was written", {
         next: "keep the logs of all nodes",
       });
     await this.handle.unlock(RANGE, options);
-    answered();
+    responded();
   }
 
   /** Removes the probe file and ends the session; without a cluster both are left to the session's timeout. */

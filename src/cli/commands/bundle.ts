@@ -9,7 +9,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { size } from "../../wire/format.js";
 import { nodeConfig } from "../node-config.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 
 /** `holdfast debug bundle`: what support from afar needs, in one file. */
 export async function debugBundle(
@@ -38,7 +38,7 @@ export async function debugBundle(
   }
   const bytes = statSync(file).size;
   const files = parts.map((part) => part.name);
-  printAnswer(
+  printResponse(
     context,
     { kind: "Bundle", file, bytes, files },
     `${file}: ${files.length} files, ${size(bytes)}. No keys, tokens or file contents; names of clients, hosts and files`,

@@ -3,7 +3,7 @@ import { Authority, type Issued } from "../certs/authority.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { printable } from "../../wire/format.js";
-import { type Column, printAnswer, printListing } from "../output.js";
+import { type Column, printResponse, printListing } from "../output.js";
 import { usageError } from "../usage-error.js";
 import { quoted } from "../../wire/shell.js";
 
@@ -92,7 +92,7 @@ function fit(name: string): string {
 }
 
 function issued(context: CliContext, certificate: Issued, next: readonly string[]): number {
-  printAnswer(
+  printResponse(
     context,
     { kind: "Certificate", ...certificate, next },
     [

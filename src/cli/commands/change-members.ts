@@ -6,7 +6,7 @@ import { limits } from "../../wire/limits.js";
 import { askAny, askInTurn } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 import { reach, type Reached } from "../reached.js";
 import { usageError } from "../usage-error.js";
 import { quoted } from "../../wire/shell.js";
@@ -107,7 +107,7 @@ async function byName(context: CliContext, name: string): Promise<v1.IMemberReco
 
 function said({ context, cluster }: Reached, member: string, outcome: string, next: string): number {
   const where = cluster === "" ? "" : ` in cluster ${cluster}`;
-  printAnswer(
+  printResponse(
     context,
     { kind: "MemberChange", member, outcome, next, cluster },
     `${member} ${outcome}${where}${next === "" ? "" : `. Next: ${next}`}`,

@@ -4,7 +4,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { hex, printable } from "../../wire/format.js";
 import { fullHandle } from "../handle-id.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 import { requestedBy } from "./schedule.js";
 
 /**
@@ -17,7 +17,7 @@ export async function closeHandle(context: CliContext, prefix: string, reason: s
   if (result.error) throw HoldfastError.fromDetail(result.error);
   const handle = hex(handleId);
   const file = result.handle ? `${result.handle.share}:/${result.handle.path}` : "";
-  printAnswer(
+  printResponse(
     context,
     { kind: "HandleClose", handle, file },
     file === "" ? `${handle} closed` : `${handle} closed, of ${printable(file)}`,

@@ -4,7 +4,7 @@ import { realScheduler } from "../../runtime/index.js";
 import { parseSid } from "../../wire/sid.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 
 /** `holdfast domain sid NAME`: the entry for a share's `users`. Given a SID, the name. */
 export async function showSid(context: CliContext, text: string): Promise<number> {
@@ -21,7 +21,7 @@ export async function showSid(context: CliContext, text: string): Promise<number
   }
   const name = `${account.domain}\\${account.name}`;
   const entry = `${account.kind === "user" ? "sid" : "group"}:${account.sid}`;
-  printAnswer(
+  printResponse(
     context,
     { kind: "DomainAccount", name, sid: account.sid, type: account.kind, entry },
     given === null ? entry : name,

@@ -55,10 +55,10 @@ export async function events(context: CliContext, options: EventOptions): Promis
     limit: sinceMs === 0 ? options.limit : 0,
   };
   const told = await eventsOfAll(context, request);
-  const answered = told.flatMap((each) => ("value" in each ? [each.value] : []));
-  if (answered.length === 0) throw nobody(told.flatMap((each) => ("error" in each ? [each] : [])));
-  const nowMs = Math.max(...answered.map((each) => each.clusterTimeMs));
-  const fresh = answered.map((each) => ({
+  const responded = told.flatMap((each) => ("value" in each ? [each.value] : []));
+  if (responded.length === 0) throw nobody(told.flatMap((each) => ("error" in each ? [each] : [])));
+  const nowMs = Math.max(...responded.map((each) => each.clusterTimeMs));
+  const fresh = responded.map((each) => ({
     ...each,
     rows: dated(each.rows, nowMs).filter((row) => Date.parse(row.time ?? "") >= sinceMs || sinceMs === 0),
   }));
@@ -67,7 +67,7 @@ export async function events(context: CliContext, options: EventOptions): Promis
     "error" in each ? [unreachable(each.name || each.address, each.error.message)] : [],
   );
   if (options.follow === true) return follow(context, request, told, [...rows, ...missing], resume);
-  const compacted = cut || answered.some((each) => each.compacted);
+  const compacted = cut || responded.some((each) => each.compacted);
   printListing(context, {
     kind: "EventList",
     columns: COLUMNS,

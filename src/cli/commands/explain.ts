@@ -6,7 +6,7 @@ import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { CODES } from "../explain/codes.js";
 import { duration, localTime, printable, time } from "../../wire/format.js";
-import { isForPrograms, printAnswer, printDocument, renderTable, type Column } from "../output.js";
+import { isForPrograms, printResponse, printDocument, renderTable, type Column } from "../output.js";
 
 /** What the cluster explains; anything else is an error code. */
 const KINDS: readonly string[] = ["session", "handle", "node", "leader"];
@@ -69,18 +69,18 @@ function print(context: CliContext, what: string, id: string, reply: Decoded<v1.
 }
 
 async function leaderFirst(context: CliContext): Promise<readonly string[]> {
-  const answers = await askEach(within(context, 2_000), "GetStatus");
-  const leads = answers.filter((each) => "value" in each && each.value.role === "leader");
-  const answered = answers.filter((each) => "value" in each && !leads.includes(each));
-  const rest = answers.filter((each) => "error" in each);
-  return [...leads, ...answered, ...rest].map((each) => each.address);
+  const responses = await askEach(within(context, 2_000), "GetStatus");
+  const leads = responses.filter((each) => "value" in each && each.value.role === "leader");
+  const responded = responses.filter((each) => "value" in each && !leads.includes(each));
+  const rest = responses.filter((each) => "error" in each);
+  return [...leads, ...responded, ...rest].map((each) => each.address);
 }
 
 /** `holdfast explain CODE`: a name, a unique beginning of one, or the number. Asks no node. */
 function explainCode(context: CliContext, text: string): number {
   const name = codeName(text);
   const { means, caller, next } = CODES[name];
-  printAnswer(
+  printResponse(
     context,
     { kind: "ErrorCode", code: name, number: ErrorCode[name], means, caller, next },
     `${name} (${ErrorCode[name]}): ${means}\nCaller: ${caller}\nNext: ${next}`,

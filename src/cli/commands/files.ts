@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { COLUMNS, type FileRow, toRow } from "../files/rows.js";
-import { inFolder, READER_AWAY_MS, remote, withSession } from "../files/session.js";
+import { inDirectory, READER_AWAY_MS, remote, withSession } from "../files/session.js";
 import { printListing } from "../output.js";
 import { quoted } from "../../wire/shell.js";
 
@@ -18,9 +18,9 @@ export async function cat(context: CliContext, source: string): Promise<number> 
 }
 
 /** `holdfast files ls [share:/folder]`; without a share, the shares. */
-export async function ls(context: CliContext, folder: string | undefined): Promise<number> {
+export async function ls(context: CliContext, directory: string | undefined): Promise<number> {
   return withSession(context, async (session) => {
-    if (folder === undefined) {
+    if (directory === undefined) {
       printListing(context, {
         kind: "ShareList",
         columns: [{ title: "SHARE", show: (row: { share: string }) => `${row.share}:/` }],
@@ -29,8 +29,14 @@ export async function ls(context: CliContext, folder: string | undefined): Promi
       return EXIT.ok;
     }
     const rows: FileRow[] = [];
-    for await (const info of session.list(remote(folder))) rows.push(toRow(info));
-    printListing(context, { kind: "FileList", columns: COLUMNS, rows, extra: { folder }, empty: "empty" });
+    for await (const info of session.list(remote(directory))) rows.push(toRow(info));
+    printListing(context, {
+      kind: "FileList",
+      columns: COLUMNS,
+      rows,
+      extra: { folder: directory },
+      empty: "empty",
+    });
     return EXIT.ok;
   });
 }
@@ -62,15 +68,15 @@ export async function remove(context: CliContext, file: string, directory: boole
 /** `holdfast files mv share:/from share:/to`. */
 export async function move(context: CliContext, from: string, to: string, replace: boolean): Promise<number> {
   return withSession(context, async (session) => {
-    await session.rename(remote(from), inFolder(remote(to), from), { replace });
+    await session.rename(remote(from), inDirectory(remote(to), from), { replace });
     return EXIT.ok;
   });
 }
 
 /** `holdfast files mkdir share:/folder`. */
-export async function mkdir(context: CliContext, folder: string): Promise<number> {
+export async function mkdir(context: CliContext, directory: string): Promise<number> {
   return withSession(context, async (session) => {
-    await session.mkdir(remote(folder));
+    await session.mkdir(remote(directory));
     return EXIT.ok;
   });
 }

@@ -16,7 +16,7 @@ export interface LockCommandOptions {
 }
 
 /** Where locks of this command are files of a share. */
-const FOLDER = ".locks";
+const DIRECTORY = ".locks";
 const LIFE_MS_MIN = 5_000;
 const LIFE_MS_MAX = 300_000;
 /** After so long the user is told what the command waits for. */
@@ -119,10 +119,10 @@ async function fileOf(session: Session, name: string, share = session.shares.toS
     throw new HoldfastError(ErrorCode.UNKNOWN_SHARE, "the cluster has no share to hold the lock file", {
       next: "add one to the configuration of all nodes",
     });
-  await session.mkdir(`${share}:/${FOLDER}`).catch((error: HoldfastError) => {
+  await session.mkdir(`${share}:/${DIRECTORY}`).catch((error: HoldfastError) => {
     if (error.code !== ErrorCode.OBJECT_NAME_COLLISION) throw error;
   });
-  return `${share}:/${FOLDER}/${name}`;
+  return `${share}:/${DIRECTORY}/${name}`;
 }
 
 async function run(

@@ -30,12 +30,12 @@ async function progressOf(
   const leads = ({ progress }: Decoded<v1.IListMembersReply>) => progress.some((each) => each.state !== "");
   if (leads(reply) || context.stale) return reply.progress;
   const addresses = reply.members.flatMap(({ grpcAddress }) => (grpcAddress ? [grpcAddress] : []));
-  const answers = await askEach(
+  const responses = await askEach(
     within({ ...context, endpoints: addresses }, PROGRESS_WAIT_MS),
     "ListMembers",
     { stale: true },
   );
-  const told = answers.flatMap((each) => ("value" in each ? [each.value] : []));
+  const told = responses.flatMap((each) => ("value" in each ? [each.value] : []));
   return (told.find(leads) ?? reply).progress;
 }
 

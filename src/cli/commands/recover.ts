@@ -9,7 +9,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { time } from "../../wire/format.js";
 import { inOurWords, nodeConfig } from "../node-config.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 import { counted } from "./snapshot.js";
 
 /** Longest wait for a member that is believed to be lost. */
@@ -39,7 +39,7 @@ export async function recover(
     if (!begun) await survivor.close();
   }
   const next = `start ${config.name}; then add other members, each with an empty data directory and an id that was never used: holdfast members add NAME --id N --grpc HOST:PORT --http HOST:PORT`;
-  printAnswer(
+  printResponse(
     context,
     {
       kind: "Recovery",
@@ -59,15 +59,15 @@ async function mustBeLost(config: NodeConfig, survivor: Survivor): Promise<strin
   if (tls !== undefined)
     useTls({ ca: readFileSync(tls.ca), cert: readFileSync(tls.cert), key: readFileSync(tls.key) });
   const known = survivor.others.filter(({ grpcAddress }) => Boolean(grpcAddress));
-  const answers = await askEach(
+  const responses = await askEach(
     { endpoints: known.map(({ grpcAddress }) => grpcAddress ?? ""), timeoutMs: ASK_MS },
     "GetStatus",
     {},
   );
-  return answers.map((answer, i) => {
-    const name = `${known[i]?.name ?? ""} (${answer.address})`;
-    if (!("value" in answer)) return `${name}: ${answer.error.message}`;
-    const { clusterUid, leader, commit } = answer.value;
+  return responses.map((response, i) => {
+    const name = `${known[i]?.name ?? ""} (${response.address})`;
+    if (!("value" in response)) return `${name}: ${response.error.message}`;
+    const { clusterUid, leader, commit } = response.value;
     if (clusterUid !== survivor.clusterUid) return `${name}: belongs to another cluster`;
     if (leader)
       throw new HoldfastError(

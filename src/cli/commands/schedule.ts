@@ -5,7 +5,7 @@ import { askAny, askInTurn } from "../../admin/ask.js";
 import { parseDuration, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration } from "../../wire/format.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 
 /** Who asks, for the record. */
 export function requestedBy(): string {
@@ -41,7 +41,7 @@ export async function cordon(
     requestedBy: requestedBy(),
   });
   if (result.error) throw HoldfastError.fromDetail(result.error);
-  printAnswer(context, { kind: "Node", node, cordoned, revision: result.revision }, `${node} ${verb}`);
+  printResponse(context, { kind: "Node", node, cordoned, revision: result.revision }, `${node} ${verb}`);
   return EXIT.ok;
 }
 
@@ -50,7 +50,7 @@ export async function pauseTakeovers(context: CliContext, duration: string, reas
   const forMs = parseDuration(duration, "--for");
   await askInTurn(context, "PauseTakeovers", { forMs, reason, requestedBy: requestedBy() });
   const until = new Date(Date.now() + forMs).toISOString();
-  printAnswer(
+  printResponse(
     context,
     { kind: "Pause", forMs, until, reason },
     `failovers are paused until ${until}: the sessions of a node that is down wait for it. Next: holdfast resume, when the work is done`,
@@ -61,14 +61,14 @@ export async function pauseTakeovers(context: CliContext, duration: string, reas
 /** `holdfast resume`: ends it before its time. */
 export async function resumeTakeovers(context: CliContext): Promise<number> {
   await askInTurn(context, "PauseTakeovers", { requestedBy: requestedBy() });
-  printAnswer(context, { kind: "Resume" }, "failovers are resumed");
+  printResponse(context, { kind: "Resume" }, "failovers are resumed");
   return EXIT.ok;
 }
 
 /** `holdfast leader move`: prints who led before and who leads after. */
 export async function moveLeader(context: CliContext, to: string, reason: string): Promise<number> {
   const reply = await askInTurn(context, "MoveLeader", { to, reason });
-  printAnswer(
+  printResponse(
     context,
     { kind: "LeaderMove", from: reply.from, to: reply.to, tookMs: reply.tookMs },
     `leader ${reply.from} -> ${reply.to} in ${duration(reply.tookMs)}`,

@@ -5,7 +5,7 @@ import { collectStatus } from "../../admin/status.js";
 import { v1 } from "../../wire/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { type Column, printAnswer, printListing } from "../output.js";
+import { type Column, printResponse, printListing } from "../output.js";
 
 /** The flags of `shares add` and `shares set`. */
 export interface SettingFlags {
@@ -130,15 +130,15 @@ export async function changeShare(
   const context = { ...given, endpoints: running.length > 0 ? running : given.endpoints };
   // A share that one node cannot serve must still be removable.
   if (action !== "remove" && running.length > 0)
-    for (const answer of await askEach(context, "ChangeShare", { ...request, checkOnly: true }))
-      if ("error" in answer) throw answer.error;
+    for (const response of await askEach(context, "ChangeShare", { ...request, checkOnly: true }))
+      if ("error" in response) throw response.error;
   const { warnings } = await askInTurn(context, "ChangeShare", request);
   for (const warning of warnings) context.say(`warning: ${warning}`);
   if (silent.length > 0)
     context.say(`warning: not checked at ${silent.join(", ")}, which will apply the change later`);
   const lagging = action === "set" ? [] : await untilApplied(context, request.name, action === "add");
   const outcome = { add: "added", set: "changed", remove: "removed; its files stay on the storage" }[action];
-  printAnswer(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
+  printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
   if (lagging.length === 0) return EXIT.ok;
   context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);
   return EXIT.degraded;

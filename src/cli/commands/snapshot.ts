@@ -5,7 +5,7 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { count, num, size } from "../../wire/format.js";
 import { inOurWords, nodeConfig } from "../node-config.js";
-import { printAnswer } from "../output.js";
+import { printResponse } from "../output.js";
 import { fetchSnapshot } from "../snapshot/fetch.js";
 import { dropOldest, targetOf } from "../snapshot/target.js";
 
@@ -22,7 +22,7 @@ export async function saveSnapshot(
   const removed = folder === null || keep === undefined ? [] : dropOldest(folder, keep);
   const { clusterId: cluster, takenAt, node } = head;
   const revision = num(head.position?.index);
-  printAnswer(
+  printResponse(
     context,
     {
       kind: "SnapshotSave",
@@ -50,7 +50,7 @@ export async function snapshotStatus(context: CliContext, file: string): Promise
   const { bytes, digest: sha256 } = snapshot;
   const { clusterId: cluster, clusterUid, node, takenAt, build } = snapshot.head;
   const revision = num(snapshot.head.position?.index);
-  printAnswer(
+  printResponse(
     context,
     {
       kind: "Snapshot",
@@ -109,7 +109,7 @@ export async function restoreSnapshot(
   const others = config.cluster.members.filter(({ name }) => name !== config.name).map(({ name }) => name);
   const next = `start ${config.name}${others.length === 0 ? "" : `, and ${others.join(" and ")} with empty data directories: they get the state from it`}`;
   const cluster = config.cluster.id;
-  printAnswer(
+  printResponse(
     context,
     {
       kind: "SnapshotRestore",

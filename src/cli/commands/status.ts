@@ -71,25 +71,30 @@ export async function watchStatus(context: CliContext, everyMs: number): Promise
 /** `holdfast status`: every node, reachable or not; the exit code is the verdict on the cluster. */
 export async function status(context: CliContext): Promise<number> {
   const all = await collectStatus(context);
-  const answering = all.filter((row) => row.error === null).map((row) => row.address);
-  const quorum = await hasQuorum({ ...context, endpoints: answering });
+  const responding = all.filter((row) => row.error === null).map((row) => row.address);
+  const quorum = await hasQuorum({ ...context, endpoints: responding });
   const [rows, nowhere] = quorum ? withoutNowhere(all) : [all, []];
   markStrangers(rows);
   const differing = usersDiffer(rows);
-  const level = Math.max(...rows.map((row) => row.clusterLevel ?? 0)) || null;
+  const version = Math.max(...rows.map((row) => row.clusterLevel ?? 0)) || null;
   const virtualIp = virtualIpOf(rows);
   printListing(context, {
     kind: "Status",
     columns: virtualIp === null ? COLUMNS : [...COLUMNS.slice(0, -1), VIRTUAL_IP, ...COLUMNS.slice(-1)],
     rows,
-    extra: { cluster: rows.find((row) => row.clusterId !== "")?.clusterId ?? null, quorum, level, virtualIp },
+    extra: {
+      cluster: rows.find((row) => row.clusterId !== "")?.clusterId ?? null,
+      quorum,
+      level: version,
+      virtualIp,
+    },
   });
   const pause = rows.find((row) => row.pause !== null)?.pause ?? null;
   if (pause !== null)
     context.say(
       `failovers are paused for ${duration(pause.leftMs)} more (${[pause.requestedBy, pause.reason].filter(Boolean).join(": ")}). Next: holdfast resume`,
     );
-  const mixed = upgradeInProgress(rows, level ?? 1);
+  const mixed = upgradeInProgress(rows, version ?? 1);
   if (mixed !== null) context.say(mixed);
   if (differing !== null) context.say(differing);
   const open = openToAnybody(rows);
@@ -143,11 +148,11 @@ function withoutNowhere(rows: readonly StatusRow[]): [rows: StatusRow[], nowhere
 }
 
 /** What an operator should know while programs of several levels run together; null when they do not. */
-function upgradeInProgress(rows: readonly StatusRow[], level: number): string | null {
+function upgradeInProgress(rows: readonly StatusRow[], version: number): string | null {
   const newest = Math.max(...rows.map((row) => row.level ?? 0));
   const older = rows.filter((row) => row.level !== null && row.level < newest).map((row) => row.node);
   if (older.length === 0) return null;
-  return `a rolling upgrade is in progress: the cluster version stays at ${level} until ${older.join(", ")} can run a newer one. Next: upgrade ${older.join(", ")}`;
+  return `a rolling upgrade is in progress: the cluster version stays at ${version} until ${older.join(", ")} can run a newer one. Next: upgrade ${older.join(", ")}`;
 }
 
 /** Says so when a person may log in, or use a share, at one node and be refused at the next, as after a failover; null when not. */

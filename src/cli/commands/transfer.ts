@@ -6,7 +6,7 @@ import { usageError, type CliContext } from "../context.js";
 import { fullHandle } from "../handle-id.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, printable } from "../../wire/format.js";
-import { isForPrograms, printAnswer, printDocument, renderTable } from "../output.js";
+import { isForPrograms, printResponse, printDocument, renderTable } from "../output.js";
 import { sessionId } from "../session-id.js";
 import { quoted } from "../../wire/shell.js";
 import { findOperation, ITEM_COLUMNS, itemRow, waitForOperation } from "./operations.js";
@@ -59,7 +59,7 @@ export async function transfer(
   const begun = await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
   const operation = begun.id;
   if (options.async === true) {
-    printAnswer(context, { kind: "Operation", operation, state: begun.state }, operation);
+    printResponse(context, { kind: "Operation", operation, state: begun.state }, operation);
     context.say(`Next: holdfast ops wait ${quoted(operation)}`);
     return EXIT.ok;
   }

@@ -8,7 +8,7 @@ import { mountCommands } from "../deploy/mount-commands.js";
 import { noteCluster, ownShares } from "../deploy/own-shares.js";
 import { EXIT } from "../exit-codes.js";
 import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../local-cluster.js";
-import { noteBasePort, prepareFolder, runningNodes, shown } from "../local-folder.js";
+import { noteBasePort, prepareDirectory, runningNodes, shown } from "../local-folder.js";
 import { requireNodeParts } from "../node-parts.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";
@@ -49,7 +49,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
   }
   const nodeData = nodes[0]?.data ?? data;
   const shares = await ownShares(context, options.shares ?? [], { data, nodeData, adopt: options.adopt });
-  prepareFolder(data, options.basePort, nodes, shares);
+  prepareDirectory(data, options.basePort, nodes, shares);
   const password = await demoPassword(data);
   const started: NodeProcess[] = [];
   let stopping = false;

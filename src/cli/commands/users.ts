@@ -8,7 +8,7 @@ import { checkGroup, checkLabel, checkName, checkSid } from "../../auth/users/us
 import { limits } from "../../wire/limits.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { type Column, printAnswer, printListing } from "../output.js";
+import { type Column, printResponse, printListing } from "../output.js";
 import { requestedBy } from "./schedule.js";
 import { newPassword } from "./users-password.js";
 import { type UserRow, userStore } from "./users-store.js";
@@ -97,7 +97,7 @@ export async function importUsers(context: CliContext, file: string, replace: bo
   const imported = all.length - kept.length;
   const rest =
     kept.length === 0 ? "" : "; the others already exist in the cluster, and --replace overwrites them";
-  printAnswer(
+  printResponse(
     context,
     { kind: "UserImport", file, imported, kept },
     `${imported} of ${all.length} users imported${rest}`,

@@ -21,8 +21,8 @@ export class DemoCluster {
 
   static async start(context: CliContext): Promise<DemoCluster> {
     requireNodeParts();
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
-    const cluster = new DemoCluster(folder, localNodes(folder, await freeBasePort()));
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
+    const cluster = new DemoCluster(directory, localNodes(directory, await freeBasePort()));
     mkdirSync(cluster.share);
     for (const node of cluster.nodes) {
       mkdirSync(node.data);

@@ -96,7 +96,7 @@ async function survive(
     handle.isOpen && handle.id === hero.handleId,
     handle.id.slice(0, 12),
   );
-  await rivalIsRefused(cluster, claims, handle);
+  await rivalIsRejected(cluster, claims, handle);
   const content = await handle.read(0, totalBytes(hero));
   claims.check(
     "alice reads back every byte so far",
@@ -107,7 +107,7 @@ async function survive(
 }
 
 /** The lock must have survived: another client gets neither the range nor a write into it. */
-async function rivalIsRefused(cluster: DemoCluster, claims: Claims, handle: Handle): Promise<void> {
+async function rivalIsRejected(cluster: DemoCluster, claims: Claims, handle: Handle): Promise<void> {
   const rival = await connect({ nodes: cluster.endpoints, clientName: "mallory", deadlineMs: WITHIN_MS });
   try {
     const other = await rival.open(FILE);

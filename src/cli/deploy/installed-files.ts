@@ -40,14 +40,14 @@ export function fileChanges(wanted: readonly InstalledFile[]) {
       text: `write ${checksums.file}`,
       apply: () => checksums.save(wanted.map(({ path, content }) => [path, content])),
     });
-  const refusal = unfit(
+  const rejection = unfit(
     `not as in the bundle, and not written by install: ${foreign.join(", ")}`,
     "add --overwrite, which keeps each file as FILE.old. To keep a setting, first put it below settings in cluster.yaml and run holdfast init --refresh",
   );
   return {
     changes,
     differences,
-    refusal: foreign.length === 0 ? undefined : refusal,
+    refusal: foreign.length === 0 ? undefined : rejection,
     writes: (...paths: string[]) => paths.some((path) => written.includes(path)),
   };
 }

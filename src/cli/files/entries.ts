@@ -43,7 +43,7 @@ export function remoteEntry(path: string, info: v1.IFileInfo): Entry {
 }
 
 /** The path of the folder that holds it. */
-export function folderOf({ path }: Entry): string {
+export function directoryOf({ path }: Entry): string {
   return path.slice(0, Math.max(0, path.lastIndexOf("/")));
 }
 
@@ -65,10 +65,10 @@ async function unlessGone(found: Entry[], visit: () => Promise<void>): Promise<v
 /** A local folder and what it holds, at any depth. */
 export async function localEntries(context: CliContext, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
-  const visit = async (folder: string): Promise<void> => {
-    for (const [i, entry] of (await readdir(join(top, folder), { withFileTypes: true })).entries()) {
+  const visit = async (directory: string): Promise<void> => {
+    for (const [i, entry] of (await readdir(join(top, directory), { withFileTypes: true })).entries()) {
       if (i % AT_A_TIME === AT_A_TIME - 1) await setImmediate();
-      const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
+      const path = directory === "" ? entry.name : `${directory}/${entry.name}`;
       if (entry.isSymbolicLink())
         found.push({ path, folder: false, bytes: -1, modifiedMs: 0, mode: 0, link: true });
       else if (!entry.isFile() && !entry.isDirectory())
@@ -92,13 +92,13 @@ export async function localEntries(context: CliContext, top: string): Promise<En
 /** A folder of a share and what it holds, at any depth. */
 export async function remoteEntries(session: Session, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
-  const visit = async (folder: string): Promise<void> => {
-    const folders: Entry[] = [];
-    for await (const info of session.list(`${top}/${folder}`)) {
-      const entry = remoteEntry(folder === "" ? (info.name ?? "") : `${folder}/${info.name}`, info);
-      (entry.folder && !entry.link ? folders : found).push(entry);
+  const visit = async (directory: string): Promise<void> => {
+    const directories: Entry[] = [];
+    for await (const info of session.list(`${top}/${directory}`)) {
+      const entry = remoteEntry(directory === "" ? (info.name ?? "") : `${directory}/${info.name}`, info);
+      (entry.folder && !entry.link ? directories : found).push(entry);
     }
-    for (const entry of folders)
+    for (const entry of directories)
       await unlessGone(found, () => {
         found.push(entry);
         return visit(entry.path);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { ErrorCode, HoldfastError, type Session } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { printable } from "../../wire/format.js";
-import { type Entry, folderOf, localEntry, remoteEntry } from "./entries.js";
+import { type Entry, directoryOf, localEntry, remoteEntry } from "./entries.js";
 import { sideBySide } from "./side-by-side.js";
 
 const OWNER_WRITES = 0o200;
@@ -16,14 +16,14 @@ interface Change {
 }
 
 /** The folders at the target of a tree, by their paths in it. */
-export interface TargetFolders {
+export interface TargetDirectories {
   name(path: string): string;
   look(path: string): Promise<Entry>;
   change(path: string, change: Change): Promise<void>;
 }
 
 /** Those of a share. */
-export function remoteFolders(session: Session, top: string, deadlineMs: number): TargetFolders {
+export function remoteDirectories(session: Session, top: string, deadlineMs: number): TargetDirectories {
   const name = (path: string) => (path === "" ? top : `${top}/${path}`);
   return {
     name,
@@ -33,7 +33,7 @@ export function remoteFolders(session: Session, top: string, deadlineMs: number)
 }
 
 /** Those of this computer. */
-export function localFolders(top: string): TargetFolders {
+export function localDirectories(top: string): TargetDirectories {
   const name = (path: string) => join(top, path);
   return {
     name,
@@ -48,32 +48,32 @@ export function localFolders(top: string): TargetFolders {
 }
 
 /** What folders can only get once they are full: each new name moves the time, and a read-only folder takes none. */
-export class FolderFinish {
+export class DirectoryFinish {
   /** Writable only for this transfer. */
   private readonly unlocked = new Set<Entry>();
   private readonly fresh = new Set<Entry>();
 
   constructor(
     private readonly context: CliContext,
-    private readonly target: TargetFolders,
-    private readonly folders: readonly Entry[],
+    private readonly target: TargetDirectories,
+    private readonly directories: readonly Entry[],
   ) {}
 
   /** Opens the copies of read-only folders for what is to come. A folder that is read-only at the target alone is meant to refuse. */
   async unlock(there: ReadonlyMap<string, Entry>, coming: readonly Entry[]): Promise<void> {
-    const filled = new Set(coming.map(folderOf));
-    await sideBySide(this.folders.filter(isReadOnly), async (folder) => {
-      const copy = there.get(folder.path);
-      if (copy?.folder !== true || !isReadOnly(copy) || !filled.has(folder.path)) return;
-      await this.target.change(folder.path, { readOnly: false });
-      this.unlocked.add(folder);
+    const filled = new Set(coming.map(directoryOf));
+    await sideBySide(this.directories.filter(isReadOnly), async (directory) => {
+      const copy = there.get(directory.path);
+      if (copy?.folder !== true || !isReadOnly(copy) || !filled.has(directory.path)) return;
+      await this.target.change(directory.path, { readOnly: false });
+      this.unlocked.add(directory);
     });
   }
 
   /** This transfer has made it. */
-  made(folder: Entry): void {
-    this.fresh.add(folder);
-    if (isReadOnly(folder)) this.unlocked.add(folder);
+  made(directory: Entry): void {
+    this.fresh.add(directory);
+    if (isReadOnly(directory)) this.unlocked.add(directory);
   }
 
   /** Also after an error: the next run leaves the modes as it finds them. */
@@ -84,11 +84,11 @@ export class FolderFinish {
   /** All content is there. */
   async finish(): Promise<void> {
     await this.lock();
-    await sideBySide(this.folders, async (folder) => {
-      const { path, mode, modifiedMs } = folder;
+    await sideBySide(this.directories, async (directory) => {
+      const { path, mode, modifiedMs } = directory;
       const copy = await this.target.look(path);
       if (copy.modifiedMs !== modifiedMs) await this.change(path, { modifiedMs }, "time");
-      if (this.fresh.has(folder) && mode !== 0 && (copy.mode & ~mode & NOT_THE_OWNER) !== 0)
+      if (this.fresh.has(directory) && mode !== 0 && (copy.mode & ~mode & NOT_THE_OWNER) !== 0)
         this.context.say(
           `${this.target.name(path)} has mode ${copy.mode.toString(8)}, wider than ${mode.toString(8)}`,
         );
@@ -100,11 +100,11 @@ export class FolderFinish {
     try {
       await this.target.change(path, change);
     } catch (error) {
-      const refused =
+      const rejected =
         error instanceof HoldfastError
           ? error.code === ErrorCode.ACCESS_DENIED || error.code === ErrorCode.NOT_SUPPORTED
           : ["EPERM", "EACCES", "ENOTSUP"].includes((error as NodeJS.ErrnoException).code ?? "");
-      if (!refused) throw error;
+      if (!rejected) throw error;
       this.context.say(printable(`${this.target.name(path)} keeps its ${what}: ${(error as Error).message}`));
     }
   }

@@ -125,9 +125,9 @@ async function download(
 }
 
 async function localTarget(local: string, from: string): Promise<string> {
-  const isFolder = await statLocal(local).then(
+  const isDirectory = await statLocal(local).then(
     (stats) => stats.isDirectory(),
     () => false,
   );
-  return isFolder ? join(local, basename(from)) : local;
+  return isDirectory ? join(local, basename(from)) : local;
 }

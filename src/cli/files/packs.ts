@@ -1,21 +1,21 @@
 import { basename } from "node:path";
 import { packsOf } from "../../wire/packs.js";
-import { type Entry, folderOf } from "./entries.js";
+import { type Entry, directoryOf } from "./entries.js";
 
 /** Files up to this size go together, and are read in one go. */
 export const SMALL = 64 * 1024;
 
 /** The small ones, by the path of their folder. */
-export function smallByFolder(files: readonly Entry[]): Map<string, Entry[]> {
-  const folders = new Map<string, Entry[]>();
+export function smallByDirectory(files: readonly Entry[]): Map<string, Entry[]> {
+  const directories = new Map<string, Entry[]>();
   for (const file of files) {
     if (file.bytes > SMALL) continue;
-    const folder = folderOf(file);
-    const there = folders.get(folder);
-    if (there === undefined) folders.set(folder, [file]);
+    const directory = directoryOf(file);
+    const there = directories.get(directory);
+    if (there === undefined) directories.set(directory, [file]);
     else there.push(file);
   }
-  return folders;
+  return directories;
 }
 
 /** Small files of one folder that go together. */
@@ -33,8 +33,8 @@ export function pack(path: string, files: readonly Entry[]): Pack {
 }
 
 /** As much together as one message carries. */
-export function packs(folders: ReadonlyMap<string, readonly Entry[]>): Pack[] {
-  return [...folders].flatMap(([path, entries]) =>
+export function packs(directories: ReadonlyMap<string, readonly Entry[]>): Pack[] {
+  return [...directories].flatMap(([path, entries]) =>
     [...packsOf(entries, ({ bytes }) => bytes, PACK_BYTES)].map((files) => pack(path, files)),
   );
 }

@@ -16,17 +16,17 @@ const swept = new Set<string>();
  * The path under which a download grows in this folder. It is short, for the target's own name may be as long as a name can be.
  * What killed downloads have left there is removed first: it may be what takes the room.
  */
-export function newPart(folder: string): string {
-  if (!swept.has(folder)) sweep(folder);
-  swept.add(folder);
-  return join(folder, `${OF_THIS_HOST}${process.pid}-${STARTED}-${++parts}.part`);
+export function newPart(directory: string): string {
+  if (!swept.has(directory)) sweep(directory);
+  swept.add(directory);
+  return join(directory, `${OF_THIS_HOST}${process.pid}-${STARTED}-${++parts}.part`);
 }
 
-function sweep(folder: string): void {
+function sweep(directory: string): void {
   try {
-    for (const name of readdirSync(folder)) {
+    for (const name of readdirSync(directory)) {
       const pid = PART.exec(name)?.[1];
-      if (pid !== undefined && hasEnded(Number(pid))) rmSync(join(folder, name), { force: true });
+      if (pid !== undefined && hasEnded(Number(pid))) rmSync(join(directory, name), { force: true });
     }
   } catch {
     // A folder that cannot be listed or tidied may still take the download.

@@ -16,7 +16,7 @@ export class PastCache {
   private readonly file: Promise<FileHandle | null>;
   /** Each resolves with its memory, which is free then. */
   private readonly inFlight: Promise<Uint8Array>[] = [];
-  private refused = false;
+  private rejected = false;
 
   constructor(
     path: string,
@@ -30,7 +30,7 @@ export class PastCache {
   async write(piece: Uint8Array, offset: number): Promise<void> {
     const file = await this.file;
     const fits = piece.length === limits.pieceBytesMax && offset % BLOCK === 0;
-    if (file === null || this.refused || !fits) {
+    if (file === null || this.rejected || !fits) {
       await this.written();
       return this.asUsual(piece, offset);
     }
@@ -56,7 +56,7 @@ export class PastCache {
     await this.inFlight.at(-2);
     const taken = await file.write(memory, 0, memory.length, offset).catch(() => null);
     if (taken?.bytesWritten !== memory.length) {
-      this.refused = true;
+      this.rejected = true;
       await this.asUsual(memory, offset);
     }
     return memory;

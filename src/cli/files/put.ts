@@ -5,12 +5,12 @@ import { type Content, HoldfastError } from "../../client/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { printable } from "../../wire/format.js";
-import { inFolder, remote, withSession } from "./session.js";
+import { inDirectory, remote, withSession } from "./session.js";
 import { Meter, progressOf, report } from "./transfer.js";
 
 /** `holdfast files put LOCAL share:/path`; "-" reads standard input. */
 export async function put(context: CliContext, local: string, target: string): Promise<number> {
-  const to = inFolder(remote(target), local === "-" ? "stdin" : local);
+  const to = inDirectory(remote(target), local === "-" ? "stdin" : local);
   const stats = local === "-" ? null : await localStats(local);
   const file = local === "-" ? null : await openLocal(local);
   try {

@@ -61,7 +61,7 @@ export function remote(text: string): string {
 }
 
 /** A path that ends in a slash takes the name of the source. */
-export function inFolder(target: string, source: string): string {
+export function inDirectory(target: string, source: string): string {
   return target.endsWith("/") || /^[^:/]+:$/.test(target)
     ? `${target.endsWith(":") ? `${target}/` : target}${basename(source)}`
     : target;

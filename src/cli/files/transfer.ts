@@ -2,7 +2,7 @@ import { createHash, type Hash } from "node:crypto";
 import type { Session } from "../../client/index.js";
 import type { CliContext } from "../context.js";
 import { count, duration, printable, size } from "../../wire/format.js";
-import { isForPrograms, printAnswer } from "../document.js";
+import { isForPrograms, printResponse } from "../document.js";
 import { Progress } from "../progress.js";
 
 /** What a transfer came to. */
@@ -19,7 +19,7 @@ export function report(context: CliContext, verb: string, from: string, to: stri
   const { bytes, sha256, tookMs, pauses } = done;
   const paused =
     pauses.length === 0 ? "" : `, ${count(pauses.length, "pause")}: ${pauses.map(duration).join(", ")}`;
-  printAnswer(
+  printResponse(
     context,
     { kind: "Transfer", verb, from, to, bytes, sha256, tookMs, pausesMs: pauses },
     `${printable(from)} -> ${printable(to)}  ${size(bytes)} in ${duration(tookMs)}${paused}`,

@@ -6,13 +6,13 @@ import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, printable, size } from "../../wire/format.js";
 import { isBelow } from "../../wire/paths.js";
-import { printAnswer } from "../document.js";
+import { printResponse } from "../document.js";
 import { fetchFile, keepFile } from "./get.js";
 import { type Entry, isGone, localEntries, remoteEntries } from "./entries.js";
-import { FolderFinish, localFolders, remoteFolders, type TargetFolders } from "./folders.js";
-import { nameOf, pack, packs, SMALL, smallByFolder } from "./packs.js";
+import { DirectoryFinish, localDirectories, remoteDirectories, type TargetDirectories } from "./folders.js";
+import { nameOf, pack, packs, SMALL, smallByDirectory } from "./packs.js";
 import { sideBySide } from "./side-by-side.js";
-import { inFolder, type OnInterrupt, remote, withSession } from "./session.js";
+import { inDirectory, type OnInterrupt, remote, withSession } from "./session.js";
 import { progressOf } from "./transfer.js";
 
 /** Where a tree goes, and how one thing of it gets there. */
@@ -23,11 +23,11 @@ interface Journey {
   readonly entries: readonly Entry[];
   /** What stands at the target already. */
   readonly there: readonly Entry[];
-  readonly folders: TargetFolders;
+  readonly folders: TargetDirectories;
   /** Makes a folder with its mode, but open to its owner. Answers the small files that came along; null: it was there. */
-  makeFolder(folder: Entry, small: readonly Entry[]): Promise<readonly Entry[] | null>;
+  makeDirectory(directory: Entry, small: readonly Entry[]): Promise<readonly Entry[] | null>;
   /** Copies small files of one folder together; answers those that came. */
-  copyTogether?(folder: string, small: readonly Entry[]): Promise<readonly Entry[]>;
+  copyTogether?(directory: string, small: readonly Entry[]): Promise<readonly Entry[]>;
   /** `onBytes` hears how many bytes of the entry are through. */
   copy(entry: Entry, onBytes: (bytes: number) => void): Promise<void>;
   /** True if the source has it no more. */
@@ -36,22 +36,22 @@ interface Journey {
 
 /** `holdfast files put -r FOLDER share:/path`. */
 export async function putTree(context: CliContext, local: string, target: string): Promise<number> {
-  const to = inFolder(remote(target), local);
+  const to = inDirectory(remote(target), local);
   const entries = (await localEntries(context, local)).filter(({ path, link }) => {
     if (link) context.say(printable(`${join(local, path)} is not a regular file or directory: skipped`));
     return !link;
   });
   const deadlineMs = context.fileTimeoutMs;
   return withSession(context, async (session, onInterrupt) => {
-    const folders = remoteFolders(session, to, deadlineMs);
+    const directories = remoteDirectories(session, to, deadlineMs);
     return travel(context, onInterrupt, {
       verb: "put",
       from: local,
       to,
       entries,
-      folders,
+      folders: directories,
       there: await thereAlready(session, to),
-      makeFolder: async ({ path, mode, modifiedMs }, small) => {
+      makeDirectory: async ({ path, mode, modifiedMs }, small) => {
         // Where they cannot come with the folder they go side by side, after it.
         const along: Entry[] = [];
         const options = {
@@ -60,7 +60,7 @@ export async function putTree(context: CliContext, local: string, target: string
           modifiedMs,
           deadlineMs,
         };
-        return (await makeRemoteFolder(session, folders.name(path), options)) ? along : null;
+        return (await makeRemoteDirectory(session, directories.name(path), options)) ? along : null;
       },
       isGone: async ({ path }) => !existsSync(join(local, path)),
       copy: async ({ path, bytes, mode, modifiedMs }, onProgress) => {
@@ -126,16 +126,16 @@ export async function getTree(context: CliContext, source: string, target: strin
       from,
       to,
       entries,
-      folders: localFolders(to),
+      folders: localDirectories(to),
       there: existsSync(`${to}/`) ? await localEntries(context, to) : [],
-      makeFolder: async ({ path, mode }) => {
+      makeDirectory: async ({ path, mode }) => {
         // Nodes of an earlier version tell no mode.
         const allowed = mode === 0 && !session.putsWhole ? 0o777 : (mode & 0o777) | 0o700;
         const made = await mkdir(join(to, path), { recursive: true, mode: allowed });
         return made === undefined ? null : [];
       },
-      copyTogether: async (folder, small) => {
-        const came = await session.readFiles(`${from}/${folder}`, small.map(nameOf), { deadlineMs });
+      copyTogether: async (directory, small) => {
+        const came = await session.readFiles(`${from}/${directory}`, small.map(nameOf), { deadlineMs });
         const here = small.filter((entry) => came.has(nameOf(entry)));
         for (const entry of here) await keepFile(join(to, entry.path), came.get(nameOf(entry)) as SmallFile);
         return here;
@@ -171,7 +171,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   const total = missing.reduce((sum, entry) => sum + entry.bytes, 0);
   const progress = progressOf(context, from, total);
   onInterrupt(() => progress.end());
-  const finish = new FolderFinish(
+  const finish = new DirectoryFinish(
     context,
     journey.folders,
     entries.filter((entry) => entry.folder),
@@ -179,7 +179,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   let through = 0;
   let gone = 0;
   try {
-    const small = smallByFolder(missing);
+    const small = smallByDirectory(missing);
     const came = new Set<Entry>();
     const take = (entries: readonly Entry[]) => {
       for (const entry of entries) {
@@ -188,13 +188,16 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
       }
       progress.at(through);
     };
-    const folders = entries.filter(({ path, folder }) => folder && there.get(path)?.folder !== true);
-    await finish.unlock(there, [...folders, ...missing]);
-    for (const level of byDepth(folders))
+    const directories = entries.filter(({ path, folder }) => folder && there.get(path)?.folder !== true);
+    await finish.unlock(there, [...directories, ...missing]);
+    for (const level of byDepth(directories))
       await sideBySide(
-        level.map((folder) => ({ folder, ...pack(folder.path, small.get(folder.path) ?? []) })),
+        level.map((directory) => ({
+          folder: directory,
+          ...pack(directory.path, small.get(directory.path) ?? []),
+        })),
         async ({ folder, files }) => {
-          const along = await journey.makeFolder(folder, files);
+          const along = await journey.makeDirectory(folder, files);
           if (along === null) return;
           finish.made(folder);
           take(along);
@@ -229,7 +232,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   await finish.finish();
   const done = { files: missing.length - gone, unchanged: files.length - missing.length, bytes: through };
   const tookMs = Math.round(performance.now() - beganMs);
-  printAnswer(
+  printResponse(
     context,
     { kind: "TreeTransfer", verb, from, to, ...done, tookMs },
     `${printable(from)} -> ${printable(to)}  ${done.files} files, ${size(through)} in ${duration(tookMs)}; ${done.unchanged} already existed`,
@@ -238,10 +241,10 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
 }
 
 /** A folder needs the one above it. */
-function byDepth(folders: readonly Entry[]): Entry[][] {
+function byDepth(directories: readonly Entry[]): Entry[][] {
   const levels: Entry[][] = [];
-  for (const folder of folders)
-    (levels[folder.path === "" ? 0 : folder.path.split("/").length] ??= []).push(folder);
+  for (const directory of directories)
+    (levels[directory.path === "" ? 0 : directory.path.split("/").length] ??= []).push(directory);
   return levels.filter((level) => level !== undefined);
 }
 
@@ -255,7 +258,7 @@ function isSame(entry: Entry, there: Entry | undefined): boolean {
 }
 
 /** False: another program has made it meanwhile, without the files. */
-async function makeRemoteFolder(
+async function makeRemoteDirectory(
   session: Session,
   path: string,
   options: Parameters<Session["mkdir"]>[1],

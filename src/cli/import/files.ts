@@ -9,7 +9,7 @@ import { printable } from "../../wire/format.js";
 import { shareKey } from "../../wire/share-key.js";
 import { quoted } from "../../wire/shell.js";
 import { type CliContext, usageError } from "../context.js";
-import { printAnswer } from "../document.js";
+import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { gidsOf, readAccounts, type SambaAccounts } from "./accounts.js";
 import { Converter } from "./descriptors.js";
@@ -108,7 +108,7 @@ export async function importFiles(
       `  with POSIX permissions only: ${counts.fromPosix}`,
       `  imported before:             ${counts.done}`,
     ];
-    printAnswer(
+    printResponse(
       context,
       { kind: "FilesImport", applied: apply, path: root, ...counts, problems, notes },
       lines.join("\n"),

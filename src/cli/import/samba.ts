@@ -3,7 +3,7 @@ import { parseUsers, plainName, withAccount, withGroup, withSid } from "../../au
 import { printable } from "../../wire/format.js";
 import { editUsersFile } from "../commands/users-edit.js";
 import { type CliContext, usageError } from "../context.js";
-import { printAnswer } from "../document.js";
+import { printResponse } from "../document.js";
 import { EXIT } from "../exit-codes.js";
 import { readAccounts, type SambaUser } from "./accounts.js";
 import { parseMounts } from "./share-directory.js";
@@ -48,7 +48,7 @@ export async function importSamba(context: CliContext, options: ImportSambaOptio
   if (options.apply && options.users !== undefined)
     editUsersFile(options.users, (text) => accounts.users.reduce(withUser, text), { mayMake: true });
   const applied = options.apply === true;
-  printAnswer(
+  printResponse(
     context,
     { kind: "SambaImport", applied, shares, leftOut, users, notes },
     stringify({ shares }),

@@ -23,7 +23,7 @@ export function addCerts(program: Command): void {
     does: "Create and list TLS certificates",
     globals: "output",
   });
-  const withFolder = (command: Command, days: string) =>
+  const withDirectory = (command: Command, days: string) =>
     command
       .option("--folder <directory>", "directory of the certificates", "certs")
       .option("--days <n>", "days until it expires", days);
@@ -40,14 +40,14 @@ export function addCerts(program: Command): void {
     .action(
       action<[Flags]>(async (context, flags) => (await commands()).listCertificates(context, read(flags))),
     );
-  withFolder(
+  withDirectory(
     addCommand(certs, "authority", {
       does: "Create the CA that signs all other certificates",
       examples: ["holdfast certs authority"],
     }),
     AUTHORITY_DAYS,
   ).action(action<[Flags]>(async (context, flags) => (await commands()).makeAuthority(context, read(flags))));
-  withFolder(
+  withDirectory(
     addCommand(certs, "node <name> [hosts...]", {
       does: "Create or renew a node's certificate, for its host names and addresses",
       examples: ["holdfast certs node n1 n1.example.com 10.0.0.1"],
@@ -62,7 +62,7 @@ export function addCerts(program: Command): void {
     ["operator", "Create or renew the certificate of an operator, who may change the cluster"],
     ["user", "Create or renew the certificate of a user or program"],
   ] as const)
-    withFolder(
+    withDirectory(
       addCommand(certs, `${kind} <name>`, { does, examples: [`holdfast certs ${kind} alice`] }),
       DAYS,
     ).action(

@@ -15,7 +15,9 @@ export function addFiles(program: Command): void {
   addCommand(files, "ls [directory]", {
     does: "List a directory, or the shares",
     examples: ["holdfast files ls demo:/"],
-  }).action(action<[string | undefined]>(async (context, folder) => (await commands()).ls(context, folder)));
+  }).action(
+    action<[string | undefined]>(async (context, directory) => (await commands()).ls(context, directory)),
+  );
   addCommand(files, "put <local> <target>", {
     does: "Copy a local file (or - for stdin) into a share",
     examples: ["holdfast files put report.pdf demo:/", "holdfast files put -r photos demo:/photos"],
@@ -87,7 +89,7 @@ export function addFiles(program: Command): void {
     does: "Create a directory",
     examples: ["holdfast files mkdir demo:/photos"],
     globals: "cluster",
-  }).action(action<[string]>(async (context, folder) => (await commands()).mkdir(context, folder)));
+  }).action(action<[string]>(async (context, directory) => (await commands()).mkdir(context, directory)));
 }
 
 function addAcl(files: Command): void {

@@ -25,10 +25,12 @@ export function targetOf(
 }
 
 /** Leaves the latest `keep` of those that were made in this folder; answers what went. */
-export function dropOldest(folder: string, keep: number): string[] {
-  const made = readdirSync(folder).filter((name) => /^holdfast-\d{4}-\d\d-\d\dT\d{6}Z\.snapshot$/.test(name));
+export function dropOldest(directory: string, keep: number): string[] {
+  const made = readdirSync(directory).filter((name) =>
+    /^holdfast-\d{4}-\d\d-\d\dT\d{6}Z\.snapshot$/.test(name),
+  );
   const old = made.sort().slice(0, -keep);
-  for (const name of old) rmSync(join(folder, name));
+  for (const name of old) rmSync(join(directory, name));
   return old;
 }
 

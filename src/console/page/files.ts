@@ -25,7 +25,7 @@ export function filesPage(): {
   const tools = el(
     "div",
     { class: "tools" },
-    button("New directory", () => void newFolder(), "plain"),
+    button("New directory", () => void newDirectory(), "plain"),
     button("Upload", () => picker.click(), "main"),
     picker,
   );
@@ -109,7 +109,7 @@ export function filesPage(): {
     await refresh();
   };
 
-  const newFolder = async () => {
+  const newDirectory = async () => {
     const name = await askText("New directory", "Name", "", "Create");
     if (name) await attempt("The directory was not created", () => ask("POST", `/folder?${at(child(name))}`));
   };
@@ -177,8 +177,8 @@ export function filesPage(): {
         );
         return;
       }
-      const answer = request.responseText === "" ? "the console does not respond" : request.responseText;
-      tell(`${file.name} was not uploaded`, errorOf(answer));
+      const response = request.responseText === "" ? "the console does not respond" : request.responseText;
+      tell(`${file.name} was not uploaded`, errorOf(response));
     };
     request.addEventListener("loadend", () => void ended());
     request.send(file);
@@ -212,10 +212,10 @@ export function filesPage(): {
   };
 }
 
-function errorOf(answer: string): string {
+function errorOf(response: string): string {
   try {
-    return (JSON.parse(answer) as { error?: string }).error ?? answer;
+    return (JSON.parse(response) as { error?: string }).error ?? response;
   } catch {
-    return answer;
+    return response;
   }
 }

@@ -49,8 +49,10 @@ export function isElsewhere(): boolean {
 /** The address of a download from another node. It stays in the browser's history, so its pass is for this file alone. */
 export async function downloadUrl(query: string): Promise<string | null> {
   const node = home;
-  const answer = await fetch(urlOf(`/download-pass?${query}`)).catch(() => null);
-  return answer?.ok ? `${node}/file?${query}&pass=${((await answer.json()) as { pass: string }).pass}` : null;
+  const response = await fetch(urlOf(`/download-pass?${query}`)).catch(() => null);
+  return response?.ok
+    ? `${node}/file?${query}&pass=${((await response.json()) as { pass: string }).pass}`
+    : null;
 }
 
 /** Resolves when a node speaks next. */
@@ -162,6 +164,6 @@ function originOf(address: string): string {
 
 /** Only the page's own node gives one: there the browser shows the password. */
 async function renewPass(): Promise<void> {
-  const answer = await fetch("/pass").catch(() => null);
-  if (answer?.ok) pass = ((await answer.json()) as { pass: string }).pass;
+  const response = await fetch("/pass").catch(() => null);
+  if (response?.ok) pass = ((await response.json()) as { pass: string }).pass;
 }

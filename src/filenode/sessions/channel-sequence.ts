@@ -11,7 +11,7 @@ export interface Admission {
   readonly advanced: boolean;
 }
 
-const REFUSED: Admission = { admitted: false, ticket: null, advanced: false };
+const REJECTED: Admission = { admitted: false, ticket: null, advanced: false };
 const UNCOUNTED: Admission = { admitted: true, ticket: null, advanced: false };
 
 /**
@@ -34,9 +34,9 @@ export class ChannelSequence {
 
   admit(sequence: number, replay: boolean, modifying: boolean): Admission {
     const age = sequenceAge(this.sequence, sequence);
-    if (age === "stale") return modifying ? REFUSED : UNCOUNTED;
+    if (age === "stale") return modifying ? REJECTED : UNCOUNTED;
     if (age === "same") {
-      if (replay && modifying && this.outstandingBefore > 0) return REFUSED;
+      if (replay && modifying && this.outstandingBefore > 0) return REJECTED;
       this.outstanding += 1;
       return { admitted: true, ticket: { generation: this.generation }, advanced: false };
     }

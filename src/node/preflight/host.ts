@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
-import { prepareDataFolder } from "../data-folder.js";
+import { prepareDataDirectory } from "../data-folder.js";
 import { checkFence } from "../configured-fence.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";
@@ -47,7 +47,7 @@ const found = (check: string, result: Finding["result"], text: string): Finding 
 async function dataDirectory({ data }: NodeConfig): Promise<Finding> {
   const check = "data directory";
   try {
-    prepareDataFolder(data);
+    prepareDataDirectory(data);
   } catch (error) {
     return found(check, "fail", (error as Error).message);
   }

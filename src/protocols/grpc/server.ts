@@ -74,7 +74,7 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       const context = call.request.context ?? {};
       const request = wrap(call.request);
       const deadlineMs = request.deadlineMs || timeLeft(parts.runtime, call.getDeadline());
-      answer(call, callback, context, method, async () => {
+      respond(call, callback, context, method, async () => {
         const response = await unary.call(peerOf(call), context, { ...request, deadlineMs }, (cancel) => {
           call.on("cancelled", cancel);
         });
@@ -82,7 +82,7 @@ export function fileServiceHandlers(parts: FileServiceParts): {
       });
     };
 
-  const answer = <Request extends object, Reply>(
+  const respond = <Request extends object, Reply>(
     call: ServerUnaryCall<Request, Reply>,
     callback: sendUnaryData<Reply>,
     context: v1.ICallContext,
@@ -101,10 +101,10 @@ export function fileServiceHandlers(parts: FileServiceParts): {
     Session: (call: ServerDuplexStream<v1.FileRequest, v1.FileResponse>) =>
       serveStream(parts.node, peerOf(call), call),
     OpenSession: (call: ServerUnaryCall<v1.OpenSessionRequest, v1.ISessionInfo>, callback: Callback) =>
-      answer(call, callback, {}, "OpenSession", () => unary.openSession(peerOf(call), call.request)),
+      respond(call, callback, {}, "OpenSession", () => unary.openSession(peerOf(call), call.request)),
     ResumeSession: (call: ServerUnaryCall<v1.ResumeSessionRequest, v1.ISessionInfo>, callback: Callback) => {
       const context = call.request.context ?? {};
-      answer(call, callback, context, "ResumeSession", () => unary.resumeSession(peerOf(call), context));
+      respond(call, callback, context, "ResumeSession", () => unary.resumeSession(peerOf(call), context));
     },
     Call: inSession(
       "Call",

@@ -19,7 +19,7 @@ export function maySend(session: Session, tree: Tree | null, command: number): b
   if (tree === null) return false;
   const right = tree.share === null ? "write" : rightOf(session, tree.share);
   if (right === "write" || (right === "read" && who === "reader")) return true;
-  noteRefusal(session, tree.share?.name ?? "", command);
+  noteRejection(session, tree.share?.name ?? "", command);
   return false;
 }
 
@@ -29,7 +29,7 @@ export function mayReach(session: Session, { share }: Tree, command: number, ing
   const exposure = exposureOf(session, share);
   if (exposure.rejection(ingress) === "") return true;
   if (whoMaySend(command) === "client" && (ingress.encrypted || !exposure.encrypt)) return true;
-  noteRefusal(session, share.name ?? "", command, ingress.address);
+  noteRejection(session, share.name ?? "", command, ingress.address);
   return false;
 }
 
@@ -43,7 +43,7 @@ export function bestIngress({ encryption }: Session, { address }: Connection): I
 }
 
 /** For the audit log: a request that is denied before it reaches the file node. */
-export function noteRefusal(
+export function noteRejection(
   { connection, user }: Session,
   share: string,
   command: number,

@@ -116,7 +116,7 @@ export class ServerConnection implements Connection {
       this.send([writeHeader({ Flags: SMB2_FLAGS_SERVER_TO_REDIR, Credits: this.credits.grant(1) }), body]);
   }
 
-  logRefusal(reason: string, { user = "", message }: { user?: string; message?: string } = {}): void {
+  logRejection(reason: string, { user = "", message }: { user?: string; message?: string } = {}): void {
     this.server.rejections.note({ protocol: "smb", address: this.address, user, reason }, message);
   }
 
@@ -124,7 +124,7 @@ export class ServerConnection implements Connection {
   abort(thrown: unknown): void {
     const { address, server } = this;
     if (thrown instanceof MalformedMessage || thrown instanceof SmbError)
-      this.logRefusal(thrown.message, { message: "an SMB client was cut off" });
+      this.logRejection(thrown.message, { message: "an SMB client was cut off" });
     else server.runtime.log.error({ address, error: (thrown as Error).stack }, "internal error");
     this.end();
   }

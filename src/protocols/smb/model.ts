@@ -126,7 +126,7 @@ export interface Connection {
   readonly isReading: boolean;
   readonly isEnded: boolean;
   /** Rate-limited: an unauthenticated client can cause these lines. */
-  logRefusal(reason: string, details?: { user?: string; message?: string }): void;
+  logRejection(reason: string, details?: { user?: string; message?: string }): void;
   send(message: readonly Uint8Array[]): void;
   inFlight(): readonly RequestInFlight[];
   /** Sends an oplock or lease break notification. */

@@ -23,19 +23,19 @@ export class DavError extends Error {
 }
 
 /** The request cannot be completed here. The connection is closed without a response, and clients send it again at once. */
-export class NoAnswer extends Error {
+export class NoResponse extends Error {
   override readonly name = "NoAnswer";
 }
 
 /** The request has waited in vain for the storage or the cluster: 503. */
-export class Unavailable extends NoAnswer {}
+export class Unavailable extends NoResponse {}
 
 /** What a transient error of the file node means for a request that cannot go on waiting. */
-export function givenUp({ code, message }: HoldfastError): NoAnswer {
+export function givenUp({ code, message }: HoldfastError): NoResponse {
   // A burst, as of logins, is over by the time its client has connected again.
-  if (code === ErrorCode.OVERLOADED) return new NoAnswer(message);
+  if (code === ErrorCode.OVERLOADED) return new NoResponse(message);
   const waited = ASK_AGAIN.has(code) || code === ErrorCode.FILE_NOT_AVAILABLE;
-  return waited ? new Unavailable(message) : new NoAnswer(message);
+  return waited ? new Unavailable(message) : new NoResponse(message);
 }
 
 /** Refusals that pass by themselves, or with the session that a request had here. */

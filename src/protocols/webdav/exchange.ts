@@ -208,7 +208,7 @@ export class Exchange {
     response.end(this.method === "HEAD" ? undefined : bytes);
   }
 
-  answerXml(status: number, xml: string, headers: Readonly<Record<string, string>> = {}): void {
+  respondWithXml(status: number, xml: string, headers: Readonly<Record<string, string>> = {}): void {
     this.answer(status, { ...headers, "content-type": XML_TYPE }, XML_HEAD + xml);
   }
 }

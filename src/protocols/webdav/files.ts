@@ -7,7 +7,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { CallOptions } from "../caller.js";
-import { DavError, givenUp, isDenied, NoAnswer, NOTHING_THERE, TRANSIENT, Unavailable } from "./errors.js";
+import { DavError, givenUp, isDenied, NoResponse, NOTHING_THERE, TRANSIENT, Unavailable } from "./errors.js";
 import { childOf, isAscii, nameOf, parentOf, type Place } from "./places.js";
 import type { Client, DavSession, Sessions } from "./sessions.js";
 
@@ -191,7 +191,7 @@ export class Files {
         session.caller.call(body, { once: true, trail: this.trail, ...options }),
       );
     } catch (thrown) {
-      if (thrown instanceof NoAnswer) throw thrown;
+      if (thrown instanceof NoResponse) throw thrown;
       const error = HoldfastError.from(thrown);
       // Whatever else passes leaves open what became of the call.
       throw TRANSIENT.has(error.code) ? givenUp(error) : error;
@@ -217,7 +217,7 @@ export class Files {
       } catch (thrown) {
         // No wait would help, and its repeat is forwarded.
         if (this.isForwarding() && TRANSIENT.has(HoldfastError.from(thrown).code))
-          throw new NoAnswer("this node accepts no new sessions");
+          throw new NoResponse("this node accepts no new sessions");
         await this.waitIfTransient(thrown);
       }
     }
@@ -231,9 +231,9 @@ export class Files {
   private async repeated<T>(ask: (session: DavSession) => Promise<T>): Promise<T> {
     for (;;) {
       try {
-        const answer = await ask(await this.session());
+        const response = await ask(await this.session());
         this.waitingMs = null;
-        return answer;
+        return response;
       } catch (thrown) {
         await this.waitIfTransient(thrown);
       }
@@ -244,9 +244,9 @@ export class Files {
   private async whenAvailable<T>(ask: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
-        const answer = await ask();
+        const response = await ask();
         this.waitingMs = null;
-        return answer;
+        return response;
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code !== ErrorCode.FILE_NOT_AVAILABLE) throw error;
         await this.pause(error);
@@ -256,7 +256,7 @@ export class Files {
 
   private async waitIfTransient(thrown: unknown): Promise<void> {
     const error = HoldfastError.from(thrown);
-    if (thrown instanceof NoAnswer || !TRANSIENT.has(error.code)) throw thrown;
+    if (thrown instanceof NoResponse || !TRANSIENT.has(error.code)) throw thrown;
     await this.pause(error);
   }
 

@@ -26,14 +26,14 @@ export function parseIf(header: string): ConditionList[] {
   PART.lastIndex = 0;
   while (PART.lastIndex < header.length) {
     const match = PART.exec(header);
-    if (match === null) return refuse(header);
+    if (match === null) return reject(header);
     const [, angle, opens, closes, etag, isNot] = match;
     if (list === null) {
       if (angle !== undefined && tagUsed && (lists.length === 0 || url !== undefined)) {
         url = angle;
         tagUsed = false;
       } else if (opens !== undefined) list = [];
-      else return refuse(header);
+      else return reject(header);
     } else if (isNot !== undefined && !not) not = true;
     else if (angle !== undefined || etag !== undefined) {
       list.push({ not, ...(angle === undefined ? { etag: etag ?? "" } : { token: angle }) });
@@ -42,13 +42,13 @@ export function parseIf(header: string): ConditionList[] {
       lists.push({ ...(url === undefined ? {} : { url }), conditions: list });
       tagUsed = true;
       list = null;
-    } else return refuse(header);
+    } else return reject(header);
   }
-  if (list !== null || !tagUsed || lists.length === 0) return refuse(header);
+  if (list !== null || !tagUsed || lists.length === 0) return reject(header);
   return lists;
 }
 
-function refuse(header: string): never {
+function reject(header: string): never {
   throw new DavError(400, `If: ${header.slice(0, 200)} does not conform to RFC 4918`);
 }
 

@@ -6,7 +6,7 @@ import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ClusterView } from "./cluster-view.js";
 import { etagOf } from "./conditions.js";
-import { NoAnswer } from "./errors.js";
+import { NoResponse } from "./errors.js";
 import { Files } from "./files.js";
 import { type Lock, type LockNote, lockBlob, lockOf, locksAt, noteOf } from "./locks.js";
 import type { Place } from "./places.js";
@@ -94,7 +94,7 @@ export class LockKeeper {
         this.sessions.useFor(session, files.client);
         return session;
       }
-      await files.pause(new NoAnswer("the lock is being taken over"));
+      await files.pause(new NoResponse("the lock is being taken over"));
     }
   }
 

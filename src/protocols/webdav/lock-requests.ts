@@ -48,7 +48,7 @@ export async function lock(exchange: Exchange): Promise<void> {
   );
   const taken = lockWith(exchange, place, note.token);
   await undoUnlessAlone(exchange, taken, made);
-  exchange.answerXml(made ? 201 : 200, discovery(exchange, taken, seconds), {
+  exchange.respondWithXml(made ? 201 : 200, discovery(exchange, taken, seconds), {
     "lock-token": `<${note.token}>`,
   });
 }
@@ -83,7 +83,7 @@ async function refresh(exchange: Exchange, seconds: number): Promise<void> {
     throw new DavError(412, "no token of a lock of yours that covers it was submitted");
   await server.locks.sessionOf(found, files);
   server.locks.refresh(found, seconds);
-  exchange.answerXml(200, discovery(exchange, found, seconds));
+  exchange.respondWithXml(200, discovery(exchange, found, seconds));
 }
 
 /** UNLOCK: by its token, at any URL that the lock covers. */

@@ -1,5 +1,5 @@
 import type { ClusterView } from "./cluster-view.js";
-import { NoAnswer } from "./errors.js";
+import { NoResponse } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import { lockTokenOf } from "./lock-requests.js";
 import { type Lock, locksBelow, locksCovering } from "./locks.js";
@@ -23,7 +23,8 @@ export async function ownerElsewhere(exchange: Exchange): Promise<string | null>
       if (owner === view.node) return null;
       const address = owner && view.addressOf(owner);
       if (address) return address;
-      if (lock !== undefined) await files.pause(new NoAnswer(`the lock is being transferred from ${owner}`));
+      if (lock !== undefined)
+        await files.pause(new NoResponse(`the lock is being transferred from ${owner}`));
       else if (!known) await view.upToDate();
       else {
         const place = await exchange.targetOf(await files.find(exchange.place));

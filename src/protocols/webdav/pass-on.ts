@@ -9,7 +9,7 @@ import { request as httpsRequest } from "node:https";
 import { pipeline } from "node:stream/promises";
 import { rootCertificates } from "node:tls";
 import type { Ingress } from "../../access/exposure.js";
-import { NoAnswer } from "./errors.js";
+import { NoResponse } from "./errors.js";
 
 /** Marks a request that another node has passed on: it is answered, never passed on again. */
 export const PASSED_ON = "holdfast-passed-on";
@@ -57,7 +57,7 @@ export interface Target {
 }
 
 /** No connection was made: nothing of the request was sent. */
-export class NotReached extends NoAnswer {}
+export class NotReached extends NoResponse {}
 
 function connected(passed: ClientRequest, address: string): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -69,7 +69,7 @@ function connected(passed: ClientRequest, address: string): Promise<void> {
 /**
  * Has another node answer a request, body and all. The user's own login goes along, so that node takes this one's word
  * only for how the client has come.
- * Throws NotReached when no connection is made, and NoAnswer when it breaks off.
+ * Throws NotReached when no connection is made, and NoResponse when it breaks off.
  */
 export async function forward(
   request: IncomingMessage,
@@ -95,19 +95,19 @@ export async function forward(
       : httpsRequest({ ...to, servername: tls.name, ca: [tls.certificate, ...rootCertificates] });
   await connected(passed, address);
   if (request.headers.expect !== undefined) response.writeContinue();
-  const answered = new Promise<IncomingMessage>((resolve, reject) => {
+  const responded = new Promise<IncomingMessage>((resolve, reject) => {
     passed.once("response", resolve);
     passed.once("error", reject);
   });
   const sent = pipeline(request, passed);
   sent.catch(() => undefined);
   try {
-    const answer = await answered;
-    const kept = Object.entries(answer.headers).filter(([name]) => !OF_CONNECTION.includes(name));
-    response.writeHead(answer.statusCode ?? 502, Object.fromEntries(kept));
-    await pipeline(answer, response);
+    const result = await responded;
+    const kept = Object.entries(result.headers).filter(([name]) => !OF_CONNECTION.includes(name));
+    response.writeHead(result.statusCode ?? 502, Object.fromEntries(kept));
+    await pipeline(result, response);
   } catch (error) {
     passed.destroy();
-    throw new NoAnswer(`${address} did not respond: ${String(error)}`);
+    throw new NoResponse(`${address} did not respond: ${String(error)}`);
   }
 }

@@ -48,8 +48,8 @@ export function samePlace(a: Place, b: Place): boolean {
 }
 
 /** True for what lies in the folder, at any depth. */
-export function isBelow(place: Place, folder: Place): boolean {
-  return place.share === folder.share && paths.isBelow(place.path, folder.path);
+export function isBelow(place: Place, directory: Place): boolean {
+  return place.share === directory.share && paths.isBelow(place.path, directory.path);
 }
 
 /** The folder that holds it; a share's root is in no folder that can be changed. */

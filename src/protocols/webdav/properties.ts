@@ -42,7 +42,7 @@ const forFiles =
   (value: Live): Live =>
   (item, exchange) =>
     item.info.directory ? null : value(item, exchange);
-const forFolders =
+const forDirectories =
   (value: Live): Live =>
   (item, exchange) =>
     item.info.directory ? value(item, exchange) : null;
@@ -69,10 +69,10 @@ const USUAL: Readonly<Record<string, Live>> = {
 
 /** Those that have to be asked for by name (RFC 4331). */
 const SPECIAL: Readonly<Record<string, Live>> = {
-  "quota-available-bytes": forFolders(({ space }) =>
+  "quota-available-bytes": forDirectories(({ space }) =>
     space === null ? null : String(space.availableBytes ?? 0),
   ),
-  "quota-used-bytes": forFolders(({ space }) =>
+  "quota-used-bytes": forDirectories(({ space }) =>
     space === null ? null : String((space.totalBytes ?? 0) - (space.freeBytes ?? 0)),
   ),
 };

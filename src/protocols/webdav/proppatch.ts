@@ -44,19 +44,19 @@ export async function proppatch(exchange: Exchange): Promise<void> {
   const present = propertiesOf(exchange, before, place, info);
   let dead = [...present];
   let modifiedMs: number | null = null;
-  const refused = new Set<Step>();
+  const rejected = new Set<Step>();
   for (const step of steps) {
     const { property, set } = step;
     const key = `${property.space} ${property.name}`;
     const without = dead.filter((each) => each.space !== property.space || each.name !== property.name);
     if (set && MODIFIED.has(key)) {
       modifiedMs = timeOf(textIn(property));
-      if (Number.isNaN(modifiedMs)) refused.add(step);
+      if (Number.isNaN(modifiedMs)) rejected.add(step);
     } else if (property.space === WINDOWS && TAKEN_FOR_GRANTED.has(property.name)) continue;
-    else if (isProtected(property)) refused.add(step);
+    else if (isProtected(property)) rejected.add(step);
     else dead = set ? [...without, deadProperty(property)] : without;
   }
-  if (refused.size === 0) {
+  if (rejected.size === 0) {
     const changed = !same(dead, present);
     if (changed) await keepProperties(exchange, place, directory, { ...before, properties: dead });
     try {
@@ -67,7 +67,7 @@ export async function proppatch(exchange: Exchange): Promise<void> {
       throw error;
     }
   } else exchange.outcome = { result: "failed" };
-  exchange.answerXml(207, answerXml(exchange.urls.href(place, directory), steps, refused));
+  exchange.respondWithXml(207, respondWithXml(exchange.urls.href(place, directory), steps, rejected));
 }
 
 function stepsOf(root: Element): Step[] {
@@ -105,13 +105,13 @@ function same(a: readonly DeadProperty[], b: readonly DeadProperty[]): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-function answerXml(href: string, steps: readonly Step[], refused: ReadonlySet<Step>): string {
+function respondWithXml(href: string, steps: readonly Step[], rejected: ReadonlySet<Step>): string {
   const stat = (some: readonly Step[], status: number, reason = "") =>
     some.length === 0
       ? ""
       : `<D:propstat><D:prop>${some.map(({ property }) => element(property)).join("")}</D:prop>${statusLine(status)}${reason}</D:propstat>`;
-  const others = steps.filter((step) => !refused.has(step));
+  const others = steps.filter((step) => !rejected.has(step));
   const why = "<D:error><D:cannot-modify-protected-property/></D:error>";
-  const stats = stat([...refused], 403, why) + stat(others, refused.size > 0 ? 424 : 200);
+  const stats = stat([...rejected], 403, why) + stat(others, rejected.size > 0 ? 424 : 200);
   return `<D:multistatus xmlns:D="DAV:"><D:response><D:href>${escaped(href)}</D:href>${stats}</D:response></D:multistatus>`;
 }

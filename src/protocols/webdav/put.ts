@@ -81,12 +81,12 @@ async function stored(
  * A client whose answer was lost with a node comes again with the conditions of before, and gives its file up at 412. Where the
  * very content that it brings stands there already, what it asks for has happened (RFC 9110, 13.1.1).
  */
-async function repeated(exchange: Exchange, place: Place, info: Info, refusal: DavError): Promise<void> {
+async function repeated(exchange: Exchange, place: Place, info: Info, rejection: DavError): Promise<void> {
   const length = exchange.header("content-length");
-  if (length !== undefined && Number(length) !== (info.size ?? 0)) throw refusal;
+  if (length !== undefined && Number(length) !== (info.size ?? 0)) throw rejection;
   // Without If-Match or If-None-Match it is no repeat, but something else that does not hold.
   if (exchange.header("if-match") === undefined && exchange.header("if-none-match") === undefined)
-    throw refusal;
+    throw rejection;
   exchange.goOn();
   const file = await exchange.files.open(place, "read");
   try {
@@ -94,12 +94,12 @@ async function repeated(exchange: Exchange, place: Place, info: Info, refusal: D
     for await (const piece of exchange.pieces()) {
       for (let from = 0; from < piece.length; ) {
         const part = piece.subarray(from, from + limits.chunkBytesMax);
-        if (!part.equals(await file.read(at, part.length))) throw refusal;
+        if (!part.equals(await file.read(at, part.length))) throw rejection;
         from += part.length;
         at += part.length;
       }
     }
-    if (at !== (info.size ?? 0)) throw refusal;
+    if (at !== (info.size ?? 0)) throw rejection;
   } finally {
     await file.close().catch(() => undefined);
   }

@@ -26,25 +26,25 @@ function harmless(type: string): Record<string, string> {
 /** GET and HEAD: a file or a part of it; a folder as a list for people. */
 export async function get(exchange: Exchange): Promise<void> {
   const { files, response } = exchange;
-  if (exchange.place.share === "") return folderPage(exchange, exchange.place);
+  if (exchange.place.share === "") return directoryPage(exchange, exchange.place);
   const { place, info } = await files.find(exchange.place);
   if (info === null) throw new DavError(404, "not found");
   // HEAD, a condition or a range may be answered without an open.
   await exchange.check({ ...place, access: access.readData });
-  if (info.directory) return folderPage(exchange, place);
-  if ((await answerFor(exchange, place, info)) === null) return;
+  if (info.directory) return directoryPage(exchange, place);
+  if ((await responseFor(exchange, place, info)) === null) return;
   await reading(exchange, place, async (file) => {
     const version =
       exchange.header("range") === undefined ? await versionToSend(exchange, file) : { info: file.info };
     // It may be another content by now.
-    const answer = await answerFor(exchange, place, version.info);
-    if (answer === null) return;
-    await stream(response, answer.status, answer.head, readerOf(file).range(version, answer.from, answer.to));
+    const result = await responseFor(exchange, place, version.info);
+    if (result === null) return;
+    await stream(response, result.status, result.head, readerOf(file).range(version, result.from, result.to));
   });
 }
 
 /** Judges conditions and range. Null: no bytes are wanted, and the request is answered. */
-async function answerFor(exchange: Exchange, place: Place, info: Info) {
+async function responseFor(exchange: Exchange, place: Place, info: Info) {
   const { request, response } = exchange;
   await exchange.checkIf(info);
   const current = currentOf(info);
@@ -83,7 +83,7 @@ export function typeOf(name: string): string {
 
 const PAGE_TYPE = "text/html; charset=utf-8";
 
-async function folderPage(exchange: Exchange, place: Place): Promise<void> {
+async function directoryPage(exchange: Exchange, place: Place): Promise<void> {
   const { files, response, urls } = exchange;
   const headers = {
     "content-type": PAGE_TYPE,

@@ -25,7 +25,7 @@ import { auditRequest } from "./audit.js";
 import type { Certificate } from "./certificate.js";
 import type { ClusterView } from "./cluster-view.js";
 import { allowOrigins } from "./cors.js";
-import { DavError, givenUp, NoAnswer, TRANSIENT, statusOf, Unavailable } from "./errors.js";
+import { DavError, givenUp, NoResponse, TRANSIENT, statusOf, Unavailable } from "./errors.js";
 import { errorXml, Exchange, type Server, XML_HEAD, XML_TYPE } from "./exchange.js";
 import { Files } from "./files.js";
 import { withHolder } from "./holders.js";
@@ -42,7 +42,7 @@ import { put } from "./put.js";
 import { get } from "./read.js";
 import { Sessions } from "./sessions.js";
 import { copyOrMove } from "./transfer.js";
-import { makeFolder, remove } from "./tree.js";
+import { makeDirectory, remove } from "./tree.js";
 import { Urls } from "./urls.js";
 
 type Handler = (exchange: Exchange) => Promise<void>;
@@ -52,7 +52,7 @@ const METHODS: Readonly<Record<string, Handler>> = {
   HEAD: get,
   PUT: put,
   DELETE: remove,
-  MKCOL: makeFolder,
+  MKCOL: makeDirectory,
   COPY: copyOrMove,
   MOVE: copyOrMove,
   PROPFIND: propfind,
@@ -223,7 +223,7 @@ class WebDav {
     if (response === undefined || response.headersSent) return void socket.destroy();
     if (SILENT.test(response.req.method ?? "") && response.req.complete) return;
     response.setHeader("connection", "close");
-    this.refuse(response.req, response, new Unavailable("the request has made no progress"), null);
+    this.reject(response.req, response, new Unavailable("the request has made no progress"), null);
   }
 
   private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -259,7 +259,7 @@ class WebDav {
       authorize(exchange, this.parts.node.rightOf(this.parts.node.identityOf(user), urls.place.share));
       await this.run(exchange, handler);
     } catch (thrown) {
-      this.refuse(request, response, thrown, urls);
+      this.reject(request, response, thrown, urls);
     } finally {
       this.running -= 1;
       if (this.pending.get(socket) === response) this.pending.delete(socket);
@@ -309,14 +309,14 @@ class WebDav {
     await forward(request, response, { address, tls, signal: down.signal }, from, urls.origin).finally(stop);
   }
 
-  private refuse(
+  private reject(
     request: IncomingMessage,
     response: ServerResponse,
     thrown: unknown,
     urls: Urls | null,
   ): void {
     const { log } = this.parts.runtime;
-    const error = refusalOf(thrown, request, this.server.view);
+    const error = rejectionOf(thrown, request, this.server.view);
     if (response.headersSent || request.socket.destroyed || error === null) {
       log.info(
         { method: request.method, url: request.url, why: String(thrown) },
@@ -349,13 +349,13 @@ function handlerOf(method: string): Handler {
 }
 
 /** Null: the connection is closed without a response, and the client comes again. */
-function refusalOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
+function rejectionOf(thrown: unknown, { headers }: IncomingMessage, view: ClusterView): DavError | null {
   const error = thrown instanceof HoldfastError && TRANSIENT.has(thrown.code) ? givenUp(thrown) : thrown;
   if (error instanceof DavError) return error;
   // Its lock or open file was closed under it. The repeat finds out what holds now.
   if (error instanceof HoldfastError && error.code === ErrorCode.FILE_CLOSED) return null;
   if (error instanceof HoldfastError) return new DavError(statusOf(error), error.message);
-  if (!(error instanceof NoAnswer)) return new DavError(500, "internal server error");
+  if (!(error instanceof NoResponse)) return new DavError(500, "internal server error");
   // A cordoned node forwards the repeat to another node, so there it is no outage.
   const isOutage = view.isDown() || (error instanceof Unavailable && view.takesSessions());
   if (!isOutage || FINDER.test(headers["user-agent"] ?? "")) return null;

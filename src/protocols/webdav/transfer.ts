@@ -6,7 +6,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { hex } from "../../wire/format.js";
 import { auditFile } from "./audit.js";
 import { type Copy, copyTree, copyWhole } from "./copy.js";
-import { DavError, NoAnswer } from "./errors.js";
+import { DavError, NoResponse } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { Info } from "./files.js";
 import { type Failure, failuresXml } from "./multistatus.js";
@@ -42,7 +42,7 @@ export async function copyOrMove(exchange: Exchange): Promise<void> {
     { place: written, name: there === null, below: there?.directory ?? false },
   ]);
   const failures = await (move ? moveTo(exchange, transfer) : copyTo(exchange, transfer));
-  if (failures.length > 0) return exchange.answerXml(207, failuresXml(failures));
+  if (failures.length > 0) return exchange.respondWithXml(207, failuresXml(failures));
   exchange.answer(there === null ? 201 : 204);
 }
 
@@ -191,8 +191,8 @@ async function inPlaceOf<T>(
   } catch (error) {
     // It replaces nothing, so it is safe also where the outcome of `fill` is unknown.
     await files.change({ rename: { ...aside, targetPath: to.path } }).catch((why: unknown) => {
-      if (error instanceof NoAnswer) throw error;
-      if (why instanceof NoAnswer) throw why;
+      if (error instanceof NoResponse) throw error;
+      if (why instanceof NoResponse) throw why;
       const href = urls.href(aside, displaced.directory ?? false);
       throw new DavError(500, `${(error as Error).message}; what was to be replaced is now at ${href}`);
     });

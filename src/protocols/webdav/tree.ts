@@ -17,7 +17,7 @@ import type { DavSession } from "./sessions.js";
 const AT_ONCE = 16;
 
 /** MKCOL: one folder. */
-export async function makeFolder(exchange: Exchange): Promise<void> {
+export async function makeDirectory(exchange: Exchange): Promise<void> {
   const { files } = exchange;
   if ((await exchange.body()).length > 0) throw new DavError(415, "MKCOL takes no body");
   const { place, info } = await files.find(exchange.place);
@@ -47,7 +47,7 @@ export async function remove(exchange: Exchange): Promise<void> {
   const failures = await withoutLocks(exchange, [entry], () => removeTree(exchange, place, info));
   if (failures.length === 0) return exchange.answer(204);
   exchange.outcome = { result: "failed" };
-  exchange.answerXml(207, failuresXml(failures));
+  exchange.respondWithXml(207, failuresXml(failures));
 }
 
 /** True for a directory that is not a symbolic link: a walk enters no other. */

@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { limits } from "../../wire/limits.js";
 import { GROWING_MS, type Version, VersionReader } from "../../wire/file-version.js";
 import { modifiedOf } from "./conditions.js";
-import { NoAnswer } from "./errors.js";
+import { NoResponse } from "./errors.js";
 import type { Exchange } from "./exchange.js";
 import type { OpenFile } from "./files.js";
 import type { Place } from "./places.js";
@@ -12,7 +12,7 @@ const SUMMED_BYTES_MAX = 256 * 1024 * 1024;
 const TRIES_MAX = 5;
 
 /** What was read of a file may be partly old and partly new. */
-export class Changed extends NoAnswer {
+export class Changed extends NoResponse {
   constructor() {
     super("the file was changed while it was read");
   }

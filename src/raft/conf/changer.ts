@@ -60,31 +60,31 @@ export class Changer {
 
   /** At most one voter of a non-joint configuration changes. */
   simple(changes: readonly SingleChange[]): ChangeResult {
-    if (isJoint(this.config)) return refuse("can't apply simple config change in joint config");
+    if (isJoint(this.config)) return reject("can't apply simple config change in joint config");
     const draft = this.draft();
     const error = this.applyAll(draft, changes);
-    if (error !== null) return refuse(error);
+    if (error !== null) return reject(error);
     if (differences(this.config.incoming, draft.incoming) > 1) {
-      return refuse("more than one voter changed without entering joint config");
+      return reject("more than one voter changed without entering joint config");
     }
     return finish(draft);
   }
 
   /** The present voters become the outgoing half, and the changes make the incoming one. */
   enterJoint(autoLeave: boolean, changes: readonly SingleChange[]): ChangeResult {
-    if (isJoint(this.config)) return refuse("config is already joint");
-    if (this.config.incoming.length === 0) return refuse("can't make a zero-voter config joint");
+    if (isJoint(this.config)) return reject("config is already joint");
+    if (this.config.incoming.length === 0) return reject("can't make a zero-voter config joint");
     const draft = this.draft();
     draft.outgoing = draft.incoming;
     const error = this.applyAll(draft, changes);
-    if (error !== null) return refuse(error);
+    if (error !== null) return reject(error);
     draft.autoLeave = autoLeave;
     return finish(draft);
   }
 
   /** The incoming half decides alone from now on; demoted voters become the learners they were to be. */
   leaveJoint(): ChangeResult {
-    if (!isJoint(this.config)) return refuse("can't leave a non-joint config");
+    if (!isJoint(this.config)) return reject("can't leave a non-joint config");
     const draft = this.draft();
     for (const id of draft.learnersNext) {
       draft.learners = withId(draft.learners, id);
@@ -178,14 +178,14 @@ function remove(draft: Draft, id: RaftId): void {
   if (!draft.outgoing.includes(id)) draft.tracker.delete(id);
 }
 
-function refuse(error: string): ChangeResult {
+function reject(error: string): ChangeResult {
   return { ok: false, error };
 }
 
 function finish(draft: Draft): ChangeResult {
   const { tracker, ...config } = draft;
   const error = configError(config, tracker);
-  return error === null ? { ok: true, config, tracker } : refuse(error);
+  return error === null ? { ok: true, config, tracker } : reject(error);
 }
 
 function differences(left: readonly RaftId[], right: readonly RaftId[]): number {

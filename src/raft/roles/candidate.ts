@@ -26,7 +26,7 @@ export function stepCandidate(core: Core, message: Message): void {
       if (core.role === "pre-candidate") handleVoteResponse(core, message);
       break;
     case MessageKind.ReadIndex:
-      core.refuseRead(message.from, message.readRequest, "not-leader");
+      core.rejectRead(message.from, message.readRequest, "not-leader");
       break;
     default:
       break;

@@ -83,7 +83,7 @@ function runCampaign(core: Core, campaign: Campaign): void {
  * others are content with. Never against the remembered leader itself, which has lost its leadership and would be kept
  * out by its own shadow (lesson L4), and never against a transfer.
  */
-export function refusedByLease(core: Core, message: Message): boolean {
+export function rejectedByLease(core: Core, message: Message): boolean {
   if (message.forced) return false;
   if (core.graceTicks > 0) return true;
   return (
@@ -111,7 +111,7 @@ export function handleVoteRequest(core: Core, message: Message): void {
     }
     return;
   }
-  refuseVote(core, response, message.from);
+  rejectVote(core, response, message.from);
 }
 
 /**
@@ -119,17 +119,17 @@ export function handleVoteRequest(core: Core, message: Message): void {
  * count a member that has already left for a configuration without it, cannot vote for the asker's shorter log, and
  * will never campaign itself: without this hint the group would have no leader for ever (lesson L32).
  */
-export function refuseVote(core: Core, kind: MessageKind, to: RaftId): void {
-  const refusal = new Message(kind, core.id, to, core.term);
-  refusal.reject = true;
-  if (!core.mode.etcdRefusals) sayCommitted(core, refusal);
-  core.send(refusal);
+export function rejectVote(core: Core, kind: MessageKind, to: RaftId): void {
+  const rejection = new Message(kind, core.id, to, core.term);
+  rejection.reject = true;
+  if (!core.mode.etcdRefusals) sayCommitted(core, rejection);
+  core.send(rejection);
 }
 
 /** Lets a refusal say how far this member knows the log to be committed. */
-export function sayCommitted(core: Core, refusal: Message): void {
-  refusal.commit = core.log.committed;
-  refusal.logTerm = core.log.term(core.log.committed);
+export function sayCommitted(core: Core, rejection: Message): void {
+  rejection.commit = core.log.committed;
+  rejection.logTerm = core.log.term(core.log.committed);
 }
 
 /** What a refusal says is committed is so for ever; where the own log agrees at that place, it is committed here. */

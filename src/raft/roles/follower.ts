@@ -50,7 +50,7 @@ function hearLeader(core: Core, leader: RaftId): void {
 /** The sender took this member for the leader; a transfer goes on to the leader, a read is refused. */
 function passOn(core: Core, message: Message): void {
   if (message.kind === MessageKind.ReadIndex) {
-    core.refuseRead(message.from, message.readRequest, "not-leader");
+    core.rejectRead(message.from, message.readRequest, "not-leader");
     return;
   }
   if (core.leader === NONE || message.reject) return;
@@ -63,22 +63,22 @@ function passOn(core: Core, message: Message): void {
 export function handleAppend(core: Core, message: Message): void {
   const { log } = core;
   checkSlice(message);
-  const answer = core.message(MessageKind.AppendResponse, message.from);
-  answer.session = message.session;
+  const response = core.message(MessageKind.AppendResponse, message.from);
+  response.session = message.session;
   const disputed = contradiction(log, message);
   if (disputed > 0) {
     endIfBehind(core, disputed, message.commit);
-    answer.index = message.index;
-    answer.reject = true;
-    sayCommitted(core, answer);
-    core.send(answer);
+    response.index = message.index;
+    response.reject = true;
+    sayCommitted(core, response);
+    core.send(response);
     return;
   }
   if (message.index < log.committed) {
     // Old news: everything up to commit is here and final (lesson L11).
-    answer.index = log.committed;
-    if (!core.mode.etcdRefusals) answer.logTerm = log.term(log.committed);
-    core.send(answer);
+    response.index = log.committed;
+    if (!core.mode.etcdRefusals) response.logTerm = log.term(log.committed);
+    core.send(response);
     return;
   }
   if (log.matches(message.index, message.logTerm)) {
@@ -86,17 +86,17 @@ export function handleAppend(core: Core, message: Message): void {
     const covered = message.index + message.entries.length;
     // What lies beyond the append may differ from the leader's log, so it is neither committed nor acknowledged (L10).
     log.commitTo(Math.min(message.commit, covered));
-    answer.index = covered;
-    core.send(answer);
+    response.index = covered;
+    core.send(response);
     return;
   }
-  answer.index = message.index;
-  answer.reject = true;
+  response.index = message.index;
+  response.reject = true;
   const hint = log.conflictHint(Math.min(message.index, log.last), message.logTerm);
-  answer.rejectHint = hint;
+  response.rejectHint = hint;
   const hintTerm = log.term(hint);
-  answer.logTerm = hintTerm === -1 ? 0 : hintTerm;
-  core.send(answer);
+  response.logTerm = hintTerm === -1 ? 0 : hintTerm;
+  core.send(response);
 }
 
 /** What every append must be: contiguous, terms never falling nor above the leader's. */
@@ -116,19 +116,19 @@ function checkSlice(message: Message): void {
 /** Takes the leader's commit index, which it has cut to what this member is known to hold, and answers with the read position. */
 export function handleHeartbeat(core: Core, message: Message): void {
   core.log.commitTo(message.commit);
-  const answer = core.message(MessageKind.HeartbeatResponse, message.from);
-  answer.readPosition = message.readPosition;
-  core.send(answer);
+  const response = core.message(MessageKind.HeartbeatResponse, message.from);
+  response.readPosition = message.readPosition;
+  core.send(response);
 }
 
 /** A snapshot whose data the shell has received. */
 export function handleSnapshot(core: Core, message: Message): void {
   const meta = message.snapshot;
   if (meta === null) return;
-  const answer = core.message(MessageKind.AppendResponse, message.from);
-  answer.session = message.session;
-  answer.index = restoreSnapshot(core, meta) ? core.log.last : core.log.committed;
-  core.send(answer);
+  const response = core.message(MessageKind.AppendResponse, message.from);
+  response.session = message.session;
+  response.index = restoreSnapshot(core, meta) ? core.log.last : core.log.committed;
+  core.send(response);
 }
 
 /** False when there is nothing to install: it is old, the log already agrees with it, or it knows no such member. */
@@ -159,8 +159,8 @@ function restoreSnapshot(core: Core, meta: SnapshotMeta): boolean {
 function handleTimeoutNow(core: Core, message: Message): void {
   core.trace(`[term ${core.term}] received TimeoutNow from ${message.from}`);
   if (hup(core, "transfer") || core.mode.etcdRefusals) return;
-  const refusal = core.message(MessageKind.TransferLeader, message.from);
-  refusal.index = core.id;
-  refusal.reject = true;
-  core.send(refusal);
+  const rejection = core.message(MessageKind.TransferLeader, message.from);
+  rejection.index = core.id;
+  rejection.reject = true;
+  core.send(rejection);
 }

@@ -9,7 +9,7 @@ import { sharesCommitted } from "./histories.js";
 import { EMPTY_DATA, appendOwn } from "./proposal.js";
 import { confirmReads, leaderRead, releaseHeldReads } from "./read-index.js";
 import { broadcastAppend, maybeCommit, sendAppend } from "./replication.js";
-import { handleTransferRequest, transferCaughtUp, transferRefused } from "./transfer.js";
+import { handleTransferRequest, transferCaughtUp, transferRejected } from "./transfer.js";
 
 /** Takes over: commits through an empty entry of the own term, whatever its predecessors left behind. */
 export function becomeLeader(core: Core): void {
@@ -47,7 +47,7 @@ export function stepLeader(core: Core, lead: LeaderState, message: Message): voi
     return;
   }
   if (message.kind === MessageKind.TransferLeader) {
-    if (message.reject) transferRefused(core, lead, message.from);
+    if (message.reject) transferRejected(core, lead, message.from);
     else handleTransferRequest(core, lead, message.index);
     return;
   }

@@ -12,7 +12,7 @@ import { payloadBytes } from "../log/size.js";
 /** The data of entries that carry none. */
 export const EMPTY_DATA = new Uint8Array(0);
 
-function refused(core: Core, reason: DropReason): ProposeResult {
+function rejected(core: Core, reason: DropReason): ProposeResult {
   return { ok: false, reason, leader: core.leader };
 }
 
@@ -30,7 +30,7 @@ function proposalObstacle(core: Core): DropReason | null {
 export function propose(core: Core, data: readonly Uint8Array[]): ProposeResult {
   if (data.length === 0) throw new RangeError("a proposal needs at least one entry, but got none");
   const obstacle = proposalObstacle(core);
-  if (obstacle !== null) return refused(core, obstacle);
+  if (obstacle !== null) return rejected(core, obstacle);
   const first = core.log.last + 1;
   const entries = new Array<Entry>(data.length);
   for (let i = 0; i < data.length; i++) {
@@ -42,7 +42,7 @@ export function propose(core: Core, data: readonly Uint8Array[]): ProposeResult 
 /** Entries passed on by a follower: numbered anew, and checked like the leader's own. */
 export function proposeForwarded(core: Core, drafts: readonly Entry[]): ProposeResult {
   const obstacle = proposalObstacle(core);
-  if (obstacle !== null) return refused(core, obstacle);
+  if (obstacle !== null) return rejected(core, obstacle);
   const lead = core.lead as LeaderState;
   const first = core.log.last + 1;
   const entries: Entry[] = [];
@@ -52,9 +52,9 @@ export function proposeForwarded(core: Core, drafts: readonly Entry[]): ProposeR
       entries.push(new Entry(core.term, index, EntryKind.Normal, draft.data));
       continue;
     }
-    if (!core.mode.etcdRefusals && !committedInTerm(core)) return refused(core, "conf-change-pending");
+    if (!core.mode.etcdRefusals && !committedInTerm(core)) return rejected(core, "conf-change-pending");
     const entry = confChangeEntry(core, lead, decodeConfChange(draft), draft.kind, index);
-    if (entry === null) return refused(core, "conf-change-pending");
+    if (entry === null) return rejected(core, "conf-change-pending");
     entries.push(entry);
   }
   return proposeEntries(core, lead, entries);
@@ -68,7 +68,7 @@ function proposeEntries(core: Core, lead: LeaderState, entries: readonly Entry[]
     lead.uncommittedBytes > 0 &&
     bytes > 0 &&
     lead.uncommittedBytes + bytes > core.options.uncommittedBytesMax;
-  if (over) return refused(core, "uncommitted-limit");
+  if (over) return rejected(core, "uncommitted-limit");
   const index = core.log.last + 1;
   appendOwn(core, lead, entries);
   broadcastAppend(core);
@@ -92,14 +92,14 @@ export function proposeConfChange(
   ifConfIndex: Index | undefined,
 ): ProposeResult {
   const obstacle = proposalObstacle(core);
-  if (obstacle !== null) return refused(core, obstacle);
+  if (obstacle !== null) return rejected(core, obstacle);
   const lead = core.lead as LeaderState;
-  if (ifConfIndex !== undefined && ifConfIndex !== core.confIndex) return refused(core, "superseded");
+  if (ifConfIndex !== undefined && ifConfIndex !== core.confIndex) return rejected(core, "superseded");
   // Until an entry of the own term is committed, a change of an earlier leader may still come true (lesson L29).
-  if (!core.mode.etcdRefusals && !committedInTerm(core)) return refused(core, "conf-change-pending");
+  if (!core.mode.etcdRefusals && !committedInTerm(core)) return rejected(core, "conf-change-pending");
   const before = lead.pendingConfIndex;
   const entry = confChangeEntry(core, lead, change, kind, core.log.last + 1);
-  if (entry === null) return refused(core, "conf-change-pending");
+  if (entry === null) return rejected(core, "conf-change-pending");
   const result = proposeEntries(core, lead, [entry]);
   // Nothing was appended: no later change needs to wait for it.
   if (!result.ok) lead.pendingConfIndex = before;

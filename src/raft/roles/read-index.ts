@@ -34,7 +34,7 @@ export function leaderRead(core: Core, lead: LeaderState, from: RaftId, request:
 
 function startRead(core: Core, lead: LeaderState, from: RaftId, request: number): void {
   if (leaseValid(core, lead)) {
-    answerRead(core, from, request, readFloor(core, lead));
+    respondToRead(core, from, request, readFloor(core, lead));
     return;
   }
   lead.reads.add(from, request, readFloor(core, lead));
@@ -65,19 +65,19 @@ export function confirmReads(core: Core, lead: LeaderState): void {
   const confirmed = lead.reads.takeConfirmed(core.config);
   for (let i = 0; i < confirmed.length; i++) {
     const read = confirmed[i] as (typeof confirmed)[number];
-    answerRead(core, read.from, read.request, read.index);
+    respondToRead(core, read.from, read.request, read.index);
   }
 }
 
-function answerRead(core: Core, from: RaftId, request: number, index: Index): void {
+function respondToRead(core: Core, from: RaftId, request: number, index: Index): void {
   if (from === core.id) {
     core.reads.push({ request, index });
     return;
   }
-  const answer = core.message(MessageKind.ReadIndexResponse, from);
-  answer.readRequest = request;
-  answer.index = index;
-  core.send(answer);
+  const response = core.message(MessageKind.ReadIndexResponse, from);
+  response.readRequest = request;
+  response.index = index;
+  core.send(response);
 }
 
 /** At the follower: the leader's answer to a forwarded read. Answers to reads that were given up are dropped. */

@@ -56,7 +56,7 @@ export function endTransfer(core: Core, lead: LeaderState, reason: DropReason): 
 }
 
 /** The target says that it cannot campaign. */
-export function transferRefused(core: Core, lead: LeaderState, from: RaftId): void {
+export function transferRejected(core: Core, lead: LeaderState, from: RaftId): void {
   if (lead.transfer?.target === from) endTransfer(core, lead, "target-refused");
 }
 

@@ -3,7 +3,7 @@ import { ErrorCode, errorDetail } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { EventKind } from "../events.js";
-import { levelOf } from "../versions.js";
+import { clusterVersionOf } from "../versions.js";
 import { chooseFileIds } from "../steps/file-ids.js";
 import { finishEffect } from "../steps/finishing.js";
 import { nodeGone } from "../steps/locking.js";
@@ -113,19 +113,19 @@ export const isUid = (text: string): boolean => /^[0-9a-f]{32}$/.test(text);
 /** From here on the log holds what the new level allows. The first time, the cluster gets its random id. */
 export function raiseLevel(tx: Tx, command: Decoded<v1.IRaiseLevel>): v1.ICommandResult {
   const { cluster } = tx.store;
-  const level = levelOf(command);
+  const version = clusterVersionOf(command);
   if (cluster.r.clusterId === "")
     return fail(ErrorCode.NOT_READY, "the cluster has not been founded yet", { retryAfterMs: 100 });
-  if (level <= levelOf(cluster.r))
-    return fail(ErrorCode.NO_CHANGE, `the cluster is at level ${levelOf(cluster.r)} already`);
+  if (version <= clusterVersionOf(cluster.r))
+    return fail(ErrorCode.NO_CHANGE, `the cluster is at level ${clusterVersionOf(cluster.r)} already`);
   const uid = cluster.r.uid || command.clusterUid;
   if (!isUid(uid)) return fail(ErrorCode.INVALID_ARGUMENT, "the id of a cluster is 32 hexadecimal digits");
   cluster.r.uid = uid;
-  cluster.r.level = level;
+  cluster.r.level = version;
   // Programs that know no levels look at this, and refuse to load what they would misread.
-  cluster.r.formatVersion = level;
+  cluster.r.formatVersion = version;
   tx.store.touch(cluster);
-  tx.emit(EventKind.cluster, "", `cluster ${cluster.r.clusterId} raised to level ${level}`);
+  tx.emit(EventKind.cluster, "", `cluster ${cluster.r.clusterId} raised to level ${version}`);
   return {};
 }
 

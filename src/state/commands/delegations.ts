@@ -180,8 +180,8 @@ export function previewOpen(tx: Tx, open: Decoded<v1.IOpenHandle>): v1.ICommandR
   const fileId = open.observed?.fileId ?? "";
   if (hasHandles(tx, open, fileId)) return null;
   const outcome = outcomeOf(tx, open);
-  const refusal = plainRules(tx, session, open, outcome);
-  if (refusal !== null) return refusal;
+  const rejection = plainRules(tx, session, open, outcome);
+  if (rejection !== null) return rejection;
   const creates = outcome.kind === "effect";
   if (creates && (outcome.effect !== v1.EffectKind.EFFECT_CREATE || !mayCreate(tx, open))) return null;
   const access = accessOf(open);

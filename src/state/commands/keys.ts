@@ -18,8 +18,8 @@ import { bytesProblem, keyProblem } from "../validate.js";
 export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandResult {
   const node = command.node;
   const incarnation = command.nodeIncarnation;
-  const refused = checkNode(tx, node, incarnation);
-  if (refused !== null) return failed(refused);
+  const rejected = checkNode(tx, node, incarnation);
+  if (rejected !== null) return failed(rejected);
   const key = command.key;
   const problem = keyProblem(key) ?? bytesProblem("state", command.state, limits.keyStateBytesMax);
   if (problem !== null) return problem;

@@ -5,7 +5,7 @@ import { enterSession, checkNode, unknownHandle } from "../steps/fence.js";
 import { cancelIdentity, lockIdentity } from "../steps/identity.js";
 import {
   attemptLock,
-  bucketAnswers,
+  bucketResponses,
   lockProblem,
   lockResult,
   nodePrepared,
@@ -45,7 +45,7 @@ function lockOnce(
   const elements = command.elements;
   const problem = lockProblem(handle, elements);
   if (problem !== null) return problem;
-  if (bucketAnswers(tx, handle, command)) return lockResult(tx, handle, command, true);
+  if (bucketResponses(tx, handle, command)) return lockResult(tx, handle, command, true);
   supersedeParked(tx, handle, command);
   if (elements[0]?.unlock) return unlock(tx, handle, command);
   return attemptLock(tx, { session, handle, command, digest, parked: null });
@@ -55,8 +55,8 @@ function lockOnce(
 export function lockPrepared(tx: Tx, command: Decoded<v1.ILockPrepared>): v1.ICommandResult {
   const node = command.node;
   const incarnation = command.nodeIncarnation;
-  const refused = checkNode(tx, node, incarnation);
-  if (refused !== null) return failed(refused);
+  const rejected = checkNode(tx, node, incarnation);
+  if (rejected !== null) return failed(rejected);
   const pending = tx.store.pending.byId.get(command.pendingId);
   if (pending === undefined)
     return fail(ErrorCode.NO_CHANGE, `lock ${command.pendingId} is not waiting any more`);
@@ -83,10 +83,10 @@ export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.I
       if (pending === undefined || pending.r.sessionId !== session.r.id)
         return fail(ErrorCode.NO_CHANGE, `session ${session.r.id} has no parked call ${id}`);
       const gone = command.callerGone === true && tx.has("abandonedCalls");
-      const answer = gone
+      const response = gone
         ? fail(ErrorCode.NOT_READY, `the caller of call ${id} has gone; it may be sent again`)
         : fail(ErrorCode.CANCELLED, `call ${id} was cancelled`);
-      finishPending(tx, pending, answer);
+      finishPending(tx, pending, response);
       return {};
     },
   );

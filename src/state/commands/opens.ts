@@ -14,12 +14,12 @@ import { askedKey, clientsKey } from "../steps/lease-rows.js";
 import { openResult } from "../steps/new-handle.js";
 import { attemptOpen } from "../steps/opening.js";
 import { mayRun } from "../steps/ownership.js";
-import { answerReplay } from "../steps/replaying.js";
+import { respondToReplay } from "../steps/replaying.js";
 import { onceOnly } from "../steps/reply-cache.js";
 import { resumeHandle } from "../steps/resuming.js";
 import { leftBySplit, movedTo } from "../steps/splitting.js";
 import { moveIfWaiting } from "../steps/takeover.js";
-import { mayNameFolder } from "../rules/disposition.js";
+import { mayNameDirectory } from "../rules/disposition.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { LeaseRow } from "../tables/leases.js";
@@ -74,7 +74,7 @@ function open(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>, dig
   if (problem !== null) return problem;
   const takeover = takeOverApplication(tx, session, command);
   if (takeover !== null && "refuse" in takeover) return takeover.refuse;
-  const replay = answerReplay(tx, session, command);
+  const replay = respondToReplay(tx, session, command);
   if (replay !== null) return replay;
   // Not before: the repeat of a create may propose the id that the first one got.
   const id = idOf(command.handleId);
@@ -95,7 +95,7 @@ export function openProblem(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
     optionalGuidProblem("application instance", command.appInstance?.id),
     bytesProblem("blob", command.blob, limits.blobBytesMax),
     kindProblem(command.kind),
-    folderProblem(command),
+    directoryProblem(command),
     observedProblem(command.observed),
     limitProblem(tx, session),
   );
@@ -106,13 +106,13 @@ function kindProblem(kind: v1.HandleKind): Problem {
   return fail(ErrorCode.INVALID_ARGUMENT, `handle kind ${kind} is unknown`);
 }
 
-function folderProblem(command: Decoded<v1.IOpenHandle>): Problem {
+function directoryProblem(command: Decoded<v1.IOpenHandle>): Problem {
   if (!command.wantDirectory) return null;
   const where = `${command.share}:${command.path}`;
   if (command.wantFile)
     return fail(ErrorCode.INVALID_PARAMETER, `${where}: a file and a directory were asked for at once`);
   const disposition = command.disposition;
-  if (mayNameFolder(disposition)) return null;
+  if (mayNameDirectory(disposition)) return null;
   return fail(
     ErrorCode.INVALID_PARAMETER,
     `${where}: a directory cannot be opened with ${v1.Disposition[disposition]}, it has no content to replace`,
@@ -193,8 +193,8 @@ function reconnect(tx: Tx, session: SessionRow, command: Decoded<v1.IReconnectHa
   if (problem !== null) return problem;
   if (!handle.isConnected && recallReclaims(tx, handle.session, session)) return reclaimsRecalled();
   if (isElsewhere(tx, session, handle)) return endFirst(tx, handle.session);
-  const refused = resumeHandle(tx, session, handle, { keepReplayEligible: false });
-  return refused ?? { open: copyOf(openResult(tx, handle, false), { reconnected: true }) };
+  const rejected = resumeHandle(tx, session, handle, { keepReplayEligible: false });
+  return rejected ?? { open: copyOf(openResult(tx, handle, false), { reconnected: true }) };
 }
 
 /** Why this request may not have the handle (semantics.md A6). */

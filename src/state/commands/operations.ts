@@ -146,8 +146,8 @@ export function noteFailover(tx: Tx, command: Decoded<v1.INoteFailover>): v1.ICo
  * is passed over: figures are no reason to fail.
  */
 export function notePauses(tx: Tx, command: Decoded<v1.INotePauses>): v1.ICommandResult {
-  const refused = checkNode(tx, command.node, command.nodeIncarnation);
-  if (refused !== null) return failed(refused);
+  const rejected = checkNode(tx, command.node, command.nodeIncarnation);
+  if (rejected !== null) return failed(rejected);
   const pauses = command.pauses;
   if (pauses.length > limits.batchCommandsMax)
     return fail(

@@ -33,8 +33,8 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
   );
   if (problem !== null) return problem;
   const node = command.node;
-  const refused = checkNode(tx, node, command.nodeIncarnation);
-  if (refused !== null) return failed(refused);
+  const rejected = checkNode(tx, node, command.nodeIncarnation);
+  if (rejected !== null) return failed(rejected);
   const client = idOf(command.clientGuid);
   const token = idOf(command.resumeToken);
   const same = tx.store.sessions
@@ -204,8 +204,8 @@ export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1
     return fail(ErrorCode.USER_SESSION_DELETED, `session ${r.id} was replaced by session ${r.replacedBy}`);
   const node = command.node;
   const incarnation = command.nodeIncarnation;
-  const refused = checkNode(tx, node, incarnation);
-  if (refused !== null) return failed(refused);
+  const rejected = checkNode(tx, node, incarnation);
+  if (rejected !== null) return failed(rejected);
   moveIfWaiting(tx, session);
   if (r.frozenBy !== "")
     return fail(ErrorCode.FROZEN, `session ${r.id} is being transferred (operation ${r.frozenBy})`, {

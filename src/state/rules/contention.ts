@@ -11,7 +11,7 @@ export type ContentionOutcome = "free" | "unavailable" | "rules";
 
 type Cells = Record<LeaseState, Record<Contender, ContentionOutcome>>;
 
-const REFUSED: Record<Contender, ContentionOutcome> = {
+const REJECTED: Record<Contender, ContentionOutcome> = {
   attribute: "free",
   compatible: "unavailable",
   overwrite: "unavailable",
@@ -25,10 +25,10 @@ const BY_RULES: Record<Contender, ContentionOutcome> = {
 };
 
 /** Holder's lease by contender (semantics.md C5): without H the file is closed to everybody until the holder is back. */
-const WITHOUT_LOCKS: Cells = { 0: REFUSED, 1: REFUSED, 3: BY_RULES, 5: REFUSED, 7: BY_RULES };
+const WITHOUT_LOCKS: Cells = { 0: REJECTED, 1: REJECTED, 3: BY_RULES, 5: REJECTED, 7: BY_RULES };
 
 /** With byte-range locks only RWH keeps the door open: others would have to be told of the locks by the holder. */
-const WITH_LOCKS: Cells = { 0: REFUSED, 1: REFUSED, 3: REFUSED, 5: REFUSED, 7: BY_RULES };
+const WITH_LOCKS: Cells = { 0: REJECTED, 1: REJECTED, 3: REJECTED, 5: REJECTED, 7: BY_RULES };
 
 /** What a contender gets while a protected holder is disconnected. */
 export function contention(

@@ -56,7 +56,7 @@ export function overwrites(disposition: v1.Disposition): boolean {
 }
 
 /** Whether a create that asks for a folder may have this disposition. A missing one does not compile. */
-const NAMES_FOLDER: Record<v1.Disposition, boolean> = {
+const NAMES_DIRECTORY: Record<v1.Disposition, boolean> = {
   [v1.Disposition.DISPOSITION_UNSPECIFIED]: true,
   [v1.Disposition.SUPERSEDE]: false,
   [v1.Disposition.OPEN]: true,
@@ -67,6 +67,6 @@ const NAMES_FOLDER: Record<v1.Disposition, boolean> = {
 };
 
 /** False for the dispositions that replace content, of which a folder has none (MS-FSA 2.1.5.1, parameter validation). */
-export function mayNameFolder(disposition: v1.Disposition): boolean {
-  return NAMES_FOLDER[disposition] ?? true;
+export function mayNameDirectory(disposition: v1.Disposition): boolean {
+  return NAMES_DIRECTORY[disposition] ?? true;
 }

@@ -28,12 +28,12 @@ export function waitedUs({ clientGapUs, leadUs, reclaimUs }: Pause): number {
 export function waitedFor(measured: Phases, us: number): Phases {
   const phases = { ...measured, betweenUs: 0 };
   if (us === 0) return phases;
-  let answeredUs = together(phases) - us;
-  phases.betweenUs = Math.max(0, -answeredUs);
+  let respondedUs = together(phases) - us;
+  phases.betweenUs = Math.max(0, -respondedUs);
   for (const phase of ["detectUs", "electUs", "fenceUs", "reassignUs"] as const) {
-    const cutUs = Math.min(Math.max(0, answeredUs), phases[phase]);
+    const cutUs = Math.min(Math.max(0, respondedUs), phases[phase]);
     phases[phase] -= cutUs;
-    answeredUs -= cutUs;
+    respondedUs -= cutUs;
   }
   return phases;
 }

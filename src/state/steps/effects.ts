@@ -177,7 +177,7 @@ function parkedEffect(pending: PendingRow): v1.ICommandResult {
   return { effect: { status: v1.EffectResult.Status.PARKED, pendingId: pending.r.id } };
 }
 
-function refuse(code: ErrorCode, text: string): Step {
+function reject(code: ErrorCode, text: string): Step {
   return { refuse: fail(code, text) };
 }
 
@@ -186,7 +186,7 @@ function where(effect: v1.IEffectRecord): string {
 }
 
 function unsupported(_tx: Tx, attempt: EffectAttempt): Step {
-  return refuse(
+  return reject(
     ErrorCode.INVALID_ARGUMENT,
     `effect kind ${attempt.effect.kind ?? 0} cannot be begun this way`,
   );
@@ -194,7 +194,7 @@ function unsupported(_tx: Tx, attempt: EffectAttempt): Step {
 
 function needs(attempt: EffectAttempt, rights: number, name: string): Step {
   if (attempt.handle === null || (attempt.handle.grantedAccess & rights) !== 0) return null;
-  return refuse(ErrorCode.ACCESS_DENIED, `${where(attempt.effect)}: the handle has no right to ${name}`);
+  return reject(ErrorCode.ACCESS_DENIED, `${where(attempt.effect)}: the handle has no right to ${name}`);
 }
 
 /** The effect may change a security descriptor instead; the file node knows which right that takes. */
@@ -219,14 +219,14 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const { effect, handle } = attempt;
   const share = effect.share ?? "";
   const target = effect.targetPath ?? "";
-  if (target === "") return refuse(ErrorCode.INVALID_ARGUMENT, "a rename needs a target path");
+  if (target === "") return reject(ErrorCode.INVALID_ARGUMENT, "a rename needs a target path");
   if (target === effect.path) return "done";
   const rights = needs(attempt, Access.delete, "delete, which a rename needs");
   if (rights !== null) return rights;
   const marked = tx.store.handles.paths
     .at(share, effect.path ?? "")
     .some((other) => other.holds && other.deleteSet);
-  if (marked) return refuse(ErrorCode.ACCESS_DENIED, `${where(effect)} is marked for deletion`);
+  if (marked) return reject(ErrorCode.ACCESS_DENIED, `${where(effect)} is marked for deletion`);
   if (handle === null) {
     const source = asDeleter(tx, attempt);
     if (source !== null) return source;
@@ -256,7 +256,7 @@ function targetDirectoryFree(tx: Tx, attempt: EffectAttempt): Step {
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }
-  return refuse(ErrorCode.SHARING_VIOLATION, `${share}:${directory} is open for deletion`);
+  return reject(ErrorCode.SHARING_VIOLATION, `${share}:${directory} is open for deletion`);
 }
 
 /** Without a handle the call stands for an open with the right to delete, shared with everybody. */
@@ -294,7 +294,7 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }
-  return refuse(ErrorCode.ACCESS_DENIED, `${where(effect)}: files below are open`);
+  return reject(ErrorCode.ACCESS_DENIED, `${where(effect)}: files below are open`);
 }
 
 function canGiveUp(tx: Tx, other: HandleRow, actor: Actor): boolean {
@@ -317,9 +317,9 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     .sort(byHandleId);
   const text = `${share}:${target}`;
   if (holders.some((other) => other.deleteSet))
-    return refuse(ErrorCode.DELETE_PENDING, `${text} is being deleted`);
+    return reject(ErrorCode.DELETE_PENDING, `${text} is being deleted`);
   if (effect.targetFileId && !effect.replace)
-    return refuse(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
+    return reject(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
   const open = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
   if (open.length === 0) return null;
   const stuck = open.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
@@ -328,12 +328,12 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }
-  return refuse(ErrorCode.ACCESS_DENIED, `${text} is open`);
+  return reject(ErrorCode.ACCESS_DENIED, `${text} is open`);
 }
 
 function mayLink(tx: Tx, attempt: EffectAttempt): Step | "done" {
-  if (!attempt.effect.targetPath) return refuse(ErrorCode.INVALID_ARGUMENT, "a link needs a target path");
-  if (attempt.effect.directory) return refuse(ErrorCode.FILE_IS_A_DIRECTORY, "directories have no links");
+  if (!attempt.effect.targetPath) return reject(ErrorCode.INVALID_ARGUMENT, "a link needs a target path");
+  if (attempt.effect.directory) return reject(ErrorCode.FILE_IS_A_DIRECTORY, "directories have no links");
   return targetFree(tx, attempt) ?? breaks(tx, attempt, "rename");
 }
 
@@ -344,14 +344,14 @@ function mayLink(tx: Tx, attempt: EffectAttempt): Step | "done" {
 function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const { effect, handle } = attempt;
   if (handle !== null)
-    return refuse(ErrorCode.INVALID_ARGUMENT, "an open file is deleted by its disposition and its close");
+    return reject(ErrorCode.INVALID_ARGUMENT, "an open file is deleted by its disposition and its close");
   const share = effect.share ?? "";
   const path = effect.path ?? "";
   const holders = holdersOf(tx, share, path, effect.fileId ?? "", null).filter(
     (other) => other.path === path,
   );
   if (holders.some((other) => other.deleteSet) || isPendingElsewhere(tx, share, path))
-    return refuse(ErrorCode.DELETE_PENDING, `${where(effect)} is marked for deletion`);
+    return reject(ErrorCode.DELETE_PENDING, `${where(effect)} is marked for deletion`);
   const conflict = asDeleter(tx, attempt);
   if (conflict !== null) return conflict;
   if (effect.directory) {
@@ -367,7 +367,7 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
 }
 
 function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
-  if (attempt.handle === null) return refuse(ErrorCode.INVALID_ARGUMENT, "data is changed through a handle");
+  if (attempt.handle === null) return reject(ErrorCode.INVALID_ARGUMENT, "data is changed through a handle");
   const append = attempt.effect.kind === v1.EffectKind.EFFECT_APPEND;
   const rights = Access.writeData | (append ? Access.appendData : 0);
   return needs(attempt, rights, "write") ?? breaks(tx, attempt, "write");
@@ -375,7 +375,7 @@ function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
 
 function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
   if (attempt.handle === null)
-    return refuse(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
+    return reject(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
   // A handle that may write may also set the sparse attribute (semantics.md F7).
   const isSparse = attempt.effect.attributes === Attribute.SPARSE_FILE && tx.has("sparseFiles");
   return needs(
@@ -393,21 +393,21 @@ function mayFence(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   // One that was announced before and comes late, or waited: the session is served again.
   if (!attempt.session.r.takenOver)
-    return refuse(ErrorCode.PRECONDITION_FAILED, `session ${attempt.session.r.id} is not being taken over`);
+    return reject(ErrorCode.PRECONDITION_FAILED, `session ${attempt.session.r.id} is not being taken over`);
   // Any other session, at the same node too: it may be served already, by a descriptor of the file that is replaced.
   const other = tx.store.handles
     .ofFile(effect.share ?? "", effect.fileId ?? "")
     .filter((handle) => handle.holds && handle.session !== attempt.session)
     .sort(byHandleId)[0];
   if (other === undefined) return null;
-  return refuse(ErrorCode.SHARING_VIOLATION, `${where(effect)} is open in session ${other.session.r.id} too`);
+  return reject(ErrorCode.SHARING_VIOLATION, `${where(effect)} is open in session ${other.session.r.id} too`);
 }
 
 function mayMakeDirectory(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const there = tx.store.handles.paths.at(effect.share ?? "", effect.path ?? "");
   if (effect.fileId || there.some((other) => other.holds))
-    return refuse(ErrorCode.OBJECT_NAME_COLLISION, `${where(effect)} exists already`);
+    return reject(ErrorCode.OBJECT_NAME_COLLISION, `${where(effect)} exists already`);
   return null;
 }
 

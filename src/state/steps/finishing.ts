@@ -15,7 +15,7 @@ import { endHold } from "../legacy/directory-hold.js";
 import { appendMark, noteLinked, noteNameChange, noteNameChangeBy } from "./names.js";
 import { completeOpen } from "./new-handle.js";
 import { byHandleId } from "./order.js";
-import { storeFinalAnswer } from "./reply-cache.js";
+import { storeFinalResponse } from "./reply-cache.js";
 import { noteTakenBack } from "./taken-back.js";
 
 type Finisher = (tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect) => v1.ICommandResult;
@@ -51,7 +51,7 @@ export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffe
   const result = outcome.error
     ? undo(tx, effect, handle, outcome.error)
     : FINISHERS[effect.r.kind](tx, effect, outcome);
-  storeFinalAnswer(tx, session, effect.r.request, result);
+  storeFinalResponse(tx, session, effect.r.request, result);
   const text = `effect ${effect.r.id} on ${effect.r.share}:${effect.r.path}`;
   tx.emit(
     EventKind.effectFinished,

@@ -13,10 +13,10 @@ export function keyFence(
   epoch: number,
 ): { readonly row: KeyRow } | (v1.ICommandResult & { readonly error: v1.IErrorDetail }) {
   const row = tx.store.keys.byName.get(key);
-  if (row === undefined) return refusal(fail(ErrorCode.UNKNOWN_KEY, `no resume key "${key}" is known`));
+  if (row === undefined) return rejection(fail(ErrorCode.UNKNOWN_KEY, `no resume key "${key}" is known`));
   const extras = { owner: tx.store.address(row.owner), epoch: row.epoch };
   if (row.epoch !== epoch)
-    return refusal(
+    return rejection(
       fail(
         ErrorCode.STALE_EPOCH,
         `resume key "${key}" is at epoch ${row.epoch}, the call has ${epoch}`,
@@ -24,7 +24,7 @@ export function keyFence(
       ),
     );
   if (row.owner !== node || row.ownerIncarnation !== incarnation)
-    return refusal(
+    return rejection(
       fail(
         ErrorCode.NOT_OWNER,
         `resume key "${key}" is owned by ${row.owner}/${row.ownerIncarnation}`,
@@ -33,10 +33,10 @@ export function keyFence(
     );
   // Declared down without an heir it still owns the key, and may not touch it: another may claim it at any moment.
   const down = checkNode(tx, node, incarnation);
-  if (down !== null) return refusal(failed(down));
+  if (down !== null) return rejection(failed(down));
   return { row };
 }
 
-function refusal(result: v1.ICommandResult): v1.ICommandResult & { readonly error: v1.IErrorDetail } {
+function rejection(result: v1.ICommandResult): v1.ICommandResult & { readonly error: v1.IErrorDetail } {
   return result as v1.ICommandResult & { readonly error: v1.IErrorDetail };
 }

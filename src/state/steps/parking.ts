@@ -5,7 +5,7 @@ import { type PendingRecord, PendingRow, pendingRecord } from "../tables/records
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { announceLocks } from "../legacy/lock-lists.js";
-import { storeFinalAnswer } from "./reply-cache.js";
+import { storeFinalResponse } from "./reply-cache.js";
 
 /** What is parked: a call of a session that waits for something to happen to a file. */
 export interface Parked {
@@ -47,7 +47,7 @@ export function finishPending(tx: Tx, pending: PendingRow, result: v1.ICommandRe
   if (pending.gone) return;
   const session = tx.store.sessions.byId.get(pending.r.sessionId);
   removePending(tx, pending, result);
-  storeFinalAnswer(tx, session, pending.r.request, result);
+  storeFinalResponse(tx, session, pending.r.request, result);
   tx.emit(
     EventKind.pendingDone,
     session?.r.owner ?? "",

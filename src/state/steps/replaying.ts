@@ -15,7 +15,7 @@ import { byHandleId } from "./order.js";
 import { resumeHandle } from "./resuming.js";
 
 /** The answer to a create whose guid is known; null: it is a new one (semantics.md B2). */
-export function answerReplay(
+export function respondToReplay(
   tx: Tx,
   session: SessionRow,
   command: Decoded<v1.IOpenHandle>,
@@ -42,7 +42,7 @@ export function answerReplay(
       return fail(ErrorCode.FILE_CLOSED, `the handle of this create, ${shortHex(handle.id)}, was closed`);
     case "answer":
     case "resume":
-      return answer(tx, session, command, handle, outcome);
+      return respond(tx, session, command, handle, outcome);
   }
 }
 
@@ -97,7 +97,7 @@ function notAvailable(handle: HandleRow): v1.ICommandResult {
   );
 }
 
-function answer(
+function respond(
   tx: Tx,
   session: SessionRow,
   command: Decoded<v1.IOpenHandle>,
@@ -107,8 +107,8 @@ function answer(
   const problem = hitProblem(tx, session, command, handle);
   if (problem !== null) return problem;
   if (outcome === "resume") {
-    const refused = resumeHandle(tx, session, handle, { keepReplayEligible: true });
-    if (refused !== null) return refused;
+    const rejected = resumeHandle(tx, session, handle, { keepReplayEligible: true });
+    if (rejected !== null) return rejected;
   }
   return { open: openResult(tx, handle, true) };
 }
@@ -163,7 +163,7 @@ function byGuidAlone(
       "the create with this guid had other options, access or share mode",
     );
   if (clientsKey(tx, handle) !== "") return notAvailable(handle);
-  return answer(tx, session, command, handle, "resume");
+  return respond(tx, session, command, handle, "resume");
 }
 
 /**

@@ -72,7 +72,7 @@ export function onceOnly(
  * Stores the final answer of a call that was under way. A retryable refusal sets the slot back, so that the same call
  * runs again.
  */
-export function storeFinalAnswer(
+export function storeFinalResponse(
   tx: Tx,
   session: SessionRow | undefined,
   request: v1.IRequestId | null | undefined,

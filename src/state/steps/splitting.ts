@@ -26,7 +26,7 @@ export function splitOff(tx: Tx, handle: HandleRow, to: NodeRow, why: string): S
   markDisconnected(tx, derived);
   tx.touchSession(derived);
   tx.touchHandle(handle);
-  refuseParked(tx, from, handle);
+  rejectParked(tx, from, handle);
   tx.emitSession(
     EventKind.sessionMoved,
     "",
@@ -68,7 +68,7 @@ function derive(tx: Tx, from: SessionRow, to: NodeRow): SessionRow {
 }
 
 /** What the handle's calls waited for they wait for again where it is now. */
-function refuseParked(tx: Tx, from: SessionRow, handle: HandleRow): void {
+function rejectParked(tx: Tx, from: SessionRow, handle: HandleRow): void {
   for (const pending of tx.store.pending.ofSession(from.r.id))
     if (idOf(pending.r.handleId) === handle.id) finishPending(tx, pending, { error: movedTo(tx, handle) });
 }

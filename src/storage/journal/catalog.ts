@@ -21,26 +21,27 @@ export interface Catalog {
 }
 
 /** What lies in a folder: a journal with its tables, a database of RocksDB or its remains, or nothing that counts (null). */
-export function storeIn(files: Files, folder: string): "journal" | "rocksdb" | null {
-  const names = files.readdirSync(folder);
+export function storeIn(files: Files, directory: string): "journal" | "rocksdb" | null {
+  const names = files.readdirSync(directory);
   if (names.some((name) => name === CATALOG || SEGMENT.test(name) || TABLE.test(name))) return "journal";
   return names.some((name) => FOREIGN.test(name)) ? "rocksdb" : null;
 }
 
 /** The catalog of a folder; made for an empty one. */
-export function readCatalog(files: Files, folder: string): Catalog {
-  const kind = storeIn(files, folder);
-  if (kind === "rocksdb") throw new Error(`${folder} holds a RocksDB database`);
-  if (kind === null) writeCatalog(files, folder, { journalFrom: 1, tables: [] });
-  if (!files.readdirSync(folder).includes(CATALOG)) throw new Damage(folder, `its ${CATALOG} is missing`);
-  const text = readReplaced(files, folder, CATALOG);
-  if (text === null) throw new Damage(folder, `the checksum of ${CATALOG} does not match`);
+export function readCatalog(files: Files, directory: string): Catalog {
+  const kind = storeIn(files, directory);
+  if (kind === "rocksdb") throw new Error(`${directory} holds a RocksDB database`);
+  if (kind === null) writeCatalog(files, directory, { journalFrom: 1, tables: [] });
+  if (!files.readdirSync(directory).includes(CATALOG))
+    throw new Damage(directory, `its ${CATALOG} is missing`);
+  const text = readReplaced(files, directory, CATALOG);
+  if (text === null) throw new Damage(directory, `the checksum of ${CATALOG} does not match`);
   return JSON.parse(text) as Catalog;
 }
 
 /** Puts a catalog in the place of the one before, durably. */
-export function writeCatalog(files: Files, folder: string, catalog: Catalog): void {
-  replaceFile(files, folder, CATALOG, JSON.stringify(catalog));
+export function writeCatalog(files: Files, directory: string, catalog: Catalog): void {
+  replaceFile(files, directory, CATALOG, JSON.stringify(catalog));
 }
 
 /** The name of the file of a journal segment. */
@@ -54,16 +55,16 @@ export function tableName(id: number): string {
 }
 
 /** The numbers of the segments in a folder, in order. */
-export function segmentsIn(files: Files, folder: string): number[] {
-  return numbered(files, folder, SEGMENT);
+export function segmentsIn(files: Files, directory: string): number[] {
+  return numbered(files, directory, SEGMENT);
 }
 
 /** The numbers of the tables in a folder, in order. */
-export function tablesIn(files: Files, folder: string): number[] {
-  return numbered(files, folder, TABLE);
+export function tablesIn(files: Files, directory: string): number[] {
+  return numbered(files, directory, TABLE);
 }
 
-function numbered(files: Files, folder: string, pattern: RegExp): number[] {
-  const numbers = files.readdirSync(folder).flatMap((name) => pattern.exec(name)?.[1] ?? []);
+function numbered(files: Files, directory: string, pattern: RegExp): number[] {
+  const numbers = files.readdirSync(directory).flatMap((name) => pattern.exec(name)?.[1] ?? []);
   return numbers.map(Number).sort((a, b) => a - b);
 }

@@ -14,10 +14,10 @@ export interface Files {
   fstatSync(file: number): { readonly size: number };
   fsyncSync(file: number): void;
   closeSync(file: number): void;
-  readdirSync(folder: string): string[];
+  readdirSync(directory: string): string[];
   renameSync(from: string, to: string): void;
   rmSync(path: string, options: { readonly force: true }): void;
-  statfsSync(folder: string): { readonly bavail: number; readonly bsize: number };
+  statfsSync(directory: string): { readonly bavail: number; readonly bsize: number };
   open(path: string, flags: string | number, done: Done<number>): void;
   write(file: number, bytes: Uint8Array, from: number, length: number, at: number, done: Done<number>): void;
   fdatasync(file: number, done: Done): void;
@@ -30,8 +30,8 @@ export const realFiles: Files = fs;
 
 /** A folder does not hold what was written to it. Light, for a thread that is to start quickly. */
 export class Damage extends Error {
-  constructor(folder: string, what: string) {
-    super(`data directory ${folder} is corrupt: ${what}`);
+  constructor(directory: string, what: string) {
+    super(`data directory ${directory} is corrupt: ${what}`);
   }
 }
 
@@ -76,22 +76,26 @@ export function readFile(files: Files, path: string, from = 0, to = Number.POSIT
 }
 
 /** Makes a real folder and those above it. Their names have to last, or a power failure takes everything in them. */
-export function makeFolder(folder: string, mode = 0o777): void {
-  const first = fs.mkdirSync(folder, { recursive: true, mode });
+export function makeDirectory(directory: string, mode = 0o777): void {
+  const first = fs.mkdirSync(directory, { recursive: true, mode });
   // Also for a folder that was there: whoever made it may have been killed before this.
-  const top = resolve(first ?? folder);
-  for (let made = resolve(folder); made.length >= top.length && made !== dirname(made); made = dirname(made))
+  const top = resolve(first ?? directory);
+  for (
+    let made = resolve(directory);
+    made.length >= top.length && made !== dirname(made);
+    made = dirname(made)
+  )
     try {
-      syncFolder(realFiles, dirname(made));
+      syncDirectory(realFiles, dirname(made));
     } catch (error) {
       // A parent that this user cannot read, or that lies on a file system without syncs, is not of its making.
       if (!["EACCES", "EINVAL", "EROFS"].includes(errnoOf(error))) throw error;
     }
 }
 
-/** Makes names durable: files that were made, renamed or removed in `folder`. Windows keeps them without being asked. */
-export function syncFolder(files: Files, folder: string): void {
-  if (process.platform !== "win32") syncPath(files, folder, "r");
+/** Makes names durable: files that were made, renamed or removed in `directory`. Windows keeps them without being asked. */
+export function syncDirectory(files: Files, directory: string): void {
+  if (process.platform !== "win32") syncPath(files, directory, "r");
 }
 
 /** Makes durable what was written to `path`, by whichever process. */
@@ -105,8 +109,8 @@ export function syncPath(files: Files, path: string, flags: "r" | "r+"): void {
 }
 
 /** Puts `text` with its checksum into a file, whole or not at all. Fails for lack of space only while the old one is there. */
-export function replaceFile(files: Files, folder: string, name: string, text: string): void {
-  const draft = join(folder, `${name}.tmp`);
+export function replaceFile(files: Files, directory: string, name: string, text: string): void {
+  const draft = join(directory, `${name}.tmp`);
   const file = files.openSync(draft, "w");
   try {
     writeAll(files, file, Buffer.from(`${checksum(text)} ${text}\n`));
@@ -115,8 +119,8 @@ export function replaceFile(files: Files, folder: string, name: string, text: st
     files.closeSync(file);
   }
   try {
-    files.renameSync(draft, join(folder, name));
-    syncFolder(files, folder);
+    files.renameSync(draft, join(directory, name));
+    syncDirectory(files, directory);
   } catch (error) {
     // From here on it is not known which of the two a start would find, so not even a full disk may be waited for.
     throw new Error(`replacing ${name} failed: ${String(error)}`, { cause: error });
@@ -124,8 +128,8 @@ export function replaceFile(files: Files, folder: string, name: string, text: st
 }
 
 /** The text in a file that `replaceFile` wrote; null when it is another one. */
-export function readReplaced(files: Files, folder: string, name: string): string | null {
-  const found = readFile(files, join(folder, name)).toString();
+export function readReplaced(files: Files, directory: string, name: string): string | null {
+  const found = readFile(files, join(directory, name)).toString();
   const text = found.slice(9, -1);
   return found === `${checksum(text)} ${text}\n` ? text : null;
 }

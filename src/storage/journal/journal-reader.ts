@@ -13,12 +13,12 @@ export interface JournalPlace {
 /** Reads segments one after the other and checks that no record is missing between them. */
 export class JournalReader {
   readonly #files: Files;
-  readonly #folder: string;
+  readonly #directory: string;
   #place: JournalPlace;
 
-  constructor(files: Files, folder: string, place: JournalPlace) {
+  constructor(files: Files, directory: string, place: JournalPlace) {
     this.#files = files;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#place = place;
   }
 
@@ -29,7 +29,7 @@ export class JournalReader {
 
   /** The records from the place to `upTo`, a segment at a time. */
   *readTo(upTo: JournalPlace): Generator<readonly JournalRecord[], void> {
-    for (const segment of segmentsIn(this.#files, this.#folder)) {
+    for (const segment of segmentsIn(this.#files, this.#directory)) {
       if (segment < this.#place.segment || this.#place.record >= upTo.record) continue;
       yield this.read(segment, segment === upTo.segment ? upTo.offset : Number.POSITIVE_INFINITY);
     }
@@ -41,7 +41,7 @@ export class JournalReader {
   /** The records that follow in `segment`, up to `to` or the end of what was written there. */
   read(segment: number, to = Number.POSITIVE_INFINITY): readonly JournalRecord[] {
     const from = segment === this.#place.segment ? this.#place.offset : 0;
-    const path = join(this.#folder, segmentName(segment));
+    const path = join(this.#directory, segmentName(segment));
     const { records, end, damaged } = scanRecords(readFile(this.#files, path, from, to));
     const due = this.#place.record;
     const first = records[0]?.number ?? due;
@@ -54,7 +54,7 @@ export class JournalReader {
   }
 
   #damaged(segment: number, why: string): Error {
-    return new Damage(this.#folder, `journal segment ${segmentName(segment)}: ${why}`);
+    return new Damage(this.#directory, `journal segment ${segmentName(segment)}: ${why}`);
   }
 }
 
@@ -62,10 +62,10 @@ export class JournalReader {
  * The segments that hold the records from `from` on. Those before them were wanted no more; a crash may have left some,
  * with gaps between them.
  */
-export function segmentsFrom(files: Files, folder: string, from: number): number[] {
-  const segments = segmentsIn(files, folder);
+export function segmentsFrom(files: Files, directory: string, from: number): number[] {
+  const segments = segmentsIn(files, directory);
   const start = segments.findLastIndex((segment) => {
-    const number = recordNumber(readFile(files, join(folder, segmentName(segment)), 0, SECTOR));
+    const number = recordNumber(readFile(files, join(directory, segmentName(segment)), 0, SECTOR));
     return number !== null && number <= from;
   });
   return segments.slice(Math.max(0, start));

@@ -2,7 +2,7 @@ import type { KvIterator, KvStore, Scheduler, WriteOp } from "../../runtime/api.
 import { afterThis } from "../../runtime/wait.js";
 import { asBuffer } from "../../wire/same-bytes.js";
 import { writeError } from "../engine-store.js";
-import { closedError, refusalOf } from "../errors.js";
+import { closedError, rejectionOf } from "../errors.js";
 import type { Witness } from "../sync-witness.js";
 import { entriesOf, pairsOf } from "./entries.js";
 import { call } from "./files.js";
@@ -19,7 +19,7 @@ const UNSYNCED_BYTES = 1024 * 1024;
 
 type Done = (error: Error | null) => void;
 
-/** A batch; `refusal` is set for one that is not written. */
+/** A batch; `rejection` is set for one that is not written. */
 interface Job {
   readonly ops: readonly WriteOp[];
   readonly done: Done;
@@ -73,9 +73,9 @@ export class JournalStore implements KvStore {
 
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }, done: Done): void {
     if (this.#closing !== null) return afterThis(() => done(closedError()));
-    const refusal = refusalOf(ops);
+    const rejection = rejectionOf(ops);
     const group = this.#openGroup();
-    group.jobs.push({ ops: refusal === null ? ops : [], done, refusal });
+    group.jobs.push({ ops: rejection === null ? ops : [], done, refusal: rejection });
     for (const op of ops) group.bytes += op.key.length + (op.type === "put" ? op.value.length : 0);
     if (options.sync || group.bytes >= UNSYNCED_BYTES) group.due = true;
     else this.#writeSoon();

@@ -4,7 +4,7 @@ import { isFull } from "../folder-errors.js";
 import { lockJournal } from "../folder-lock.js";
 import { SyncWitness } from "../sync-witness.js";
 import { segmentsIn } from "./catalog.js";
-import { type Files, makeFolder, realFiles } from "./files.js";
+import { type Files, makeDirectory, realFiles } from "./files.js";
 import { JournalStore } from "./journal-store.js";
 import { reported } from "./reported.js";
 import { Segments } from "./segments.js";
@@ -27,16 +27,21 @@ export interface JournalOptions {
  * Opens the store in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a folder that is locked by another
  * process, damaged, not writable, or that has lost writes it had acknowledged.
  */
-export async function openJournal(folder: string, options: JournalOptions = {}): Promise<KvStore> {
+export async function openJournal(directory: string, options: JournalOptions = {}): Promise<KvStore> {
   let release = (): void => undefined;
   try {
-    makeFolder(folder);
-    release = await lockJournal(folder);
-    const tables = await withSpace(() => openTablesThread(folder), options);
-    return assemble({ folder, files: realFiles, scheduler: realScheduler }, tables, options, release);
+    makeDirectory(directory);
+    release = await lockJournal(directory);
+    const tables = await withSpace(() => openTablesThread(directory), options);
+    return assemble(
+      { folder: directory, files: realFiles, scheduler: realScheduler },
+      tables,
+      options,
+      release,
+    );
   } catch (error) {
     release();
-    throw reported(folder, error);
+    throw reported(directory, error);
   }
 }
 

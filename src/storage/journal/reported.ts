@@ -4,8 +4,8 @@ import { openError } from "../folder-errors.js";
 import { Damage } from "./files.js";
 
 /** What went wrong with a folder, as an error that the product's interfaces know. */
-export function reported(folder: string, thrown: unknown): HoldfastError {
+export function reported(directory: string, thrown: unknown): HoldfastError {
   if (thrown instanceof HoldfastError) return thrown;
   if (thrown instanceof Damage) return storageFailed(thrown.message, REBUILD_FROM_PEERS, thrown);
-  return openError(folder, thrown as Error);
+  return openError(directory, thrown as Error);
 }

@@ -154,7 +154,7 @@ export class Segments {
       } finally {
         await this.#closeFile(draft);
       }
-      await this.#syncFolder();
+      await this.#syncDirectory();
       const file = await call<number>((done) => files.open(path, constants.O_RDWR | WRITE_THROUGH, done));
       return { id, file, bytes };
     } catch (error) {
@@ -176,7 +176,7 @@ export class Segments {
       );
   }
 
-  async #syncFolder(): Promise<void> {
+  async #syncDirectory(): Promise<void> {
     if (process.platform === "win32") return;
     const { files, folder } = this.#host;
     const handle = await call<number>((done) => files.open(folder, "r", done));

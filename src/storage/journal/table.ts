@@ -26,12 +26,12 @@ export interface TableInfo {
  */
 export function* writeTable(
   files: Files,
-  folder: string,
+  directory: string,
   name: string,
   view: MergedView,
   last: boolean,
 ): Generator<void, TableInfo> {
-  const path = join(folder, name);
+  const path = join(directory, name);
   const file = files.openSync(path, "w");
   let whole = false;
   try {
@@ -82,19 +82,19 @@ export class Table implements Run {
   readonly firstKeys: Buffer[] = [];
   readonly #blocks: Block[] = [];
   readonly #files: Files;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #file: number;
   #holders = 1;
 
   constructor(
     files: Files,
-    folder: string,
+    directory: string,
     readonly info: TableInfo,
   ) {
     this.#files = files;
-    this.#folder = folder;
+    this.#directory = directory;
     try {
-      this.#file = files.openSync(join(folder, info.name), "r");
+      this.#file = files.openSync(join(directory, info.name), "r");
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === "ENOENT") throw this.#damaged("it is missing");
       throw error;
@@ -145,6 +145,6 @@ export class Table implements Run {
   }
 
   #damaged(why: string): Error {
-    return new Damage(this.#folder, `table ${this.info.name}: ${why}`);
+    return new Damage(this.#directory, `table ${this.info.name}: ${why}`);
   }
 }

@@ -21,10 +21,10 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** Opens the tables of `folder` on a thread of their own. */
-export async function openTablesThread(folder: string): Promise<TablesLink> {
+/** Opens the tables of `directory` on a thread of their own. */
+export async function openTablesThread(directory: string): Promise<TablesLink> {
   const thread = new Worker(new URL("./tables-thread.js", import.meta.url), {
-    workerData: folder,
+    workerData: directory,
     // What was said to the process is not meant for it, as the kind of a program on the command line.
     execArgv: [],
     resourceLimits: THREAD_LIMITS,
@@ -32,7 +32,7 @@ export async function openTablesThread(folder: string): Promise<TablesLink> {
   const waiting = new Map<number, Waiting>();
   let calls = OPENING;
   let ended: Error | null = null;
-  const answer = (id: number, settle: (waiter: Waiting) => void): void => {
+  const respond = (id: number, settle: (waiter: Waiting) => void): void => {
     const waiter = waiting.get(id);
     waiting.delete(id);
     // A caller that waits keeps the process alive, an open store does not.
@@ -41,15 +41,15 @@ export async function openTablesThread(folder: string): Promise<TablesLink> {
   };
   const end = (error: Error): void => {
     ended ??= storageFailed(
-      `the thread that reads ${folder} has ended: ${error.message}`,
+      `the thread that reads ${directory} has ended: ${error.message}`,
       "start the node again; it resumes from its log",
       error,
     );
-    for (const id of [...waiting.keys()]) answer(id, ({ reject }) => reject(ended as Error));
+    for (const id of [...waiting.keys()]) respond(id, ({ reject }) => reject(ended as Error));
   };
   thread.on("message", (said: FromThread) =>
-    answer(said.id, ({ resolve, reject }) => {
-      if ("failed" in said) reject(errorOf(folder, said.failed));
+    respond(said.id, ({ resolve, reject }) => {
+      if ("failed" in said) reject(errorOf(directory, said.failed));
       else resolve(said.result as never);
     }),
   );
@@ -67,19 +67,19 @@ export async function openTablesThread(folder: string): Promise<TablesLink> {
   return linkOf(await send(null), (name, args) => send({ name, args }));
 }
 
-function errorOf(folder: string, { message, damaged, code }: Failure): Error {
+function errorOf(directory: string, { message, damaged, code }: Failure): Error {
   if (damaged) return storageFailed(message, REBUILD_FROM_PEERS);
-  return reported(folder, Object.assign(new Error(message), code === undefined ? {} : { code }));
+  return reported(directory, Object.assign(new Error(message), code === undefined ? {} : { code }));
 }
 
 /** Opens them on this thread. */
-export function openTablesHere(folder: string, files: Files, scheduler: Scheduler): TablesLink {
-  const tables = new Tables(folder, files, scheduler);
+export function openTablesHere(directory: string, files: Files, scheduler: Scheduler): TablesLink {
+  const tables = new Tables(directory, files, scheduler);
   return linkOf(tables.place, async (name, args) => {
     try {
       return await perform(tables, name, args);
     } catch (error) {
-      throw reported(folder, error);
+      throw reported(directory, error);
     }
   });
 }

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { Scheduler } from "../../runtime/api.js";
 import { isDeleted } from "./entries.js";
 import { readCatalog, segmentName, segmentsIn, tableName, tablesIn, writeCatalog } from "./catalog.js";
-import { type Files, isFull, syncFolder } from "./files.js";
+import { type Files, isFull, syncDirectory } from "./files.js";
 import { type JournalPlace, JournalReader, segmentsFrom } from "./journal-reader.js";
 import { joined, MergedView } from "./merged-view.js";
 import type { JournalRecord } from "./record.js";
@@ -32,7 +32,7 @@ interface View {
  * names it are on the disk. Every call is done when it returns, so this runs on a thread of its own.
  */
 export class Tables {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #files: Files;
   readonly #scheduler: Scheduler;
   readonly #reader: JournalReader;
@@ -49,15 +49,19 @@ export class Tables {
   #tidying: Promise<void> | null = null;
 
   /** Reads the catalog and the journal. Rejects what is damaged, and makes durable what it found. */
-  constructor(folder: string, files: Files, scheduler: Scheduler) {
-    this.#folder = folder;
+  constructor(directory: string, files: Files, scheduler: Scheduler) {
+    this.#directory = directory;
     this.#files = files;
     this.#scheduler = scheduler;
-    const catalog = readCatalog(files, folder);
-    this.#nextTable = (tablesIn(files, folder).at(-1) ?? 0) + 1;
+    const catalog = readCatalog(files, directory);
+    this.#nextTable = (tablesIn(files, directory).at(-1) ?? 0) + 1;
     this.#journalFrom = catalog.journalFrom;
-    this.#reader = new JournalReader(files, folder, { segment: 0, offset: 0, record: catalog.journalFrom });
-    const segments = segmentsFrom(files, folder, catalog.journalFrom);
+    this.#reader = new JournalReader(files, directory, {
+      segment: 0,
+      offset: 0,
+      record: catalog.journalFrom,
+    });
+    const segments = segmentsFrom(files, directory, catalog.journalFrom);
     let last: FoundJournal["last"] = null;
     for (const segment of segments) {
       const records = this.#reader.read(segment);
@@ -66,8 +70,8 @@ export class Tables {
       this.#sort(records);
     }
     try {
-      for (const info of catalog.tables) this.#tables = [...this.#tables, new Table(files, folder, info)];
-      recover(files, folder, catalog, { records: this.place.record - 1, segments, last });
+      for (const info of catalog.tables) this.#tables = [...this.#tables, new Table(files, directory, info)];
+      recover(files, directory, catalog, { records: this.place.record - 1, segments, last });
     } catch (error) {
       for (const table of this.#tables) table.release();
       throw error;
@@ -158,13 +162,13 @@ export class Tables {
 
   /** Whether a table of `bytes` leaves room for the journal. A disk that is filled for a moment is full for everybody. */
   #hasSpaceFor(bytes: number): boolean {
-    const { bavail, bsize } = this.#files.statfsSync(this.#folder);
+    const { bavail, bsize } = this.#files.statfsSync(this.#directory);
     return bavail * bsize > bytes + SPACE_LEFT_BYTES;
   }
 
   *#tidy(upTo: JournalPlace): Generator<void, void> {
     if (
-      segmentsIn(this.#files, this.#folder).filter((segment) => segment < upTo.segment).length <
+      segmentsIn(this.#files, this.#directory).filter((segment) => segment < upTo.segment).length <
       SEGMENTS_A_TABLE
     )
       return;
@@ -188,7 +192,7 @@ export class Tables {
     } finally {
       this.#leaving = 0;
     }
-    for (const segment of segmentsIn(this.#files, this.#folder))
+    for (const segment of segmentsIn(this.#files, this.#directory))
       if (segment < needed) this.#remove(segmentName(segment));
   }
 
@@ -210,20 +214,20 @@ export class Tables {
   *#replace(start: number, runs: readonly Run[], journalFrom: number): Generator<void, void> {
     const entries = new MergedView(runs, Buffer.alloc(0), null);
     const name = tableName(this.#nextTable++);
-    const info = yield* writeTable(this.#files, this.#folder, name, entries, start === 0);
+    const info = yield* writeTable(this.#files, this.#directory, name, entries, start === 0);
     const replaced = this.#tables.slice(start);
     const kept = this.#tables.slice(0, start);
     try {
       const tables = [...kept.map((table) => table.info), info];
       // The sync of a file does not promise its name, and the catalog must not be on the disk without that.
-      syncFolder(this.#files, this.#folder);
-      writeCatalog(this.#files, this.#folder, { journalFrom, tables, witnessed: true });
+      syncDirectory(this.#files, this.#directory);
+      writeCatalog(this.#files, this.#directory, { journalFrom, tables, witnessed: true });
     } catch (error) {
       if (isFull(error)) this.#remove(name);
       throw error;
     }
     this.#journalFrom = journalFrom;
-    this.#tables = [...kept, new Table(this.#files, this.#folder, info)];
+    this.#tables = [...kept, new Table(this.#files, this.#directory, info)];
     for (const table of replaced) {
       table.release();
       this.#remove(table.info.name);
@@ -245,7 +249,7 @@ export class Tables {
   }
 
   #remove(name: string): void {
-    this.#files.rmSync(join(this.#folder, name), { force: true });
+    this.#files.rmSync(join(this.#directory, name), { force: true });
   }
 }
 

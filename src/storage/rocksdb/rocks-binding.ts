@@ -58,12 +58,12 @@ export function rocksProblem(): { readonly why: string; readonly next: string } 
 }
 
 /** Makes a database object; nothing touches the disk before `open`. Throws where there is no binding for this platform. */
-export function newRocksDatabase(folder: string): RocksDatabase {
+export function newRocksDatabase(directory: string): RocksDatabase {
   const problem = rocksProblem();
-  if (problem === null) return (load(PACKAGE) as (folder: string) => RocksDatabase)(folder);
+  if (problem === null) return (load(PACKAGE) as (directory: string) => RocksDatabase)(directory);
   throw new StorageError(
     "unusable",
-    `data directory ${folder} cannot be opened, ${problem.why}`,
+    `data directory ${directory} cannot be opened, ${problem.why}`,
     problem.next,
   );
 }

@@ -4,7 +4,7 @@ import { asBuffer } from "../../wire/same-bytes.js";
 import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
 import { isOutOfSpace, openError } from "../folder-errors.js";
-import { makeFolder, realFiles } from "../journal/files.js";
+import { makeDirectory, realFiles } from "../journal/files.js";
 import {
   closeDatabase,
   openDatabase,
@@ -22,29 +22,29 @@ import { viewIterator } from "../view-iterator.js";
  * Opens the database in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a folder that is locked
  * by another process, damaged, not writable, or that has lost writes it had acknowledged.
  */
-export async function openRocks(folder: string, options: RocksOptions = {}): Promise<KvStore> {
+export async function openRocks(directory: string, options: RocksOptions = {}): Promise<KvStore> {
   try {
-    makeFolder(folder);
+    makeDirectory(directory);
   } catch (error) {
-    throw openError(folder, error as Error);
+    throw openError(directory, error as Error);
   }
   const open = async (acknowledged: number | null) =>
-    new RocksEngine(folder, await openDatabase(folder, options, acknowledged));
+    new RocksEngine(directory, await openDatabase(directory, options, acknowledged));
   const engine = await firstOpening(() => open(null), options);
   return new EngineStore(engine, {
     reopen: open,
     makeRoom: options.makeRoom ?? null,
     scheduler: realScheduler,
-    witness: await witnessOf(folder, engine),
+    witness: await witnessOf(directory, engine),
   });
 }
 
-async function witnessOf(folder: string, engine: RocksEngine): Promise<SyncWitness> {
+async function witnessOf(directory: string, engine: RocksEngine): Promise<SyncWitness> {
   try {
-    return new SyncWitness(realFiles, folder, realScheduler);
+    return new SyncWitness(realFiles, directory, realScheduler);
   } catch (error) {
     await engine.close();
-    throw openError(folder, error as Error);
+    throw openError(directory, error as Error);
   }
 }
 

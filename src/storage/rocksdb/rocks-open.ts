@@ -37,17 +37,17 @@ export interface OpenedDatabase {
  * `acknowledged`. Null at a start: the witness knows the number, and all tables are checked too, not only the log.
  */
 export async function openDatabase(
-  folder: string,
+  directory: string,
   options: RocksOptions,
   acknowledged: number | null,
 ): Promise<OpenedDatabase> {
   let count = acknowledged;
-  if (await holdsDatabase(folder)) {
-    await mustBeFree(folder);
-    count ??= reporting(folder, () => readWitness(realFiles, folder));
-    await checkDatabase(folder, count ?? 0, acknowledged === null);
+  if (await holdsDatabase(directory)) {
+    await mustBeFree(directory);
+    count ??= reporting(directory, () => readWitness(realFiles, directory));
+    await checkDatabase(directory, count ?? 0, acknowledged === null);
   }
-  const db = newRocksDatabase(folder);
+  const db = newRocksDatabase(directory);
   await openWith(db, {
     createIfMissing: true,
     errorIfExists: false,
@@ -56,18 +56,18 @@ export async function openDatabase(
     writeBufferSize: options.writeBufferBytes ?? 16 * 1024 * 1024,
     maxOpenFiles: 500,
   }).catch((error: Error) => {
-    throw openError(folder, error);
+    throw openError(directory, error);
   });
   try {
-    const found = await readKey(db, folder, SYNC_KEY);
+    const found = await readKey(db, directory, SYNC_KEY);
     const synced = found === null ? 0 : readU64(found, 0);
-    const witnessed = (await readKey(db, folder, WITNESSED_KEY)) !== null;
-    if (count === null && witnessed) throw reported(folder, witnessLost(folder));
-    const lost = lostWrites(folder, count ?? 0, synced);
+    const witnessed = (await readKey(db, directory, WITNESSED_KEY)) !== null;
+    if (count === null && witnessed) throw reported(directory, witnessLost(directory));
+    const lost = lostWrites(directory, count ?? 0, synced);
     if (lost !== null) throw lost;
     // What RocksDB found in its log it has written into a new table: it is durable, and no failed sync is repeated.
     if (acknowledged === null && (count !== synced || !witnessed))
-      reporting(folder, () => writeWitness(realFiles, folder, synced));
+      reporting(directory, () => writeWitness(realFiles, directory, synced));
     return { db, synced, witnessed };
   } catch (error) {
     await closeDatabase(db).catch(() => undefined);
@@ -75,11 +75,11 @@ export async function openDatabase(
   }
 }
 
-function reporting<T>(folder: string, work: () => T): T {
+function reporting<T>(directory: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw reported(folder, error);
+    throw reported(directory, error);
   }
 }
 
@@ -87,13 +87,13 @@ function reporting<T>(folder: string, work: () => T): T {
  * Rejects while another process has the database: its files may not be judged while they change. RocksDB takes the lock first
  * and then refuses what is there, as it is told.
  */
-async function mustBeFree(folder: string): Promise<void> {
-  const db = newRocksDatabase(folder);
+async function mustBeFree(directory: string): Promise<void> {
+  const db = newRocksDatabase(directory);
   try {
     await openWith(db, { createIfMissing: false, errorIfExists: true });
   } catch (error) {
     if (/^Invalid argument: .*exists \(error_if_exists is true\)$/s.test((error as Error).message)) return;
-    throw openError(folder, error as Error);
+    throw openError(directory, error as Error);
   }
   await closeDatabase(db);
 }
@@ -108,12 +108,12 @@ export function closeDatabase(db: RocksDatabase): Promise<void> {
 }
 
 /** The value of a key, null when there is none. Rejects with STORAGE_FAILED. */
-export function readKey(db: RocksDatabase, folder: string, key: Buffer): Promise<Buffer | null> {
+export function readKey(db: RocksDatabase, directory: string, key: Buffer): Promise<Buffer | null> {
   return new Promise((resolve, reject) => {
     db.get(key, (error, value) => {
       if (!error) resolve(value ?? null);
       else if (/^NotFound/.test(error.message)) resolve(null);
-      else reject(openError(folder, error));
+      else reject(openError(directory, error));
     });
   });
 }

@@ -18,14 +18,14 @@ export class RegisterOracle {
   private readonly indexOfSerial = new Map<number, number>();
   private readonly invoked = new Set<number>();
   private readonly acknowledged = new Map<number, number>();
-  private answeredUpTo = 0;
+  private completedUpTo = 0;
   acknowledgedWrites = 0;
   answeredReads = 0;
 
   /** A client begins to write this serial, or to read (0). */
   begins(serial: number): Started {
     if (serial !== 0) this.invoked.add(serial);
-    return { floor: this.answeredUpTo };
+    return { floor: this.completedUpTo };
   }
 
   /** The log holds a write of `serial` to `key`, committed at `index`; called once for each index, in order. */
@@ -61,7 +61,7 @@ export class RegisterOracle {
     }
     this.acknowledged.set(serial, index);
     this.acknowledgedWrites++;
-    if (index > this.answeredUpTo) this.answeredUpTo = index;
+    if (index > this.completedUpTo) this.completedUpTo = index;
   }
 
   /** A read was answered from a state at `index`. */
@@ -77,7 +77,7 @@ export class RegisterOracle {
       throw new Violation("client oracle", `a read of key ${key} at ${index} saw ${value}, not ${expected}`);
     }
     this.answeredReads++;
-    if (index > this.answeredUpTo) this.answeredUpTo = index;
+    if (index > this.completedUpTo) this.completedUpTo = index;
   }
 
   /** The durability scan at the end: `index` is what all members have applied. */

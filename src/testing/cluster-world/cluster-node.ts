@@ -15,7 +15,7 @@ import type { ReplicaNode } from "../../replica/replica.js";
 import { createStateMachine, EventKind, NEWEST_LEVEL, type StateMachine } from "../../state/index.js";
 import { NODE_EXIT, NodeExitError } from "../../runtime/exit-codes.js";
 import { claimStorage } from "../../node/open-storage.js";
-import { loadExit, refusedExit, replicaExit, storageExit } from "../../node/storage-exits.js";
+import { loadExit, rejectedExit, replicaExit, storageExit } from "../../node/storage-exits.js";
 import { DiskGuard, isDamage, type NodeStorage, type StoreKind } from "../../storage/index.js";
 import type { v1 } from "../../wire/index.js";
 import type { LogOracle } from "../log-oracle/index.js";
@@ -195,7 +195,7 @@ export class ClusterNode {
       onConnected: (peer) => events.onConnected(peer),
       onDisconnected: (peer, reason) => events.onDisconnected(peer, reason),
       onSnapshot: (from, first) => events.onSnapshot(from, first),
-      onRefused: (peer, refusal, here) => events.onRefused?.(peer, refusal, here),
+      onRefused: (peer, rejection, here) => events.onRefused?.(peer, rejection, here),
     };
     const admit: AdmitPeer = parts.remembersDisks ? (said) => storage.admitPeer(said) : () => null;
     return parts.peers.join(this.id, this.life, process, known, {
@@ -239,7 +239,7 @@ export class ClusterNode {
       },
       diskLow: () => this.diskLow || guard.full,
       onFatal: (reason, exitCode) => this.ended(process, replicaExit(reason, exitCode)),
-      onExpelled: (refusal) => this.ended(process, refusedExit(name, name, refusal)),
+      onExpelled: (rejection) => this.ended(process, rejectedExit(name, name, rejection)),
     }).catch((thrown: unknown) => {
       throw loadExit(name, thrown);
     });
@@ -353,7 +353,7 @@ export class ClusterNode {
       send: (name, request) => {
         const target = parts.node(name);
         if (target === undefined || !process.alive) return;
-        const answer = (): void => {
+        const respond = (): void => {
           const { coordinator, process: server } = target;
           if (coordinator === null || server === null) return;
           server.bind(() => {
@@ -365,7 +365,7 @@ export class ClusterNode {
             );
           })();
         };
-        parts.network.send(id, target.id, answer);
+        parts.network.send(id, target.id, respond);
       },
     };
   }

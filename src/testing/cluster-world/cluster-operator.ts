@@ -222,7 +222,7 @@ export class ClusterOperator {
         if (config.votersOutgoing.length === 0 && done(config)) return voter;
         const change = changeMembers(leader, { action, member: this.member(node.id, leader) });
         // A leader that dies meanwhile never answers.
-        await Promise.race([change.catch(refusalOnly), world.pause(TIMEOUT_US)]);
+        await Promise.race([change.catch(rejectionOnly), world.pause(TIMEOUT_US)]);
       }
       await world.pause(SETTLE_PAUSE_US);
     }
@@ -260,6 +260,6 @@ function holds({ voters, learners }: ConfState, id: number): boolean {
   return voters.includes(id) || learners.includes(id);
 }
 
-function refusalOnly(error: unknown): void {
+function rejectionOnly(error: unknown): void {
   if (!(error instanceof HoldfastError)) throw error;
 }

@@ -6,7 +6,7 @@ import { Violation } from "../sim/simulation.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import type { ProtocolClient } from "./protocol-client.js";
 
-const FOLDER = "filled";
+const DIRECTORY = "filled";
 const AGAIN_US = 200_000;
 const D = v1.Disposition;
 
@@ -21,13 +21,13 @@ export class FillBoard {
 
   /** Nobody changes a file after its maker. */
   check(world: ClusterWorld): void {
-    const folder = world.share.root.names?.get(FOLDER);
+    const directory = world.share.root.names?.get(DIRECTORY);
     for (const n of this.kept) {
-      const data = folder?.names?.get(`${n}`)?.data;
+      const data = directory?.names?.get(`${n}`)?.data;
       if (data?.[0] !== (n & 0xff))
         throw new Violation(
           "acknowledged write lost",
-          `${FOLDER}/${n} was flushed and closed, and is not whole`,
+          `${DIRECTORY}/${n} was flushed and closed, and is not whole`,
         );
     }
   }
@@ -74,7 +74,7 @@ export class FillClient {
         await this.world.pause(AGAIN_US);
         continue;
       }
-      if (this.next === 0) await this.client.ask({ makeDirectory: { share: "demo", path: FOLDER } });
+      if (this.next === 0) await this.client.ask({ makeDirectory: { share: "demo", path: DIRECTORY } });
       this.next = Math.max(this.next + 1, this.board.highest - 1);
       this.board.highest = Math.max(this.board.highest, this.next);
       await this.make(this.next);
@@ -92,7 +92,7 @@ export class FillClient {
     if (!open?.handle) return this.client.leave();
     if (open.createAction === v1.CreateAction.OPENED) return this.giveUp(n, open.handle);
     if (board.kept.has(n))
-      throw new Violation("one create", `${FOLDER}/${n} was flushed and closed, and is made again`);
+      throw new Violation("one create", `${DIRECTORY}/${n} was flushed and closed, and is made again`);
     // A loss of power may have taken the name back, and then the other one's handle has gone with its node.
     if (board.made.has(n)) board.taken.add(n);
     board.made.add(n);
@@ -110,7 +110,7 @@ export class FillClient {
       if (taken)
         throw new Violation(
           "share modes",
-          `${FOLDER}/${n} was written to beside a handle that shares nothing`,
+          `${DIRECTORY}/${n} was written to beside a handle that shares nothing`,
         );
     }
     const flushed = await this.client.ask({ flush: { handle } });
@@ -133,7 +133,7 @@ export class FillClient {
     return this.client.ask({
       open: {
         share: "demo",
-        path: `${FOLDER}/${n}`,
+        path: `${DIRECTORY}/${n}`,
         desiredAccess: 0x187,
         shareMode: {},
         disposition,

@@ -22,24 +22,24 @@ type Told = "made" | "closed" | "taken";
  * A client fills a directory, and leaves some files open to nobody else. Another one creates one of them too, at any moment, and opens
  * those. A third opens files right after their close. The node may die in between, or stop and go on late.
  */
-export async function folderFilled(stage: Stage, planned: Fault): Promise<void> {
+export async function directoryFilled(stage: Stage, planned: Fault): Promise<void> {
   const { world, prng } = stage;
   const [writer, rival, reader] = [stage.client(), stage.client(), stage.client()];
   await writer.come();
   await rival.come();
   await reader.come();
-  const folder = `filled ${world.sim.nowUs}`;
-  await rival.insist({ makeDirectory: { share: "demo", path: folder } }, 0);
+  const directory = `filled ${world.sim.nowUs}`;
+  await rival.insist({ makeDirectory: { share: "demo", path: directory } }, 0);
   const owner = writer.owner();
   const told: Told[] = [];
-  const filling = fill(stage, writer, reader, folder, told);
+  const filling = fill(stage, writer, reader, directory, told);
   const untilUs = world.sim.nowUs + FILLING_US;
   for (const first = prng.below(FILES); told.length < first && world.sim.nowUs < untilUs; )
     await world.pause(prng.exponential(2_000));
   const fault = world.hostile && owner?.running ? planned : "";
   const over = owner && fault !== "" ? broken(stage, owner, fault === "died") : Promise.resolve();
   const wanted = prng.between(3, FILES - 1);
-  const path = `${folder}/${wanted}`;
+  const path = `${directory}/${wanted}`;
   const { error } = await rival.insist({ open: rival.create(path, D.CREATE) }, 0);
   const taken = error?.code === ErrorCode.OBJECT_NAME_COLLISION;
   await filling;
@@ -48,9 +48,9 @@ export async function folderFilled(stage: Stage, planned: Fault): Promise<void> 
   if (taken && told[wanted] === "taken" && !stage.stopped && world.hostile)
     throw new Violation("one create", `${path} was made by neither client`);
   for (const [n, what] of told.entries())
-    if (what === "made" && fault === "") await openByOne(stage, rival, `${folder}/${n}`);
+    if (what === "made" && fault === "") await openByOne(stage, rival, `${directory}/${n}`);
   await over;
-  for (const [n, what] of told.entries()) if (what === "closed") mustBeWhole(stage, folder, n);
+  for (const [n, what] of told.entries()) if (what === "closed") mustBeWhole(stage, directory, n);
   if (!stage.stopped) stage.played(`folder filled${fault && `, its owner ${fault}`}`);
   await writer.end();
   await rival.end();
@@ -74,14 +74,14 @@ async function fill(
   stage: Stage,
   { protocol }: SceneClient,
   reader: SceneClient,
-  folder: string,
+  directory: string,
   told: Told[],
 ): Promise<void> {
   for (let n = 0; n < FILES && !stage.stopped; n++) {
     const { open, error } = await protocol.ask({
       open: {
         share: "demo",
-        path: `${folder}/${n}`,
+        path: `${directory}/${n}`,
         desiredAccess: 0x187,
         shareMode: {},
         // On a continuously available share an exclusive create is never delegated.
@@ -106,14 +106,17 @@ async function fill(
     told[n] = "made";
     const written = await protocol.ask({ write: { handle, offset: 0, data: new Uint8Array([n]) } });
     if (n % 3 === 2) continue;
-    const read = () => reader.insist({ open: reader.create(`${folder}/${n}`, D.OPEN) }, 0);
+    const read = () => reader.insist({ open: reader.create(`${directory}/${n}`, D.OPEN) }, 0);
     // This recalls the handle.
     if (stage.prng.chance(0.25)) await read();
     const closed = await protocol.ask({ close: { handle } });
     if (!written.error && !closed.error) told[n] = "closed";
     if (closed.error || !stage.prng.chance(0.5)) continue;
     if ((await read()).error?.code === ErrorCode.SHARING_VIOLATION)
-      throw new Violation("acknowledged close", `${folder}/${n} was closed, and still excludes another open`);
+      throw new Violation(
+        "acknowledged close",
+        `${directory}/${n} was closed, and still excludes another open`,
+      );
   }
 }
 
@@ -125,11 +128,11 @@ async function openByOne(stage: Stage, rival: SceneClient, path: string): Promis
 }
 
 /** Nobody else writes to it, so it holds what its maker was told is written. */
-function mustBeWhole({ world }: Stage, folder: string, n: number): void {
-  const data = world.share.root.names?.get(folder)?.names?.get(`${n}`)?.data;
+function mustBeWhole({ world }: Stage, directory: string, n: number): void {
+  const data = world.share.root.names?.get(directory)?.names?.get(`${n}`)?.data;
   if (data?.length !== 1 || data[0] !== n)
     throw new Violation(
       "answered writes",
-      `${folder}/${n} was written and closed, and holds ${data?.length ?? "nothing"}`,
+      `${directory}/${n} was written and closed, and holds ${data?.length ?? "nothing"}`,
     );
 }

@@ -70,8 +70,8 @@ export class LockHistory {
 }
 
 function describe({ input, callUs, returnUs, output }: LockOperation): string {
-  const answer = output === null ? "nobody knows" : output.done ? "done" : "refused";
-  return `${input.holder} ${what(input)} [${callUs}, ${returnUs}]: ${answer}`;
+  const response = output === null ? "nobody knows" : output.done ? "done" : "refused";
+  return `${input.holder} ${what(input)} [${callUs}, ${returnUs}]: ${response}`;
 }
 
 function what(input: RangeLockInput): string {

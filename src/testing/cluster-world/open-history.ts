@@ -45,7 +45,7 @@ export type OpenRequest = Pick<Holding, "client" | "file" | "holder" | "mode" | 
  * word to its client. An open with unknown outcome may come to be at any time, and may end at any time.
  */
 export class OpenHistory {
-  private readonly refusals: OpenOperation[] = [];
+  private readonly rejections: OpenOperation[] = [];
   private readonly opens: OpenOperation[] = [];
   private readonly holdings: Holding[] = [];
   /** Under way: each may have come to be and refuse others, although its client was not told yet. */
@@ -64,7 +64,7 @@ export class OpenHistory {
   /** It was refused because of a share mode. */
   refused(request: OpenRequest, returnUs: number): void {
     this.inFlight.delete(request);
-    this.refusals.push(openOf(request, returnUs, { done: false }));
+    this.rejections.push(openOf(request, returnUs, { done: false }));
   }
 
   /** It was granted for `timeoutUs`; zero: for an unknown time. */
@@ -121,7 +121,7 @@ export class OpenHistory {
   /** All calls, and the ends that may have come unasked. */
   operations(): OpenOperation[] {
     const inFlight = [...this.inFlight].flatMap(possible);
-    return [...this.refusals, ...this.opens, ...this.holdings.flatMap(endsOf), ...inFlight];
+    return [...this.rejections, ...this.opens, ...this.holdings.flatMap(endsOf), ...inFlight];
   }
 
   /** Throws when some file's opens fit into no order. Tells how many files could be decided. */
@@ -175,6 +175,6 @@ function told(part: readonly OpenOperation[], longest: readonly number[]): strin
 
 function describe({ input, callUs, returnUs, output }: OpenOperation): string {
   const what = "end" in input ? "ends" : `opens ${input.open.access}/${input.open.share}`;
-  const answer = output === null ? "nobody knows" : output.done ? "done" : "refused";
-  return `${input.holder} ${what} [${callUs}, ${returnUs}]: ${answer}`;
+  const response = output === null ? "nobody knows" : output.done ? "done" : "refused";
+  return `${input.holder} ${what} [${callUs}, ${returnUs}]: ${response}`;
 }

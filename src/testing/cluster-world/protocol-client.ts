@@ -104,9 +104,9 @@ export class ProtocolClient {
 
   private hungUp(): void {
     this.stream = null;
-    const answers = [...this.waiting.values()];
+    const responses = [...this.waiting.values()];
     this.waiting.clear();
-    for (const answer of answers) answer({ error: { code: ErrorCode.SERVER_UNAVAILABLE } });
+    for (const respond of responses) respond({ error: { code: ErrorCode.SERVER_UNAVAILABLE } });
   }
 
   private heard(response: v1.IFileResponse): void {
@@ -114,9 +114,9 @@ export class ProtocolClient {
     const cancelled = this.cancels.delete(response.id ?? 0);
     if (!response.error && !response.notice && !cancelled) this.heardUs = this.sim.nowUs;
     if (response.notice) return this.onNotice(response.notice);
-    const answer = this.waiting.get(response.id ?? 0);
+    const respond = this.waiting.get(response.id ?? 0);
     this.waiting.delete(response.id ?? 0);
-    answer?.(response);
+    respond?.(response);
   }
 
   /** Id of the call that is sent next, for a cancel. */

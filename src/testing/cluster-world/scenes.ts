@@ -6,7 +6,7 @@ import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterSettings } from "./cluster-settings.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import { directoryLeases } from "./directory-scene.js";
-import { folderFilled } from "./fill-scene.js";
+import { directoryFilled } from "./fill-scene.js";
 import { lateMember } from "./late-member-scene.js";
 import { massReclaim } from "./reclaim-scene.js";
 import { contentsPut } from "./put-scene.js";
@@ -68,9 +68,9 @@ export class Scenes implements Stage {
       () => diskRunsFull(this),
       () => lateWrite(this),
       () => appendNotSynced(this),
-      () => folderFilled(this, ""),
-      () => folderFilled(this, "died"),
-      () => folderFilled(this, "stopped"),
+      () => directoryFilled(this, ""),
+      () => directoryFilled(this, "died"),
+      () => directoryFilled(this, "stopped"),
     ];
     let order: typeof scenes = [];
     while (!this.stopped) {
@@ -129,8 +129,8 @@ export class Scenes implements Stage {
     const goesOnUs = world.sim.nowUs + prng.between(25, 50) * 100_000;
     protocol.leave();
     await client.come();
-    const answer = await client.insist({ list: { share: "demo", path: "" } }, 0);
-    if (!answer.error) this.played("served by another while its owner was stopped");
+    const response = await client.insist({ list: { share: "demo", path: "" } }, 0);
+    if (!response.error) this.played("served by another while its owner was stopped");
     await world.pause(Math.max(1, goesOnUs - world.sim.nowUs));
     if (owner.life === life) owner.pause(false);
     await world.pause(200_000);
@@ -155,14 +155,14 @@ export class Scenes implements Stage {
     const owner = client.owner();
     const { name } = client.protocol.identity;
     const paths = Array.from({ length: CALLS_AT_ONCE }, (_, n) => `${name} ${n}`);
-    const answers = paths.map((path, n) => client.insist({ open: client.create(path, D.CREATE) }, n + 1));
+    const responses = paths.map((path, n) => client.insist({ open: client.create(path, D.CREATE) }, n + 1));
     await world.pause(prng.exponential(prng.pick([1_000, 5_000, 20_000])));
     if (owner !== undefined && world.hostile) {
       owner.crash(false);
       world.restartLater(owner);
       this.played("owner killed while it creates files");
     }
-    for (const { error } of await Promise.all(answers))
+    for (const { error } of await Promise.all(responses))
       if (error?.code === ErrorCode.OBJECT_NAME_COLLISION)
         throw new Violation(
           "exactly once",

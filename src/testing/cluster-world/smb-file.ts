@@ -25,13 +25,13 @@ import type { ByteRange } from "../../client/index.js";
 import type { Prng } from "../sim/prng.js";
 import type { SimProcess } from "../sim/sim-process.js";
 import { Violation } from "../sim/simulation.js";
-import { type Answer, context, createBody, fixed, leaseOf, SmbTalker } from "../smb/talker.js";
+import { type Response, context, createBody, fixed, leaseOf, SmbTalker } from "../smb/talker.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import type { LockedFile, WayIn } from "./lock-client.js";
 import type { Link } from "./sim-socket.js";
 
 const DIAL_MS = 400;
-const ANSWER_WITHIN_US = 2_500_000;
+const RESPONSE_TIMEOUT_US = 2_500_000;
 const GIVE_UP_US = 8_000_000;
 const PAUSE_US = 20_000;
 const KEPT_MS = 10_000;
@@ -147,11 +147,11 @@ export class SmbFile implements LockedFile, WayIn {
   }
 
   /** Says it until it is answered, over as many connections as that takes. */
-  private ask(command: Command, bodyFor: (file: Buffer) => Buffer): Promise<Answer> {
+  private ask(command: Command, bodyFor: (file: Buffer) => Buffer): Promise<Response> {
     return this.withRetries(async () => {
       const talker = await this.present();
       if (talker === null) return null;
-      return this.answerOf(talker, command, bodyFor(this.file as Buffer));
+      return this.responseOf(talker, command, bodyFor(this.file as Buffer));
     });
   }
 
@@ -165,19 +165,19 @@ export class SmbFile implements LockedFile, WayIn {
   }
 
   /** One request over one connection; null when it has to be said again. */
-  private async answerOf(
+  private async responseOf(
     talker: SmbTalker,
     command: Command,
     body: Buffer,
     flags = 0,
-  ): Promise<Answer | null> {
+  ): Promise<Response | null> {
     const askedUs = this.world.sim.nowUs;
-    const timer = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
-    const answer = await talker.one(command, body, { flags });
+    const timer = this.world.sim.after(RESPONSE_TIMEOUT_US, () => this.drop());
+    const response = await talker.one(command, body, { flags });
     timer.cancel();
-    if (OVER.has(answer.status)) this.drop();
+    if (OVER.has(response.status)) this.drop();
     else if (this.isOpen) this.heardUs = askedUs;
-    return LATER.has(answer.status) ? null : answer;
+    return LATER.has(response.status) ? null : response;
   }
 
   /** The connection on which the file is open; null if there is none yet. */
@@ -195,18 +195,18 @@ export class SmbFile implements LockedFile, WayIn {
     this.asked = true;
     const wanted = createBody(this.name, { oplock: LEASE, contexts });
     const askedUs = this.world.sim.nowUs;
-    const answer = await this.answerOf(talker, SMB2_CREATE, wanted, flags);
-    if (answer === null) return null;
-    if (answer.status !== 0) this.refused(answer.status);
+    const response = await this.responseOf(talker, SMB2_CREATE, wanted, flags);
+    if (response === null) return null;
+    if (response.status !== 0) this.rejected(response.status);
     const { tally } = this.world.sim;
     tally.situation(this.file === null ? "file opened over SMB" : "SMB client has its handle back");
-    this.file = Buffer.from(answer.body.subarray(64, 80));
+    this.file = Buffer.from(response.body.subarray(64, 80));
     this.isOpen = true;
     this.heardUs = askedUs;
     return talker;
   }
 
-  private refused(status: number): void {
+  private rejected(status: number): void {
     const { sim } = this.world;
     const keptUs = KEPT_MS * 1_000 * (1 - CLOCK_SLACK);
     const isGone = status === STATUS_OBJECT_NAME_NOT_FOUND && this.file !== null;
@@ -248,7 +248,7 @@ export class SmbFile implements LockedFile, WayIn {
     }
     this.talker = talker;
     this.hangUp = () => link?.close();
-    const timer = this.world.sim.after(ANSWER_WITHIN_US, () => this.drop());
+    const timer = this.world.sim.after(RESPONSE_TIMEOUT_US, () => this.drop());
     talker.onNotice = (notice) => this.giveUp(talker, notice);
     const isIn =
       (await talker.negotiate()).status === 0 &&
@@ -261,11 +261,11 @@ export class SmbFile implements LockedFile, WayIn {
   }
 
   /** Somebody else wants the file: lets go of what it may cache. */
-  private giveUp(talker: SmbTalker, { body }: Answer): void {
+  private giveUp(talker: SmbTalker, { body }: Response): void {
     this.world.sim.tally.situation("SMB client told to give up what it caches");
     if ((body.readUInt32LE(4) & ACKNOWLEDGE) === 0) return;
-    const answer = fixed(36, { b_8: body.subarray(8, 24), u32_24: body.readUInt32LE(28) });
-    void talker.one(SMB2_OPLOCK_BREAK, answer);
+    const response = fixed(36, { b_8: body.subarray(8, 24), u32_24: body.readUInt32LE(28) });
+    void talker.one(SMB2_OPLOCK_BREAK, response);
   }
 
   private drop(): void {

@@ -235,15 +235,15 @@ export class SimStreams {
       lastArrivalUs: 0,
       closed: false,
     };
-    const answer = (response: v1.IFileResponse): void => {
+    const respond = (response: v1.IFileResponse): void => {
       const bytes = v1.FileResponse.encode(response).finish();
       this.carry(listener.place, place, listener.process, client, () => v1.FileResponse.decode(bytes));
     };
     const peer = { principal, address: `client ${place}` };
-    const channel = listener.fileNode.connect(peer, answer);
+    const channel = listener.fileNode.connect(peer, respond);
     const server: Side<v1.IFileRequest> = {
       process: listener.process,
-      onMessage: (request) => void this.serve(listener, channel, request).then(answer),
+      onMessage: (request) => void this.serve(listener, channel, request).then(respond),
       onClosed: () => channel.close(),
       lastArrivalUs: 0,
       closed: false,

@@ -1,5 +1,5 @@
 import type { ReplicaNode } from "../../replica/replica.js";
-import { levelOf, NEWEST_LEVEL } from "../../state/index.js";
+import { clusterVersionOf, NEWEST_LEVEL } from "../../state/index.js";
 import type { Prng } from "../sim/prng.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
@@ -41,7 +41,7 @@ export class Upgrade {
 
   /** Whether the cluster uses what its members can do. */
   done(leader: ReplicaNode): boolean {
-    if (levelOf(leader.state.cluster()) < NEWEST_LEVEL) return false;
+    if (clusterVersionOf(leader.state.cluster()) < NEWEST_LEVEL) return false;
     if (this.older.length > 0) this.world.sim.tally.situation("level raised after an upgrade");
     return true;
   }

@@ -57,10 +57,10 @@ export class WildCalls {
     const request = this.request();
     this.sent.push({ body, request });
     if (this.sent.length > 8) this.sent.shift();
-    const answer = client.ask(body, { request });
+    const result = client.ask(body, { request });
     // An answer that is lost with its connection: the client has to ask again.
     if (prng.chance(0.04)) world.sim.after(prng.exponential(3_000), () => client.leave());
-    const response = await answer;
+    const response = await result;
     if (response.error?.code === ErrorCode.INTERNAL)
       throw new Violation("internal error", response.error.message ?? "without a message");
     const unanswered = response.error?.code === ErrorCode.SERVER_UNAVAILABLE;
@@ -151,7 +151,7 @@ export class WildCalls {
       const callId = client.nextCallId;
       void client
         .ask({ lock }, { patient: true, request: this.request() })
-        .then((answer) => this.locked(handle, lock, answer));
+        .then((response) => this.locked(handle, lock, response));
       if (prng.chance(0.5))
         this.wild.world.sim.after(prng.exponential(300_000), () => void client.ask({ cancel: { callId } }));
       return;

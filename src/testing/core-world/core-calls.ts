@@ -11,7 +11,7 @@ interface PendingWrite {
 }
 
 /** Gets what was read; null means that the read failed. */
-export type ReadDone = (answer: { readonly index: number; readonly state: RegisterState } | null) => void;
+export type ReadDone = (response: { readonly index: number; readonly state: RegisterState } | null) => void;
 
 interface PendingRead {
   readonly done: ReadDone;

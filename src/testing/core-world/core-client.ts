@@ -143,11 +143,11 @@ export class CoreClient {
       timer?.cancel();
       this.later();
     };
-    const accepted = node.read((answer) => {
+    const accepted = node.read((response) => {
       if (settled) return;
-      if (answer !== null) {
-        const value = answer.state.registers[key] as number;
-        oracle.readAnswered(started, key, answer.index, value);
+      if (response !== null) {
+        const value = response.state.registers[key] as number;
+        oracle.readAnswered(started, key, response.index, value);
         this.world.history.push({
           client: this.id,
           key,

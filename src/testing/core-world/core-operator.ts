@@ -130,8 +130,8 @@ export class CoreOperator {
     const target = this.prng.pick(voters);
     const at = this.prng.chance(0.8) ? leader : this.prng.pick(this.target.nodes());
     if (!at.running || at.paused) return;
-    const refused = at.act((member) => member.transferLeader(target));
-    if (refused === null) this.target.sim.tally.fault("leadership transfer asked");
+    const rejected = at.act((member) => member.transferLeader(target));
+    if (rejected === null) this.target.sim.tally.fault("leadership transfer asked");
   }
 
   /** A broken connection makes a follower doubt its leader at once. */

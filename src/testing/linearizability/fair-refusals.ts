@@ -11,20 +11,20 @@ type LockOperation = Operation<RangeLockInput, RangeLockOutput>;
  */
 export function withoutFairRefusals(history: readonly LockOperation[]): LockOperation[] {
   return history.filter(
-    (refused) =>
-      !isRefusedLock(refused) || !history.some((other) => other !== refused && explains(other, refused)),
+    (rejected) =>
+      !isRejectedLock(rejected) || !history.some((other) => other !== rejected && explains(other, rejected)),
   );
 }
 
-function isRefusedLock({ input, output }: LockOperation): boolean {
+function isRejectedLock({ input, output }: LockOperation): boolean {
   return "lock" in input && output !== null && !output.done;
 }
 
 /** True for a lock request of another client, for an overlapping range, that was under way at the same time. */
-function explains(other: LockOperation, refused: LockOperation): boolean {
-  const [a, b] = [other.input, refused.input];
+function explains(other: LockOperation, rejected: LockOperation): boolean {
+  const [a, b] = [other.input, rejected.input];
   if (!("lock" in a) || !("lock" in b) || a.holder === b.holder) return false;
-  const atOnce = other.callUs <= refused.returnUs && refused.callUs <= other.returnUs;
+  const atOnce = other.callUs <= rejected.returnUs && rejected.callUs <= other.returnUs;
   const meet = a.lock.start < b.lock.end && b.lock.start < a.lock.end;
   return atOnce && meet && (a.exclusive || b.exclusive);
 }

@@ -46,9 +46,9 @@ export interface Grant {
 /** Creates that this command let through, parked ones that it woke included; no repeats and no replays. */
 export function grantsOf(entry: Entry, { result, events }: Applied): Grant[] {
   const grants: Grant[] = [];
-  const add = (answer: v1.ICommandResult | null | undefined): void => {
-    const open = answer?.open;
-    if (!answer || answer.error || answer.repeated || !open?.handle || open.replayed) return;
+  const add = (response: v1.ICommandResult | null | undefined): void => {
+    const open = response?.open;
+    if (!response || response.error || response.repeated || !open?.handle || open.replayed) return;
     // 3 is PARKED.
     if (open.status === 3 || !open.status) return;
     const fileId = (open.effect ? open.effect.fileId : open.handle.fileId) ?? "";

@@ -118,9 +118,9 @@ export class NameRule implements Rule {
     const changed = this.changed.get(`${open.share}:${open.path}`) ?? 0;
     const looked = open.observed?.revision ?? 0;
     return ({ result }) => {
-      const { open: answer } = result;
+      const { open: response } = result;
       // 3 is PARKED.
-      if (result.error || result.repeated || !answer || answer.replayed || answer.status === 3) return;
+      if (result.error || result.repeated || !response || response.replayed || response.status === 3) return;
       if (looked < changed)
         violated(
           "outdated observation",

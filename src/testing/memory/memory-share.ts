@@ -78,8 +78,8 @@ export class MemoryShare {
   }
 
   /** Puts a name into a folder, replacing what stands there, or takes it out with `inode` null. */
-  setName(folder: MemoryInode, name: string, inode: MemoryInode | null): () => void {
-    const names = namesOf(folder);
+  setName(directory: MemoryInode, name: string, inode: MemoryInode | null): () => void {
+    const names = namesOf(directory);
     const before = names.get(name);
     const put = (value: MemoryInode | undefined | null) => {
       const present = names.get(name);
@@ -95,14 +95,14 @@ export class MemoryShare {
   }
 
   /** Remembers how to take a change of names back, until one of its folders is synced. */
-  record(folders: readonly MemoryInode[], undo: () => void): void {
-    this.journal.push({ folders, undo });
+  record(directories: readonly MemoryInode[], undo: () => void): void {
+    this.journal.push({ folders: directories, undo });
   }
 
   /** Everything up to the last change of this folder is durable, as with one journal for the file system. */
-  syncNames(folder: MemoryInode): void {
+  syncNames(directory: MemoryInode): void {
     let last = this.journal.length - 1;
-    while (last >= 0 && !this.journal[last]?.folders.includes(folder)) last--;
+    while (last >= 0 && !this.journal[last]?.folders.includes(directory)) last--;
     this.journal.splice(0, last + 1);
   }
 

@@ -84,8 +84,8 @@ export class MemoryVfs implements Vfs {
       const target = this.find(to);
       if (target === inode) return;
       if (target !== undefined) checkReplace(inode, target, to);
-      const source = this.folderOf(from);
-      const destination = this.folderOf(to);
+      const source = this.directoryOf(from);
+      const destination = this.directoryOf(to);
       const undoPut = this.share.setName(destination, baseName(to), inode);
       const undoTake = this.share.setName(source, baseName(from), null);
       this.share.record([source, destination], () => {
@@ -164,7 +164,7 @@ export class MemoryVfs implements Vfs {
   }
 
   async *names(path: string): AsyncGenerator<readonly string[]> {
-    const names = await this.run("list", path, () => [...namesOf(this.folder(path)).keys()]);
+    const names = await this.run("list", path, () => [...namesOf(this.directory(path)).keys()]);
     yield names.filter((name) => !name.startsWith(RESERVED_PREFIX));
   }
 
@@ -174,9 +174,9 @@ export class MemoryVfs implements Vfs {
 
   statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
     return this.run("stat", path, () => {
-      const folder = namesOf(this.folder(path));
+      const directory = namesOf(this.directory(path));
       return names.map((name) => {
-        const inode = folder.get(name);
+        const inode = directory.get(name);
         return inode === undefined ? null : statOf(inode);
       });
     });
@@ -184,7 +184,7 @@ export class MemoryVfs implements Vfs {
 
   syncDirectory(path: string): Promise<void> {
     return this.run("syncDirectory", path, () => {
-      this.share.syncNames(this.folder(path));
+      this.share.syncNames(this.directory(path));
     });
   }
 
@@ -236,7 +236,7 @@ export class MemoryVfs implements Vfs {
 
   private find(path: string): MemoryInode | undefined {
     if (path === "") return this.share.root;
-    return namesOf(this.folderOf(path)).get(baseName(path));
+    return namesOf(this.directoryOf(path)).get(baseName(path));
   }
 
   private must(path: string): MemoryInode {
@@ -246,35 +246,35 @@ export class MemoryVfs implements Vfs {
     return inode;
   }
 
-  private folder(path: string): MemoryInode {
+  private directory(path: string): MemoryInode {
     const inode = this.find(path);
     if (inode?.names) return inode;
     throw new HoldfastError(ErrorCode.OBJECT_PATH_NOT_FOUND, `${path}: no such folder`);
   }
 
-  private folderOf(path: string): MemoryInode {
-    let folder = this.share.root;
+  private directoryOf(path: string): MemoryInode {
+    let directory = this.share.root;
     const parent = parentOf(path);
-    if (parent === "") return folder;
+    if (parent === "") return directory;
     for (const name of parent.split("/")) {
-      const next = folder.names?.get(name);
+      const next = directory.names?.get(name);
       if (next === undefined || next.names === null)
         throw new HoldfastError(ErrorCode.OBJECT_PATH_NOT_FOUND, `${path}: folder "${name}" is missing`);
-      folder = next;
+      directory = next;
     }
-    return folder;
+    return directory;
   }
 
   private addName(path: string, inode: MemoryInode): void {
-    const folder = this.folderOf(path);
-    if (namesOf(folder).has(baseName(path)))
+    const directory = this.directoryOf(path);
+    if (namesOf(directory).has(baseName(path)))
       throw new HoldfastError(ErrorCode.OBJECT_NAME_COLLISION, `${path}: already exists`);
-    this.share.record([folder], this.share.setName(folder, baseName(path), inode));
+    this.share.record([directory], this.share.setName(directory, baseName(path), inode));
   }
 
   private takeName(path: string): void {
-    const folder = this.folderOf(path);
-    this.share.record([folder], this.share.setName(folder, baseName(path), null));
+    const directory = this.directoryOf(path);
+    this.share.record([directory], this.share.setName(directory, baseName(path), null));
   }
 }
 

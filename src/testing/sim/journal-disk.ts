@@ -6,14 +6,14 @@ import { scanRecords, SECTOR } from "../../storage/journal/record.js";
 import { readWitness } from "../../storage/sync-witness.js";
 import { hex } from "../../wire/format.js";
 import { SimDisk, type SimOpener } from "./sim-disk.js";
-import { type FolderWorld, SimFolder } from "./sim-folder.js";
+import { type DirectoryWorld, SimDirectory } from "./sim-folder.js";
 
 /** Small, so that a run of seconds fills segments, writes tables and merges them. */
 const SEGMENT_BYTES = [8 * 1024, 32 * 1024];
 
 /** A node's disk with the product's journal on it, all of it but its thread and its lock: only the file system is simulated. */
 export class JournalDisk extends SimDisk {
-  private folder = new SimFolder();
+  private directory = new SimDirectory();
   /** Counts the processes; what an earlier one had under way never happens. */
   private life = 0;
   private syncFailed = false;
@@ -24,12 +24,12 @@ export class JournalDisk extends SimDisk {
   override store(opener: Partial<SimOpener> = {}): KvStore {
     const { makeRoom, scheduler = this.scheduler() } = opener;
     this.rotReadUs = 0;
-    const files = this.folder.files(this.worldOf(++this.life, opener.bind ?? ((run) => run)));
+    const files = this.directory.files(this.worldOf(++this.life, opener.bind ?? ((run) => run)));
     const options = { segmentBytes: this.prng.pick(SEGMENT_BYTES), ...(makeRoom && { makeRoom }) };
-    return this.watched(openJournalOn({ folder: SimFolder.PATH, files, scheduler }, options));
+    return this.watched(openJournalOn({ folder: SimDirectory.PATH, files, scheduler }, options));
   }
 
-  private worldOf(life: number, bind: SimOpener["bind"]): FolderWorld {
+  private worldOf(life: number, bind: SimOpener["bind"]): DirectoryWorld {
     return {
       prng: this.prng,
       space: this.space,
@@ -41,7 +41,7 @@ export class JournalDisk extends SimDisk {
       },
       read: (file, at, length) => {
         const { flipped } = this;
-        if (flipped === null || file !== this.folder.names.get(flipped.table)) return;
+        if (flipped === null || file !== this.directory.names.get(flipped.table)) return;
         if (at <= flipped.at && flipped.at < at + length) this.rotReadUs ||= this.sim.nowUs;
       },
     };
@@ -72,26 +72,26 @@ export class JournalDisk extends SimDisk {
     this.life++;
     this.syncFailed = false;
     this.hungUntilUs = 0;
-    const tables = [...this.folder.names.keys()].filter((name) => name.endsWith(".table"));
+    const tables = [...this.directory.names.keys()].filter((name) => name.endsWith(".table"));
     if (tables.length > 0) this.sim.tally.situation("journal: crash with tables");
     if (tables.some((name) => Number.parseInt(name, 10) > tables.length))
       this.sim.tally.situation("journal: crash after a merge");
     if (!powerLost || staysUp) return;
     this.sim.tally.situation("journal: power failure");
-    this.folder = this.folder.afterCrash(true, this.prng);
+    this.directory = this.directory.afterCrash(true, this.prng);
   }
 
   override get damaged(): boolean {
-    return this.flipped !== null && this.folder.names.has(this.flipped.table);
+    return this.flipped !== null && this.directory.names.has(this.flipped.table);
   }
 
   /** A bit of a table changes. Which record it hits is not known here: `choose` only names one for the count. */
   override flipBit(choose: (keys: readonly string[]) => string): string | null {
-    if (!this.folder.names.has("SYNCED")) return null;
-    const { tables } = readCatalog(this.look(), SimFolder.PATH);
+    if (!this.directory.names.has("SYNCED")) return null;
+    const { tables } = readCatalog(this.look(), SimDirectory.PATH);
     if (tables.length === 0 || this.keys.size === 0) return null;
     const table = this.prng.pick(tables).name;
-    const file = this.folder.names.get(table);
+    const file = this.directory.names.get(table);
     if (file === undefined || file.size === 0) return null;
     const at = this.prng.below(file.size);
     file.write(Buffer.from([(file.bytes[at] as number) ^ (1 << this.prng.below(8))]), at);
@@ -102,12 +102,12 @@ export class JournalDisk extends SimDisk {
 
   /** The last acknowledged record is harmed, the one that looks most like a torn write. The process has to be gone. */
   override rotLog(): boolean {
-    const { folder, prng } = this;
+    const { directory, prng } = this;
     const files = this.look();
-    const acknowledged = readWitness(files, SimFolder.PATH) ?? 0;
-    if (acknowledged === 0 || acknowledged < readCatalog(files, SimFolder.PATH).journalFrom) return false;
-    for (const name of segmentsIn(files, SimFolder.PATH).map(segmentName)) {
-      const bytes = Buffer.from(folder.names.get(name)?.bytes ?? []);
+    const acknowledged = readWitness(files, SimDirectory.PATH) ?? 0;
+    if (acknowledged === 0 || acknowledged < readCatalog(files, SimDirectory.PATH).journalFrom) return false;
+    for (const name of segmentsIn(files, SimDirectory.PATH).map(segmentName)) {
+      const bytes = Buffer.from(directory.names.get(name)?.bytes ?? []);
       const at = scanRecords(bytes).records.find(({ number }) => number === acknowledged)?.at;
       if (at === undefined) continue;
       const harms = [
@@ -116,8 +116,8 @@ export class JournalDisk extends SimDisk {
         () => bytes.fill(0, at),
         () => bytes.fill(~(bytes[at + 4] as number), at + 4, at + 5),
       ];
-      folder.replace(name, prng.pick(harms)());
-      if (prng.chance(0.3)) folder.replace("SYNCED", null);
+      directory.replace(name, prng.pick(harms)());
+      if (prng.chance(0.3)) directory.replace("SYNCED", null);
       return true;
     }
     return false;
@@ -128,14 +128,14 @@ export class JournalDisk extends SimDisk {
   }
 
   override wipe(): void {
-    this.folder = new SimFolder();
+    this.directory = new SimDirectory();
     this.flipped = null;
     this.keys.clear();
   }
 
   /** For reading, unnoticed. */
   private look(): Files {
-    return this.folder.files({
+    return this.directory.files({
       prng: this.prng,
       space: this.space,
       later: () => undefined,

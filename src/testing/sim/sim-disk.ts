@@ -39,7 +39,7 @@ export interface SimOpener {
 
 /** Batches that are kept apart from the tables: what can happen to the end of a write-ahead log happens to these. */
 const LOG_KEPT = 24;
-const FOLDER = "of the simulation";
+const DIRECTORY = "of the simulation";
 /** Opening writes a new log and a new list of files. */
 const OPENING_BYTES = 4_096;
 /** The count of acknowledged syncs beside the database lags behind by this much here, which is harsher than `SyncWitness`. */
@@ -117,7 +117,8 @@ export class SimDisk {
 
   private openEngine(bind: SimOpener["bind"], acknowledged: number): SimEngine {
     this.engine?.die();
-    if (!this.space.take(OPENING_BYTES)) throw openError(FOLDER, new Error(noSpace("While opening a file")));
+    if (!this.space.take(OPENING_BYTES))
+      throw openError(DIRECTORY, new Error(noSpace("While opening a file")));
     this.space.take(-OPENING_BYTES);
     this.recoverLog();
     for (const { batch, syncNumber } of this.log) {
@@ -126,7 +127,7 @@ export class SimDisk {
     }
     this.log = [];
     this.durable = 0;
-    const lost = lostWrites(FOLDER, acknowledged, this.synced);
+    const lost = lostWrites(DIRECTORY, acknowledged, this.synced);
     if (lost !== null) {
       this.sim.tally.situation("start refused: acknowledged writes lost");
       throw lost;

@@ -17,7 +17,7 @@ export class SimEngine implements KvEngine {
   private inFlight: Written | null = null;
   private dead = false;
   /** After a write without space it takes no further one, like RocksDB. */
-  private refuses: Error | null = null;
+  private rejects: Error | null = null;
 
   constructor(
     private readonly disk: SimDisk,
@@ -45,12 +45,12 @@ export class SimEngine implements KvEngine {
 
   private finish(written: Written): Error | null {
     const { disk } = this;
-    if (this.refuses !== null) return this.refuses;
+    if (this.rejects !== null) return this.rejects;
     if (disk.failsNow(written.syncNumber > 0))
       return new Error("IO error: While fdatasync: simulated failure");
     if (!disk.space.take(growth(this.visible, written.batch))) {
-      this.refuses = disk.withoutSpace(written);
-      return this.refuses;
+      this.rejects = disk.withoutSpace(written);
+      return this.rejects;
     }
     applyBatch(this.visible, written.batch);
     disk.wrote(written);

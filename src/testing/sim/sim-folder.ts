@@ -6,7 +6,7 @@ import { SimFile } from "./sim-file.js";
 import type { SimSpace } from "./sim-space.js";
 
 /** What a process meets when it uses a simulated folder. */
-export interface FolderWorld {
+export interface DirectoryWorld {
   readonly prng: Prng;
   readonly space: SimSpace;
   /** Runs a step of a call that does not block, when the disk is through with it; never, if the process dies before. */
@@ -30,7 +30,7 @@ interface Opened {
 }
 
 /** One directory that promises no more than POSIX: data is durable after a sync of its file, a name after one of the folder. */
-export class SimFolder {
+export class SimDirectory {
   static readonly PATH = "simulated";
   readonly names = new Map<string, SimFile>();
   private readonly durable = new Map<string, SimFile>();
@@ -43,8 +43,8 @@ export class SimFolder {
   }
 
   /** The folder as the next process finds it, if this one ended now. */
-  afterCrash(powerLost: boolean, prng: Prng): SimFolder {
-    const left = new SimFolder();
+  afterCrash(powerLost: boolean, prng: Prng): SimDirectory {
+    const left = new SimDirectory();
     if (powerLost) {
       const names = new Map(this.durable);
       for (const naming of this.unsynced) if (prng.chance(0.5)) apply(names, naming);
@@ -62,7 +62,7 @@ export class SimFolder {
   }
 
   /** The calls of one process. */
-  files(world: FolderWorld): Files {
+  files(world: DirectoryWorld): Files {
     const handles = new Map<number, Opened>();
     let last = 0;
     const opened = (handle: number) => handles.get(handle) ?? fail("EBADF");
@@ -90,7 +90,7 @@ export class SimFolder {
         const bits = typeof flags === "number" ? flags : 0;
         if (flags === "w" || (bits & constants.O_CREAT && !this.names.has(name)))
           change([[name, new SimFile()]]);
-        const file = path === SimFolder.PATH ? null : (this.names.get(name) ?? fail("ENOENT"));
+        const file = path === SimDirectory.PATH ? null : (this.names.get(name) ?? fail("ENOENT"));
         handles.set(++last, { file, through: (bits & constants.O_DSYNC) !== 0, at: 0 });
         return last;
       },

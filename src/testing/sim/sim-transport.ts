@@ -3,8 +3,8 @@ import {
   type AdmitPeer,
   makeHello,
   makeWelcome,
-  refuseHello,
-  refuseWelcome,
+  rejectHello,
+  rejectWelcome,
   type SelfIdentity,
 } from "../../transport/handshake.js";
 import { v1 } from "../../wire/index.js";
@@ -111,15 +111,15 @@ export class SimPeerNetwork {
   private welcomed(from: Endpoint, to: Endpoint): boolean {
     if (from.welcomedBy.has(to)) return true;
     const hello = makeHello(from.listener.self, to.id, from.incarnations.get(to.id) ?? 0);
-    const refusal = refuseHello(hello, to.listener.self, to.listener.admit, () => null);
-    if (refusal !== null) {
+    const rejection = rejectHello(hello, to.listener.self, to.listener.admit, () => null);
+    if (rejection !== null) {
       this.sim.tally.situation("peer refused at the handshake");
-      const tell = from.process.bind(() => from.events.onRefused?.(to.id, refusal));
+      const tell = from.process.bind(() => from.events.onRefused?.(to.id, rejection));
       this.sim.after(1, tell);
       return false;
     }
     const welcome = makeWelcome(to.listener.self);
-    if (refuseWelcome(welcome, to.id, from.listener.self, from.listener.admit) !== null) return false;
+    if (rejectWelcome(welcome, to.id, from.listener.self, from.listener.admit) !== null) return false;
     from.incarnations.set(to.id, welcome.incarnation ?? 0);
     from.welcomedBy.add(to);
     return true;
@@ -142,7 +142,7 @@ export class SimPeerNetwork {
     return !this.network.isBlocked(from.id, to) && !this.network.isBlocked(to, from.id);
   }
 
-  private answers(from: Endpoint, to: number): boolean {
+  private responses(from: Endpoint, to: number): boolean {
     const target = this.endpoints.get(to);
     return target !== undefined && this.welcomed(from, target);
   }
@@ -154,7 +154,7 @@ export class SimPeerNetwork {
       const wanted = new Set([...endpoint.peers.map((peer) => peer.raftId), ...endpoint.up.keys()]);
       for (const peer of wanted) {
         if (peer === endpoint.id) continue;
-        const linked = this.reachable(endpoint, peer) && this.answers(endpoint, peer);
+        const linked = this.reachable(endpoint, peer) && this.responses(endpoint, peer);
         const now = linked ? this.endpoints.get(peer) : undefined;
         const before = endpoint.up.get(peer);
         if (now === before) continue;
@@ -175,14 +175,14 @@ export class SimPeerNetwork {
   }
 
   /** What the receiver answers, or nothing once its link is broken: a process that ended never answers. */
-  private whileUsable<T>(answer: Promise<T>, usable: () => boolean): Promise<T | null> {
+  private whileUsable<T>(response: Promise<T>, usable: () => boolean): Promise<T | null> {
     return new Promise((resolve, reject) => {
       let open = true;
       const end = (settle: () => void): void => {
         open = false;
         settle();
       };
-      answer.then(
+      response.then(
         (value) => end(() => resolve(value)),
         (error: unknown) => end(() => reject(error as Error)),
       );

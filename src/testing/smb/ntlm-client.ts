@@ -43,7 +43,7 @@ export function firstMessage(): Buffer {
 }
 
 /** Answers a challenge; also the key that client and server have then. */
-export function answerChallenge(
+export function respondToChallenge(
   challenge: Buffer,
   user: string,
   password: string,

@@ -27,9 +27,9 @@ import {
   STATUS_PENDING,
   STATUS_USER_SESSION_DELETED,
 } from "../../protocols/smb/wire/status.js";
-import { answerChallenge, firstMessage } from "./ntlm-client.js";
+import { respondToChallenge, firstMessage } from "./ntlm-client.js";
 
-export interface Answer {
+export interface Response {
   readonly header: Header;
   readonly status: number;
   readonly body: Buffer;
@@ -99,14 +99,14 @@ function term(type: number, data: Buffer): Buffer {
 
 /** The client's end of a connection with SMB 3.1.1: says exactly what it is told to, and nothing by itself. */
 export class SmbTalker {
-  readonly notices: Answer[] = [];
-  readonly interim: Answer[] = [];
+  readonly notices: Response[] = [];
+  readonly interim: Response[] = [];
   sessionId = 0n;
   treeId = 0;
   /** The server has ended the connection. */
   closed = false;
   /** Takes what the server says unasked. */
-  onNotice: (notice: Answer) => void = (notice) => void this.notices.push(notice);
+  onNotice: (notice: Response) => void = (notice) => void this.notices.push(notice);
   /** Changes a request before it is signed. */
   garble: (body: Buffer) => Buffer = (body) => body;
   private sign: Signer | null = null;
@@ -117,7 +117,7 @@ export class SmbTalker {
   /** The latest request. */
   private sent: Buffer = NO_HASH;
   private nextId = 0n;
-  private readonly waiting = new Map<bigint, (answer: Answer) => void>();
+  private readonly waiting = new Map<bigint, (response: Response) => void>();
 
   constructor(
     private readonly send: (message: Buffer) => void,
@@ -132,27 +132,27 @@ export class SmbTalker {
   }
 
   /** Sends requests in one message; answers come in their order. */
-  ask(...asked: readonly Asked[]): Promise<Answer[]> {
+  ask(...asked: readonly Asked[]): Promise<Response[]> {
     const parts = asked.map((one, i) => this.partOf(one, i === asked.length - 1));
-    const answers = parts.map(
+    const responses = parts.map(
       ({ id }) =>
-        new Promise<Answer>((settle) => (this.closed ? settle(GONE) : this.waiting.set(id, settle))),
+        new Promise<Response>((settle) => (this.closed ? settle(GONE) : this.waiting.set(id, settle))),
     );
     this.send(Buffer.concat(parts.map(({ bytes }) => bytes)));
-    return Promise.all(answers);
+    return Promise.all(responses);
   }
 
   /** Sends one request. */
-  async one(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
-    const [answer] = await this.ask({ command, body, ...more });
-    return answer as Answer;
+  async one(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Response> {
+    const [response] = await this.ask({ command, body, ...more });
+    return response as Response;
   }
 
   /** The same, and it has to work. */
-  async must(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Answer> {
-    const answer = await this.one(command, body, more);
-    assert.equal(answer.status.toString(16), "0", `command ${command}`);
-    return answer;
+  async must(command: number, body: Buffer, more: Partial<Asked> = {}): Promise<Response> {
+    const response = await this.one(command, body, more);
+    assert.equal(response.status.toString(16), "0", `command ${command}`);
+    return response;
   }
 
   private partOf({ command, body, flags = 0, credits = WINDOW, charge = 1 }: Asked, isLast: boolean) {
@@ -183,7 +183,7 @@ export class SmbTalker {
       const head = Smb2Header.read(rest);
       const bytes = head.NextCommand === 0 ? rest : rest.subarray(0, head.NextCommand);
       rest = head.NextCommand === 0 ? Buffer.alloc(0) : rest.subarray(head.NextCommand);
-      const answer = { header: head, status: head.Status, body: bytes.subarray(HEADER), message: bytes };
+      const response = { header: head, status: head.Status, body: bytes.subarray(HEADER), message: bytes };
       // A session that is gone has no key by which that could be signed.
       const isChecked =
         this.sign !== null &&
@@ -194,17 +194,17 @@ export class SmbTalker {
           verifySignature({ header: head, bytes }, this.sign as Signer),
           `the signature of ${head.MessageId}`,
         );
-      if (head.MessageId === ALL_ONES) this.onNotice(answer);
-      else if (head.Status === STATUS_PENDING) this.interim.push(answer);
+      if (head.MessageId === ALL_ONES) this.onNotice(response);
+      else if (head.Status === STATUS_PENDING) this.interim.push(response);
       else {
-        this.waiting.get(head.MessageId)?.(answer);
+        this.waiting.get(head.MessageId)?.(response);
         this.waiting.delete(head.MessageId);
       }
     }
   }
 
   /** Offers one way to sign, and perhaps a cipher, which it then never uses. */
-  async negotiate(signing = AES_GMAC, cipher = 0): Promise<Answer> {
+  async negotiate(signing = AES_GMAC, cipher = 0): Promise<Response> {
     this.signing = signing;
     const contexts = [
       term(1, Buffer.from([1, 0, 32, 0, 1, 0, ...Buffer.alloc(32, 6)])),
@@ -222,13 +222,13 @@ export class SmbTalker {
     const dialect = Buffer.from([0x11, 3, 0, 0]);
     const asked = this.one(SMB2_NEGOTIATE, Buffer.concat([head, dialect, ...contexts]));
     const { sent } = this;
-    const answer = await asked;
-    this.hash = updatePreauthHash(updatePreauthHash(NO_HASH, [sent]), [answer.message]);
-    return answer;
+    const response = await asked;
+    this.hash = updatePreauthHash(updatePreauthHash(NO_HASH, [sent]), [response.message]);
+    return response;
   }
 
   /** Offers SMB 2.0.2 or 2.1 alone. */
-  negotiateSmb2(dialect: number): Promise<Answer> {
+  negotiateSmb2(dialect: number): Promise<Response> {
     this.signing = HMAC_SHA256;
     this.isSmb2 = true;
     const head = fixed(36, { u16_2: 1, u16_4: 1, u32_8: 0x7f, b_12: this.guid });
@@ -260,7 +260,7 @@ export class SmbTalker {
     if (challenged.status !== STATUS_MORE_PROCESSING_REQUIRED) return challenged.status;
     hash = updatePreauthHash(hash, [challenged.message]);
     this.sessionId = challenged.header.SessionId;
-    const { message, key } = answerChallenge(challenged.body.subarray(8), user, password);
+    const { message, key } = respondToChallenge(challenged.body.subarray(8), user, password);
     const { status } = await step(message);
     const signingKey = this.isSmb2 ? key : sessionKeys(key, hash, 16).signing;
     if (status === 0) this.sign = SIGNING_ALGORITHMS.get(this.signing)?.(signingKey) ?? null;
@@ -283,14 +283,14 @@ export class SmbTalker {
     return status;
   }
 
-  async connectTree(share = "demo"): Promise<Answer> {
+  async connectTree(share = "demo"): Promise<Response> {
     const path = utf16(`\\\\server\\${share}`);
-    const answer = await this.one(
+    const response = await this.one(
       SMB2_TREE_CONNECT,
       Buffer.concat([fixed(9, { u16_4: HEADER + 8, u16_6: path.length }), path]),
     );
-    if (answer.status === 0) this.treeId = answer.header.TreeId;
-    return answer;
+    if (response.status === 0) this.treeId = response.header.TreeId;
+    return response;
   }
 
   /** Everything until files can be opened. */
@@ -303,12 +303,12 @@ export class SmbTalker {
 
   /** Opens a file, and makes it where there is none. */
   async create(name: string, more: CreateOptions = {}): Promise<Opened> {
-    const answer = await this.one(SMB2_CREATE, createBody(name, more));
-    return { ...answer, file: Buffer.from(answer.body.subarray(64, 80)) };
+    const response = await this.one(SMB2_CREATE, createBody(name, more));
+    return { ...response, file: Buffer.from(response.body.subarray(64, 80)) };
   }
 }
 
-export interface Opened extends Answer {
+export interface Opened extends Response {
   readonly file: Buffer;
 }
 
@@ -356,7 +356,7 @@ export function createBody(name: string, request: CreateOptions = {}): Buffer {
 }
 
 /** What calls get that still wait when the connection ends. */
-const GONE: Answer = {
+const GONE: Response = {
   header: Smb2Header.read(Buffer.alloc(HEADER)),
   status: -1,
   body: Buffer.alloc(0),

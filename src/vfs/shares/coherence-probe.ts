@@ -62,7 +62,7 @@ export class CoherenceProbe {
   private readonly peers = new Map<string, Peer>();
   private look = 0;
   private life: string;
-  private folder = "";
+  private directory = "";
   private readonly counts = new ProbeCounts();
   /** Kept while those nodes are away: the mount is no better when they come back. */
   private seenLate: string[] = [];
@@ -110,17 +110,17 @@ export class CoherenceProbe {
     this.judge();
     if (this.look === PROBES_MAX) this.begin();
     const own = await vfs.stat(EFFECTS_DIRECTORY);
-    this.folder = own?.fileId.split("-")[0] ?? "";
+    this.directory = own?.fileId.split("-")[0] ?? "";
     const those = (are: (peer: Peer) => boolean) =>
       [...this.peers].filter(([, peer]) => are(peer)).map(([name]) => name);
     const late = those((peer) => peer.late >= LATE_MIN);
     const timely = those((peer) => peer.inTime >= IN_TIME_MIN);
     const births = (own?.createdMs ?? 0) > 0;
-    const { life, folder } = this;
+    const { life, directory } = this;
     const statement: Statement = {
       life,
       look: this.look + 1,
-      folder,
+      folder: directory,
       births,
       saw,
       late,
@@ -156,7 +156,7 @@ export class CoherenceProbe {
 
   /** Nodes for which the very same directory has another inode number: they know no file by the identity that it has here. */
   otherNumbers(): string[] {
-    return this.present().filter((name) => this.peers.get(name)?.statement.folder !== this.folder);
+    return this.present().filter((name) => this.peers.get(name)?.statement.folder !== this.directory);
   }
 
   /** Whether any other node is told when files were made. */

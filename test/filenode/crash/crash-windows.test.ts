@@ -31,13 +31,13 @@ interface Ended {
 
 /** Runs the owner to its end or its death; answers what it said. */
 function runOwner(
-  folder: string,
+  directory: string,
   scenario: number,
   mode: "run" | "trace",
   crashAt: string,
 ): Promise<{ begun: Begun; ended: Ended | null; signal: string | null }> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [OWNER, folder, String(scenario), mode], {
+    const child = spawn(process.execPath, [OWNER, directory, String(scenario), mode], {
       env: { ...process.env, HOLDFAST_CRASH_AT: crashAt },
       stdio: ["ignore", "pipe", "pipe"],
     });
@@ -56,17 +56,17 @@ function runOwner(
   });
 }
 
-async function withFolder<T>(scenario: Scenario, use: (folder: string) => Promise<T>): Promise<T> {
-  const folder = await mkdtemp(join(tmpdir(), "holdfast-crash-"));
+async function withDirectory<T>(scenario: Scenario, use: (directory: string) => Promise<T>): Promise<T> {
+  const dir = await mkdtemp(join(tmpdir(), "holdfast-crash-"));
   try {
-    await mkdir(join(folder, "share"));
+    await mkdir(join(dir, "share"));
     for (const [path, content] of Object.entries(scenario.before)) {
-      if (content === null) await mkdir(join(folder, "share", path));
-      else await writeFile(join(folder, "share", path), content);
+      if (content === null) await mkdir(join(dir, "share", path));
+      else await writeFile(join(dir, "share", path), content);
     }
-    return await use(folder);
+    return await use(dir);
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(dir, { recursive: true });
   }
 }
 
@@ -85,20 +85,25 @@ async function readTree(root: string, path = "", into: Tree = {}): Promise<Tree>
 }
 
 /** A peer takes over from the log and the share, the client comes back and says it all again. */
-async function takeOver(folder: string, scenario: Scenario, begun: Begun, Cluster = World): Promise<unknown> {
-  const journal = new FileJournal(join(folder, "journal"));
+async function takeOver(
+  directory: string,
+  scenario: Scenario,
+  begun: Begun,
+  Cluster = World,
+): Promise<unknown> {
+  const journal = new FileJournal(join(directory, "journal"));
   const world = new Cluster(journal);
-  for (const record of FileJournal.read(join(folder, "journal"))) world.coordinator.replay(record);
-  const vfs = await PosixVfs.open(join(folder, "share"));
+  for (const record of FileJournal.read(join(directory, "journal"))) world.coordinator.replay(record);
+  const vfs = await PosixVfs.open(join(directory, "share"));
   try {
     const successor = await world.start("n2", { vfs });
     world.coordinator.apply({ nodeDown: { node: "n1", incarnation: 1, cause: "killed" } });
     const client = TestClient.make(1);
     client.info = { sessionId: begun.session, resumeToken: Buffer.from(begun.token, "hex") };
     await comeBack(client, successor);
-    const answer = await replay(client, scenario, begun);
+    const response = await replay(client, scenario, begun);
     await checkState(world, successor, scenario);
-    return answer;
+    return response;
   } finally {
     await quiet();
     await vfs.close();
@@ -164,11 +169,11 @@ describe("an owner that dies at any step of any operation", function () {
   for (const [number, scenario] of scenarios.entries()) {
     if (only !== undefined && !scenario.name.includes(only)) continue;
     it(`${scenario.name}: done exactly once, whatever the point`, async () => {
-      const traced = await withFolder(scenario, async (folder) => {
-        const { ended } = await runOwner(folder, number, "trace", "");
+      const traced = await withDirectory(scenario, async (directory) => {
+        const { ended } = await runOwner(directory, number, "trace", "");
         assert.equal(ended?.error, undefined);
         assert.deepEqual(ended?.answer, scenario.answered, "undisturbed");
-        assert.deepEqual(await readTree(join(folder, "share")), scenario.after, "undisturbed");
+        assert.deepEqual(await readTree(join(directory, "share")), scenario.after, "undisturbed");
         return ended?.points ?? [];
       });
       const all = [...new Set(traced)];
@@ -179,15 +184,15 @@ describe("an owner that dies at any step of any operation", function () {
       for (const point of points) killedAt.add(point);
       passed.set(scenario.name, points.length);
       for (const point of points) {
-        await withFolder(scenario, async (folder) => {
-          const { begun, signal } = await runOwner(folder, number, "run", point);
+        await withDirectory(scenario, async (directory) => {
+          const { begun, signal } = await runOwner(directory, number, "run", point);
           assert.equal(signal, "SIGKILL", `${point} did not kill`);
           assert.deepEqual(
-            await takeOver(folder, scenario, begun),
+            await takeOver(directory, scenario, begun),
             scenario.answered,
             `answer after ${point}`,
           );
-          assert.deepEqual(await readTree(join(folder, "share")), scenario.after, `tree after ${point}`);
+          assert.deepEqual(await readTree(join(directory, "share")), scenario.after, `tree after ${point}`);
         });
       }
     });
@@ -195,11 +200,11 @@ describe("an owner that dies at any step of any operation", function () {
 
   for (const [at, scenario] of withoutEffect.entries()) {
     it(`${scenario.name}: answered without a step at which its owner could die`, async () => {
-      await withFolder(scenario, async (folder) => {
-        const { ended } = await runOwner(folder, scenarios.length + at, "trace", "");
+      await withDirectory(scenario, async (directory) => {
+        const { ended } = await runOwner(directory, scenarios.length + at, "trace", "");
         assert.deepEqual(ended?.points, []);
         assert.deepEqual(ended.answer, scenario.answered);
-        assert.deepEqual(await readTree(join(folder, "share")), scenario.after);
+        assert.deepEqual(await readTree(join(directory, "share")), scenario.after);
       });
     });
   }
@@ -221,9 +226,9 @@ describe("an owner that dies at any step of any operation", function () {
     const scenario = scenarios[number];
     assert.ok(scenario);
     const wrong = await planted<typeof Worlds>("skipResolution", import.meta.resolve("../world.js"));
-    await withFolder(scenario, async (folder) => {
-      const { begun } = await runOwner(folder, number, "run", "supersede.temp");
-      await assert.rejects(takeOver(folder, scenario, begun, wrong.World));
+    await withDirectory(scenario, async (directory) => {
+      const { begun } = await runOwner(directory, number, "run", "supersede.temp");
+      await assert.rejects(takeOver(directory, scenario, begun, wrong.World));
     });
   });
 });

@@ -11,15 +11,15 @@ import { TestClient, World } from "../world.js";
 import { FileJournal } from "./journal.js";
 import { scenarios, withoutEffect } from "./scenarios.js";
 
-const [folder = "", number = "0", mode = "run"] = process.argv.slice(2);
+const [directory = "", number = "0", mode = "run"] = process.argv.slice(2);
 const scenario = [...scenarios, ...withoutEffect][Number(number)];
 if (scenario === undefined) throw new Error(`no scenario ${number}`);
 
 const say = (line: object) => writeSync(1, `${JSON.stringify(line)}\n`);
 
-const world = new World(new FileJournal(join(folder, "journal")));
+const world = new World(new FileJournal(join(directory, "journal")));
 world.init();
-const vfs = await PosixVfs.open(join(folder, "share"));
+const vfs = await PosixVfs.open(join(directory, "share"));
 const owner = await world.start("n1", { vfs, deferMs: DEFER_MS });
 const client = await TestClient.make(1).open(owner);
 const held = await scenario.prepare(client);

@@ -91,7 +91,7 @@ function opens(): Scenario[] {
 const REPLACES: ReadonlySet<v1.Disposition> = new Set([D.SUPERSEDE, D.OVERWRITE, D.OVERWRITE_IF]);
 
 /** Opens that are refused by what stands there (semantics.md F1). */
-const refusals: readonly (readonly [v1.Disposition, there: "file" | "folder" | "nothing", ErrorCode])[] = [
+const rejections: readonly (readonly [v1.Disposition, there: "file" | "folder" | "nothing", ErrorCode])[] = [
   [D.SUPERSEDE, "folder", ErrorCode.OBJECT_NAME_COLLISION],
   [D.OVERWRITE, "folder", ErrorCode.OBJECT_NAME_COLLISION],
   [D.OVERWRITE_IF, "folder", ErrorCode.OBJECT_NAME_COLLISION],
@@ -102,8 +102,8 @@ const refusals: readonly (readonly [v1.Disposition, there: "file" | "folder" | "
 ];
 
 /** Answered by their code; what stands there stays, whatever kind of object was asked for. */
-function refused(): Scenario[] {
-  return refusals.flatMap(([disposition, there, code]) =>
+function rejected(): Scenario[] {
+  return rejections.flatMap(([disposition, there, code]) =>
     [false, true].map((wantDirectory): Scenario => {
       const before: Tree = { other: "kept" };
       if (there !== "nothing") before["d"] = there === "folder" ? null : "content";
@@ -121,7 +121,7 @@ function refused(): Scenario[] {
 }
 
 /** What would make a file where nothing stands makes no folder. */
-function refusedFolders(): Scenario[] {
+function rejectedDirectories(): Scenario[] {
   return [D.SUPERSEDE, D.OVERWRITE_IF].map((disposition) => ({
     name: `open ${v1.Disposition[disposition]} of a missing folder`,
     before: { other: "kept" },
@@ -135,8 +135,8 @@ function refusedFolders(): Scenario[] {
 
 /** Operations of which nothing may be seen outside the state, at no step. */
 export const withoutEffect: readonly Scenario[] = [
-  ...refused(),
-  ...refusedFolders(),
+  ...rejected(),
+  ...rejectedDirectories(),
   ...[D.OPEN, D.OPEN_IF].flatMap((disposition) =>
     [false, true].map(
       (deleteOnClose): Scenario => ({

@@ -22,7 +22,7 @@ async function crashAt(
   record: v1.IEffectRecord,
   data: Uint8Array | undefined,
   n: number,
-  atLevel5: boolean,
+  atVersion5: boolean,
 ): Promise<CrashPoint | null> {
   let passed = 0;
   let died: CrashPoint | null = null;
@@ -33,7 +33,7 @@ async function crashAt(
     throw new Crash(name);
   });
   try {
-    await performEffect(vfs, record, data, "first", undefined, atLevel5);
+    await performEffect(vfs, record, data, "first", undefined, atVersion5);
   } catch (error) {
     if (!(error instanceof Crash)) throw error;
   } finally {

@@ -16,11 +16,12 @@ async function freezable() {
   const share = new MemoryShare();
   const waiting: (() => void)[] = [];
   let frozen = false;
-  let refusal: ErrorCode | null = null;
+  let rejection: ErrorCode | null = null;
   const mount = (node: string) =>
     new MemoryVfs(share, node, (operation, path, phase) => {
       if (phase === "after" || READS.has(operation)) return undefined;
-      if (refusal !== null && operation === "create") throw new HoldfastError(refusal, `${path}: refused`);
+      if (rejection !== null && operation === "create")
+        throw new HoldfastError(rejection, `${path}: refused`);
       return frozen ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined;
     });
   const old = mount("n1");
@@ -51,8 +52,8 @@ async function freezable() {
       frozen = false;
       for (const go of waiting.splice(0)) go();
     },
-    refuseCreates: (code: ErrorCode) => {
-      refusal = code;
+    rejectCreates: (code: ErrorCode) => {
+      rejection = code;
     },
     leftovers: async (vfs: Vfs) => (await vfs.list(".holdfast", "", 10).catch(() => ({ names: [] }))).names,
   };
@@ -94,7 +95,7 @@ describe("an append whose first write hangs in a share that is frozen", () => {
   for (const code of [ErrorCode.DISK_FULL, ErrorCode.OBJECT_NAME_COLLISION])
     it(`is taken back when the share answers changes with ${ErrorCode[code]}`, async () => {
       const world = await freezable();
-      world.refuseCreates(code);
+      world.rejectCreates(code);
       await assert.rejects(resolveEffect(world.next, world.effect(7, 0)), { code: ErrorCode.NOT_READY });
       assert.equal(await world.content(), "");
     });

@@ -313,16 +313,16 @@ export async function readTree(vfs: Vfs, path = "", into: Tree = {}): Promise<Tr
 export async function takeOver(
   vfs: Vfs,
   record: v1.IEffectRecord,
-  atLevel5 = false,
+  atVersion5 = false,
 ): Promise<ErrorCode | null> {
   let error: ErrorCode | null = null;
   try {
-    await resolveEffect(vfs, record, undefined, atLevel5);
+    await resolveEffect(vfs, record, undefined, atVersion5);
   } catch (thrown) {
     assert.ok(thrown instanceof HoldfastError, String(thrown));
     error = thrown.code;
   }
-  await cleanEffect(vfs, record.id ?? 0, record, undefined, atLevel5);
+  await cleanEffect(vfs, record.id ?? 0, record, undefined, atVersion5);
   return error;
 }
 
@@ -340,9 +340,12 @@ export async function checkOnce(
     assert.equal(error, operation.takenBack, `${where}: unexpected error`);
     assert.deepEqual(await readTree(vfs), operation.before, where);
   }
-  for (const folder of ["", ...Object.keys(operation.after).filter((path) => operation.after[path] === null)])
+  for (const directory of [
+    "",
+    ...Object.keys(operation.after).filter((path) => operation.after[path] === null),
+  ])
     assert.equal(
-      await vfs.stat(birthplace(folder === "" ? "x" : `${folder}/x`, "e7")).catch(() => null),
+      await vfs.stat(birthplace(directory === "" ? "x" : `${directory}/x`, "e7")).catch(() => null),
       null,
       where,
     );
@@ -363,8 +366,8 @@ function isRealmNote(name: string, tree: Tree): boolean {
 
 /** Every temporary name in a share, wherever it lies. */
 export function hiddenNames(share: MemoryShare): string[] {
-  const below = (folder: MemoryInode, path: string): string[] =>
-    [...(folder.names ?? [])].flatMap(([name, inode]) => [
+  const below = (directory: MemoryInode, path: string): string[] =>
+    [...(directory.names ?? [])].flatMap(([name, inode]) => [
       `${path}/${name}`,
       ...below(inode, `${path}/${name}`),
     ]);

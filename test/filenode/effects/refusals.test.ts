@@ -23,7 +23,7 @@ const AFTER_THE_DEED: Partial<Record<MemoryOperation, ErrorCode>> = {
 };
 
 /** How storage refuses one change: before it is done, or after it, when the answer got lost. */
-interface Refusal {
+interface Rejection {
   readonly name: string;
   readonly phase: "before" | "after";
   readonly code: (operation: MemoryOperation) => ErrorCode | undefined;
@@ -31,7 +31,7 @@ interface Refusal {
   readonly lasting: boolean;
 }
 
-const REFUSALS: readonly Refusal[] = [
+const REJECTIONS: readonly Rejection[] = [
   { name: "no room, once", phase: "before", code: () => ErrorCode.DISK_FULL, lasting: false },
   { name: "no right, once", phase: "before", code: () => ErrorCode.ACCESS_DENIED, lasting: false },
   { name: "an I/O error, once", phase: "before", code: () => ErrorCode.STORAGE_FAILED, lasting: false },
@@ -39,22 +39,22 @@ const REFUSALS: readonly Refusal[] = [
 ];
 
 /** Runs an operation whose n-th change on the storage is refused; answers whether there was one. */
-async function refusedAt(operation: Operation, refusal: Refusal, n: number): Promise<boolean> {
+async function rejectedAt(operation: Operation, rejection: Rejection, n: number): Promise<boolean> {
   const share = new MemoryShare(() => 1_700_000_000_000);
   const calm = new MemoryVfs(share, "n1");
   await build(calm, operation.before);
   const record = { ...(await operation.record(calm)), id: 7 };
   const data = operation.data === undefined ? undefined : new TextEncoder().encode(operation.data);
   let changes = 0;
-  let refused = "";
-  const refusing = new MemoryVfs(share, "n1", (what, path, phase) => {
-    if (READS.has(what) || phase !== refusal.phase || ++changes !== n) return;
-    refused = `${what} ${path}`;
-    const code = refusal.code(what);
-    if (code !== undefined) throw new HoldfastError(code, `${refused}: refused`);
+  let rejected = "";
+  const rejecting = new MemoryVfs(share, "n1", (what, path, phase) => {
+    if (READS.has(what) || phase !== rejection.phase || ++changes !== n) return;
+    rejected = `${what} ${path}`;
+    const code = rejection.code(what);
+    if (code !== undefined) throw new HoldfastError(code, `${rejected}: refused`);
   });
-  const vfs = withRealms(refusing);
-  const where = () => `${operation.name}: ${refusal.name} at change ${n}, ${refused}`;
+  const vfs = withRealms(rejecting);
+  const where = () => `${operation.name}: ${rejection.name} at change ${n}, ${rejected}`;
   let told = await codeOf(performEffect(vfs, record, data));
   // Told as unknown: whoever looks later finds out.
   if (told === ErrorCode.STORAGE_FAILED || told === ErrorCode.OUTCOME_UNKNOWN)
@@ -64,7 +64,7 @@ async function refusedAt(operation: Operation, refusal: Refusal, n: number): Pro
   assert.deepEqual(leftovers(share), [], where());
   for (const path of operation.readOnly ?? [])
     assert.equal((await calm.stat(path))?.readOnly ?? false, told === null, where());
-  return refused !== "";
+  return rejected !== "";
 }
 
 async function codeOf(run: Promise<unknown>): Promise<ErrorCode | null> {
@@ -83,12 +83,12 @@ function leftovers(share: MemoryShare): readonly string[] {
 }
 
 describe("an effect of which the storage refuses a step", () => {
-  for (const refusal of REFUSALS)
+  for (const rejection of REJECTIONS)
     for (const operation of [...operations, ...inQuotas])
-      it(`${operation.name}, ${refusal.name}: is done, or leaves nothing behind`, async () => {
-        let refusals = 0;
-        for (let n = 1; await refusedAt(operation, refusal, n); n++) refusals++;
-        assert.ok(refusals > 0, "nothing was refused");
+      it(`${operation.name}, ${rejection.name}: is done, or leaves nothing behind`, async () => {
+        let rejections = 0;
+        for (let n = 1; await rejectedAt(operation, rejection, n); n++) rejections++;
+        assert.ok(rejections > 0, "nothing was refused");
       });
 });
 

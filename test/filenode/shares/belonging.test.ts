@@ -99,9 +99,9 @@ describe("whose a share is", () => {
     const owner = former.node("n1");
     assert.equal(await owner.check(storage, AGREED), "");
     const cluster = new Cluster("b");
-    const refusal = await cluster.node("n1").check(storage, AGREED);
-    assert.match(refusal, /belongs to another cluster \(name-a\)/);
-    assert.ok(refusal.includes(`adopt: ${former.share} `), refusal);
+    const rejection = await cluster.node("n1").check(storage, AGREED);
+    assert.match(rejection, /belongs to another cluster \(name-a\)/);
+    assert.ok(rejection.includes(`adopt: ${former.share} `), rejection);
     assert.match(await cluster.node("n1", ID("0")).check(storage, AGREED), /another cluster/);
     assert.equal(await cluster.node("n1", former.share).check(storage, FIRST), "");
     assert.deepEqual(

@@ -21,13 +21,13 @@ describe("the keeper of a share", () => {
   let serving: string[] = [];
   let noSpace = false;
   let acceptIncoherent = false;
-  let refusedForSpace = 0;
+  let rejectedForSpace = 0;
   let known: { uid: string; name: string; share: string } | null = null;
   const register: ShareRegister = {
     cluster: () => known,
     async register(id, replaces) {
       if (noSpace) {
-        refusedForSpace += 1;
+        rejectedForSpace += 1;
         throw new HoldfastError(ErrorCode.DISK_FULL, "the leader's disk is nearly full");
       }
       if (known?.share === id) return "";
@@ -110,7 +110,7 @@ describe("the keeper of a share", () => {
     noSpace = true;
     const monitor = await keep("n1");
     await keep("n2");
-    await until("the share was to be put on record", 20_000, () => refusedForSpace > 1);
+    await until("the share was to be put on record", 20_000, () => rejectedForSpace > 1);
     assert.equal(monitor.unserved, "");
     await monitor.vfs.makeDirectory("folder");
     noSpace = false;

@@ -6,7 +6,7 @@ import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 
-const refusing =
+const rejecting =
   (operation: string, code: ErrorCode): MemoryFaults =>
   (asked, _path, phase) => {
     if (asked === operation && phase === "before") throw new HoldfastError(code, `${operation}: refused`);
@@ -38,16 +38,16 @@ describe("what storage has to be able to do", () => {
 
   it("refuses one without hard links and says what that is", async () => {
     for (const code of [ErrorCode.ACCESS_DENIED, ErrorCode.NOT_SUPPORTED]) {
-      const { fitness, left } = await tried(refusing("link", code));
+      const { fitness, left } = await tried(rejecting("link", code));
       assert.match(why(fitness), /no hard links.*exFAT/);
       assert.deepEqual(left, []);
     }
   });
 
   it("refuses a folder that the node's user may not write to", async () => {
-    assert.match(why((await tried(refusing("create", ErrorCode.ACCESS_DENIED))).fitness), /may not write/);
+    assert.match(why((await tried(rejecting("create", ErrorCode.ACCESS_DENIED))).fitness), /may not write/);
     assert.match(
-      why((await tried(refusing("makeDirectory", ErrorCode.ACCESS_DENIED))).fitness),
+      why((await tried(rejecting("makeDirectory", ErrorCode.ACCESS_DENIED))).fitness),
       /may not write/,
     );
   });
@@ -96,7 +96,7 @@ describe("what storage has to be able to do", () => {
   });
 
   it("says nothing of a full one, and passes on that storage fails", async () => {
-    assert.equal((await tried(refusing("write", ErrorCode.DISK_FULL))).fitness, "full");
-    await assert.rejects(tried(refusing("sync", ErrorCode.STORAGE_FAILED)), /sync: refused/);
+    assert.equal((await tried(rejecting("write", ErrorCode.DISK_FULL))).fitness, "full");
+    await assert.rejects(tried(rejecting("sync", ErrorCode.STORAGE_FAILED)), /sync: refused/);
   });
 });

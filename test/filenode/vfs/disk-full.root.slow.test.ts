@@ -3,7 +3,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
-import { refuses } from "../../../src/testing/vfs-conformance.js";
+import { rejects } from "../../../src/testing/vfs-conformance.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 
 describe("a share on a small file system", () => {
@@ -20,7 +20,7 @@ describe("a share on a small file system", () => {
     const full = await PosixVfs.open(small);
     try {
       const file = await full.create("f");
-      await refuses(ErrorCode.DISK_FULL, file.write(0, new Uint8Array(1 << 20)));
+      await rejects(ErrorCode.DISK_FULL, file.write(0, new Uint8Array(1 << 20)));
       await file.close();
     } finally {
       await full.close();

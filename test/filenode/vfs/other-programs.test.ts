@@ -82,13 +82,13 @@ describe("what other programs keep in a share", () => {
     for (const type of ["ceph", "fuse.ceph-fuse"])
       it(`is out of reach on ${type}`, async () => {
         const ceph = await on(type);
-        const refused = { code: ErrorCode.ACCESS_DENIED, message: /the storage's snapshots/ };
-        await assert.rejects(ceph.stat("d/.snap"), refused);
-        await assert.rejects(ceph.list("d/.snap", "", 10), refused);
-        await assert.rejects(ceph.statAll("d/.snap", ["monday"]), refused);
-        await assert.rejects(ceph.open("d/.snap/monday/f", { write: false }), refused);
-        await assert.rejects(ceph.makeDirectory("d/.snap/tuesday"), refused);
-        await assert.rejects(ceph.rename("d/.snap/monday", "taken"), refused);
+        const rejected = { code: ErrorCode.ACCESS_DENIED, message: /the storage's snapshots/ };
+        await assert.rejects(ceph.stat("d/.snap"), rejected);
+        await assert.rejects(ceph.list("d/.snap", "", 10), rejected);
+        await assert.rejects(ceph.statAll("d/.snap", ["monday"]), rejected);
+        await assert.rejects(ceph.open("d/.snap/monday/f", { write: false }), rejected);
+        await assert.rejects(ceph.makeDirectory("d/.snap/tuesday"), rejected);
+        await assert.rejects(ceph.rename("d/.snap/monday", "taken"), rejected);
         await ceph.makeDirectory("d/.snapshots");
         await ceph.close();
       });

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
-import { refuses } from "../../../src/testing/vfs-conformance.js";
+import { rejects } from "../../../src/testing/vfs-conformance.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 
 describe("no path leads out of a share", () => {
@@ -41,11 +41,11 @@ describe("no path leads out of a share", () => {
     await symlink(join(base, "outside", "secret"), join(root, "out"));
     await symlink("dir/file", join(root, "in"));
     for (const name of ["out", "in"]) {
-      await refuses(ErrorCode.ACCESS_DENIED, vfs.stat(name));
-      await refuses(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: true }));
-      await refuses(ErrorCode.ACCESS_DENIED, vfs.setAttributes(name, { readOnly: true }));
-      await refuses(ErrorCode.ACCESS_DENIED, vfs.copy(name, "copied"));
-      await refuses(ErrorCode.OBJECT_NAME_COLLISION, vfs.create(name));
+      await rejects(ErrorCode.ACCESS_DENIED, vfs.stat(name));
+      await rejects(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: true }));
+      await rejects(ErrorCode.ACCESS_DENIED, vfs.setAttributes(name, { readOnly: true }));
+      await rejects(ErrorCode.ACCESS_DENIED, vfs.copy(name, "copied"));
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.create(name));
     }
     assert.equal(await readFile(join(base, "outside", "secret"), "utf8"), "secret");
   });
@@ -94,9 +94,9 @@ describe("no path leads out of a share", () => {
     await new Promise((resolve) => server.once("listening", resolve));
     try {
       for (const name of ["pipe", "socket"]) {
-        await refuses(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: false }));
-        await refuses(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: true }));
-        await refuses(ErrorCode.ACCESS_DENIED, vfs.stat(name));
+        await rejects(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: false }));
+        await rejects(ErrorCode.ACCESS_DENIED, vfs.open(name, { write: true }));
+        await rejects(ErrorCode.ACCESS_DENIED, vfs.stat(name));
       }
     } finally {
       await new Promise((resolve) => server.close(resolve));
@@ -114,7 +114,7 @@ describe("no path leads out of a share", () => {
       }
     })();
     let inside = 0;
-    let refused = 0;
+    let rejected = 0;
     for (let i = 0; i < 400; i++) {
       try {
         const file = await vfs.open("dir/secret", { write: true });
@@ -122,7 +122,7 @@ describe("no path leads out of a share", () => {
         assert.fail("the file outside was opened through the link");
       } catch (error) {
         assert.ok(error instanceof HoldfastError, String(error));
-        refused += 1;
+        rejected += 1;
       }
       try {
         const file = await vfs.open("dir/file", { write: false });
@@ -135,7 +135,7 @@ describe("no path leads out of a share", () => {
     }
     swapping = false;
     await swapper;
-    assert.equal(refused, 400);
+    assert.equal(rejected, 400);
     assert.ok(inside > 0, "the folder was never there");
   });
 
@@ -147,10 +147,10 @@ describe("no path leads out of a share", () => {
     directory.close();
     await (await made).close();
     assert.equal(await readFile(join(root, "moved", "new"), "utf8"), "");
-    await refuses(ErrorCode.ACCESS_DENIED, directory.vfs.create("dir/later"));
+    await rejects(ErrorCode.ACCESS_DENIED, directory.vfs.create("dir/later"));
   });
 
   it("says clearly when the share's folder is missing", async () => {
-    await refuses(ErrorCode.SHARE_UNAVAILABLE, PosixVfs.open(join(base, "nothing")));
+    await rejects(ErrorCode.SHARE_UNAVAILABLE, PosixVfs.open(join(base, "nothing")));
   });
 });

@@ -58,18 +58,18 @@ describe("large requests hold no event loop", function () {
   }
 
   describe("SMB", () => {
-    const REFUSED = { ...ECHO, command: SMB2_READ };
+    const REJECTED = { ...ECHO, command: SMB2_READ };
 
     harmless("a compound of 8,000 requests, without a login", async () => {
       const talker = await rig.negotiated(NODE);
       await talker.ask(ECHO);
-      await talker.ask(...times(8_000, () => REFUSED));
+      await talker.ask(...times(8_000, () => REJECTED));
     });
 
     harmless("8,000 requests in one write, without a login", async () => {
       const talker = await rig.negotiated(NODE);
       await talker.ask(ECHO);
-      await Promise.all(times(8_000, () => talker.ask(REFUSED)));
+      await Promise.all(times(8_000, () => talker.ask(REJECTED)));
       assert.equal(talker.closed, false);
     });
 
@@ -82,8 +82,8 @@ describe("large requests hold no event loop", function () {
         body: fixed(49, { u32_4: limits.pieceBytesMax, b_16: file }),
         charge: 16,
       };
-      const answers = await talker.ask(...times(20, () => read));
-      assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([0]));
+      const responses = await talker.ask(...times(20, () => read));
+      assert.deepEqual(new Set(responses.map(({ status }) => status)), new Set([0]));
     });
 
     harmless("the costliest pattern in a directory of long names", async () =>

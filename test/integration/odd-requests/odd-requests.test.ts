@@ -87,9 +87,9 @@ describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
   it("leave a state that a node can start with, and a bystander's file as it was", async () => {
     await rig.start("n1");
     await until("no operation stays pending", WITHIN_MS, async () => {
-      for (const answer of await askEach(rig.admin, "GetStatus", {}))
+      for (const response of await askEach(rig.admin, "GetStatus", {}))
         assert.doesNotMatch(
-          "value" in answer ? String(answer.value.errors) : assert.fail(answer.error),
+          "value" in response ? String(response.value.errors) : assert.fail(response.error),
           /stays? pending/,
         );
       return true;

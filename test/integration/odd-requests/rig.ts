@@ -8,7 +8,7 @@ import { demoPassword, USERS_FILE } from "../../../src/cli/demo-user.js";
 import { localConfig } from "../../../src/cli/local-cluster.js";
 import { frameOf, Framer } from "../../../src/protocols/smb/wire/frames.js";
 import { SmbTalker } from "../../../src/testing/smb/talker.js";
-import { type Answer, ask, type Ask } from "../../protocols/webdav/ask.js";
+import { type Response, ask, type Ask } from "../../protocols/webdav/ask.js";
 import { servicePath } from "../../service-user.js";
 import { freePorts, TestCluster, until } from "../cluster.js";
 
@@ -97,7 +97,7 @@ export class Rig {
 
   async caughtUp(name: string): Promise<void> {
     await fetch(`http://${this.cluster.node(name).http}/readyz`).then(
-      (answer) => answer.text(),
+      (response) => response.text(),
       () => "",
     );
   }
@@ -106,7 +106,7 @@ export class Rig {
     return this.ports[Number(name.slice(1)) - 1 + (protocol === "smb" ? 0 : 3)] ?? assert.fail(name);
   }
 
-  dav(name: string, method: string, path: string, more: Ask = {}): Promise<Answer> {
+  dav(name: string, method: string, path: string, more: Ask = {}): Promise<Response> {
     const url = `http://127.0.0.1:${this.port(name, "dav")}${path}`;
     return ask(method, url, { user: USER, password: this.password, ...more });
   }
@@ -149,7 +149,8 @@ export class Rig {
   private async checkAlive(): Promise<void> {
     for (const name of this.alive) {
       // The second answer comes from a later turn than the watch's look at the first.
-      const ask = () => fetch(`http://${this.cluster.node(name).http}/livez`).then((answer) => answer.text());
+      const ask = () =>
+        fetch(`http://${this.cluster.node(name).http}/livez`).then((response) => response.text());
       await until(
         `${name} answers`,
         WITHIN_MS,

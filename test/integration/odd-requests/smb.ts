@@ -160,15 +160,15 @@ export class SmbFuzzer implements Fuzzer {
     const first = make(file);
     const more = odd.mostly([], () => odd.some(4, () => requests.related(make(requests.NO_FILE))));
     if (this.talker?.closed) await this.moveTo(this.node);
-    const answers = (await this.talker?.ask(first, ...more)) ?? [];
-    for (const { header, status, body } of answers) {
+    const responses = (await this.talker?.ask(first, ...more)) ?? [];
+    for (const { header, status, body } of responses) {
       // MS-SMB2 3.3.5.2.7 has that status for a request that would wait in the middle of a compound.
       if (status === STATUS_INTERNAL_ERROR && header.Command !== SMB2_CHANGE_NOTIFY)
         return `FAULT ${header.Command} of ${[first, ...more].map((each) => `${each.command}:${each.body.toString("hex", 0, 200)}`).join(" ")}`;
       if (status === 0 && header.Command === SMB2_CREATE) this.files.add(Buffer.from(body.subarray(64, 80)));
     }
-    if (first.command === SMB2_CLOSE && answers[0]?.status === 0) this.files.drop((each) => each === file);
-    const status = answers[0]?.status ?? -1;
+    if (first.command === SMB2_CLOSE && responses[0]?.status === 0) this.files.drop((each) => each === file);
+    const status = responses[0]?.status ?? -1;
     return status === -1 ? "closed" : statusName(status).replace("STATUS_", "");
   }
 }

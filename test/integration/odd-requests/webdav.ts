@@ -91,11 +91,11 @@ export class DavFuzzer implements Fuzzer {
     };
     const what = `${method} ${url} ${JSON.stringify(headers)} ${method === "PUT" ? "" : String(body)}`;
     try {
-      const answer = await this.rig.dav(this.node, method, url, { headers, body });
-      const token = answer.headers["lock-token"]?.slice(1, -1);
+      const response = await this.rig.dav(this.node, method, url, { headers, body });
+      const token = response.headers["lock-token"]?.slice(1, -1);
       if (token !== undefined) this.locks.add({ url, token });
-      if (answer.status === 500) return `FAULT ${answer.body} ${what}`;
-      return answer.status < 300 ? "SUCCESS" : String(answer.status);
+      if (response.status === 500) return `FAULT ${response.body} ${what}`;
+      return response.status < 300 ? "SUCCESS" : String(response.status);
     } catch {
       return "closed";
     }

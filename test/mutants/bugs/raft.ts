@@ -77,7 +77,7 @@ export const RAFT_BUGS = {
   ackOwnLast: {
     rule: "L10",
     breaks: "follower acknowledges its own last index rather than what the append covered",
-    patches: [["raft/roles/follower.js", "answer.index = covered;", "answer.index = log.last;"]],
+    patches: [["raft/roles/follower.js", "response.index = covered;", "response.index = log.last;"]],
   },
   commitUnverifiedTail: {
     rule: "L10",
@@ -167,7 +167,7 @@ export const RAFT_BUGS = {
   lowerTermSilence: {
     rule: "L1",
     breaks: "messages of a leader or pre-candidate with a lower term are not answered",
-    patches: [["raft/step.js", "answerLowerTerm(core, message);", ""]],
+    patches: [["raft/step.js", "respondToLowerTerm(core, message);", ""]],
   },
   staleTermAccepted: {
     rule: "L6",

@@ -52,7 +52,7 @@ export const STATE_BUGS = {
     patches: [
       [
         "state/commands/opens.js",
-        "const replay = answerReplay(tx, session, command);",
+        "const replay = respondToReplay(tx, session, command);",
         "const replay = null;",
       ],
     ],

@@ -21,8 +21,8 @@ const OLD = "0".repeat(32);
 
 describe("a cluster that begins anew from what is left", function () {
   this.timeout(60_000);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-anew-"));
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-anew-"));
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   /** Of a node whose data lie in `data`, in a cluster with n2. */
   const configOf = (data: string, cluster = "first"): NodeConfig =>
@@ -40,7 +40,7 @@ describe("a cluster that begins anew from what is left", function () {
         },
         data,
       },
-      folder,
+      directory,
     );
 
   const opened = async (config: NodeConfig): Promise<NodeStorage> =>
@@ -91,7 +91,7 @@ describe("a cluster that begins anew from what is left", function () {
   it("saves, checks and restores a snapshot; a copy with one changed bit is refused", async () => {
     const first = configOf("first");
     const world = await filled(first);
-    const file = join(folder, "snapshot");
+    const file = join(directory, "snapshot");
     await saved(first, file);
     const snapshot = await openSnapshot(file);
     const counts = { ...world.machine.counts(), locks: 0 };

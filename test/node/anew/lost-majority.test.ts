@@ -21,7 +21,7 @@ describe("two of three members are lost under load", function () {
         first.propose({ registerNode: { node: { name: "smb", incarnation: 1, foreign: true } } }),
       );
       /** Keys whose claims were answered, and where they stand in the log. */
-      const answered = new Map<string, number>();
+      const responded = new Map<string, number>();
       let asked = 0;
       let busy = true;
       const claim = (): void => {
@@ -31,7 +31,7 @@ describe("two of three members are lost under load", function () {
         void member
           ?.propose({ claimKey: { key, node: "smb", nodeIncarnation: 1 } })
           .then(({ error, revision }) => {
-            if (!error) answered.set(key, Number(revision));
+            if (!error) responded.set(key, Number(revision));
           });
         world.scheduler.after(prng.below(4), claim);
       };
@@ -45,7 +45,7 @@ describe("two of three members are lost under load", function () {
       const storage = await world.settled(NodeStorage.open(member.kv, world.runtime(90)));
       const whole = await loadDirectory(storage);
       const last = whole.position.index;
-      for (const [key, revision] of answered)
+      for (const [key, revision] of responded)
         assert.equal(
           whole.machine.key(key) !== undefined,
           revision <= last,
@@ -59,7 +59,7 @@ describe("two of three members are lost under load", function () {
       const alone = await cluster.start(survivor);
       await world.until("it leads", () => alone.leader().ready);
       const { error, revision } = await world.settled(alone.propose({ advanceTime: {} }));
-      assert.ok(!error && Number(revision) > Math.max(...answered.values()));
+      assert.ok(!error && Number(revision) > Math.max(...responded.values()));
       const others = [1, 2, 3].filter((id) => id !== survivor);
       for (const id of others) await cluster.start(id);
       await world.until("the others have ended", () =>

@@ -10,14 +10,14 @@ describe("a change of a share while members of an older release run", () => {
   const member = { name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" };
 
   /** The error of `shares set`; empty if the change was proposed. */
-  function set(level: number, inFile: object, settings: object): Promise<string> {
+  function set(version: number, inFile: object, settings: object): Promise<string> {
     const shares = [{ name: "plans", path: ".", ...inFile }];
     const config = checkConfig(
       { name: "n1", data: "data", cluster: { id: "c", members: [member] }, shares },
       "/",
     );
     const replica = {
-      state: { cluster: () => ({ level, shares: [] }) },
+      state: { cluster: () => ({ level: version, shares: [] }) },
       readBarrier: async () => 0,
       propose: async () => ({}),
     } as unknown as SharesAdminParts["replica"];

@@ -60,11 +60,11 @@ describe("The same file through all doors", () => {
             const file = `${holder}-${asker}-${operation}-${how?.replace(/\W/g, "")}`;
             writeFileSync(join(world.share, file), "old");
             const release = await has.hold(file, how as Hold);
-            const answer = await wants.want(file, operation);
+            const response = await wants.want(file, operation);
             await release();
             const wanted = cells[i] ?? "";
-            if (!WORDS[wanted]?.includes(answer))
-              came.push(`${holder} has it, ${asker} wants to ${operation}: ${answer}, not ${wanted}`);
+            if (!WORDS[wanted]?.includes(response))
+              came.push(`${holder} has it, ${asker} wants to ${operation}: ${response}, not ${wanted}`);
           }
       }
       assert.deepEqual(came, []);

@@ -40,18 +40,18 @@ const EVERYTHING = 7;
 const ACKNOWLEDGE = 1;
 
 /** Thrown by a step that was refused. */
-class Refused extends Error {}
+class Rejected extends Error {}
 
 /** An SMB client, at one node. */
 export function smbClient(client: SmbClient): ProtocolClient {
   const step = async (command: Command, body: Buffer) => {
-    const { status, body: answer } = await client.one(command, body);
-    if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
-    return answer;
+    const { status, body: response } = await client.one(command, body);
+    if (status !== 0) throw new Rejected(statusName(status).replace("STATUS_", ""));
+    return response;
   };
   const open = async (name: string, options: CreateOptions) => {
     const { status, file } = await client.create(name, { disposition: OPEN, ...options });
-    if (status !== 0) throw new Refused(statusName(status).replace("STATUS_", ""));
+    if (status !== 0) throw new Rejected(statusName(status).replace("STATUS_", ""));
     return file;
   };
   const close = async (file: Buffer) => void (await step(SMB2_CLOSE, fixed(24, { b_8: file })));
@@ -126,7 +126,7 @@ export function smbClient(client: SmbClient): ProtocolClient {
           await close(file);
         }
       } catch (thrown) {
-        if (thrown instanceof Refused) return thrown.message;
+        if (thrown instanceof Rejected) return thrown.message;
         throw thrown;
       }
     },

@@ -20,9 +20,9 @@ export function webdavClient(url: string): ProtocolClient {
     },
     async want(file, operation) {
       const [method, more] = asks[operation](file);
-      const answer = await ask(method, at(file), { user: "ben", ...more }).catch(() => null);
-      if (answer === null) return "no answer";
-      const { status, headers, body } = answer;
+      const response = await ask(method, at(file), { user: "ben", ...more }).catch(() => null);
+      if (response === null) return "no answer";
+      const { status, headers, body } = response;
       if (operation === "read" && status === 200) return body;
       const token = headers["lock-token"];
       if (token !== undefined)

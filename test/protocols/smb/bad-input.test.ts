@@ -26,14 +26,14 @@ import { Prng } from "../../../src/testing/sim/prng.js";
 import { limits } from "../../../src/wire/limits.js";
 import { quiet } from "../../filenode/world.js";
 import { broken } from "./broken.js";
-import { type Answer, createBody, fixed, SmbClient } from "./client.js";
+import { type Response, createBody, fixed, SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
 const ROUNDS = 400;
 const SAME = Buffer.alloc(16, 0xff);
 
 /** One well-formed request of each kind, for a file and a folder that are open. */
-function requests(file: Buffer, folder: Buffer): readonly (readonly [Command, Buffer])[] {
+function requests(file: Buffer, directory: Buffer): readonly (readonly [Command, Buffer])[] {
   const named = (head: Buffer, text: string) => Buffer.concat([head, utf16(text)]);
   const info = (type: number, kind: number) => fixed(41, { u8_2: type, u8_3: kind, u32_4: 4096, b_24: file });
   const set = (kind: number, data: Buffer) =>
@@ -67,9 +67,9 @@ function requests(file: Buffer, folder: Buffer): readonly (readonly [Command, Bu
     [SMB2_ECHO, fixed(4)],
     [
       SMB2_QUERY_DIRECTORY,
-      named(fixed(33, { u8_2: 37, b_8: folder, u16_24: 96, u16_26: 2, u32_28: 4096 }), "*"),
+      named(fixed(33, { u8_2: 37, b_8: directory, u16_24: 96, u16_26: 2, u32_28: 4096 }), "*"),
     ],
-    [SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4096, b_8: folder, u32_24: 1 })],
+    [SMB2_CHANGE_NOTIFY, fixed(32, { u32_4: 4096, b_8: directory, u32_24: 1 })],
     [SMB2_QUERY_INFO, info(1, 18)],
     [SMB2_QUERY_INFO, info(2, 5)],
     [SMB2_QUERY_INFO, info(3, 0)],
@@ -93,13 +93,13 @@ describe("SMB: bad input ends in an answer or with the connection", () => {
       const all = requests(file, folder);
       const [command, body] = all[random.below(all.length)] ?? [SMB2_ECHO, fixed(4)];
       const bad = broken(body, random);
-      let answer: Answer | null = null;
+      let response: Response | null = null;
       const interim = anna.interim.length;
-      void anna.one(command, bad).then((given) => (answer = given));
+      void anna.one(command, bad).then((given) => (response = given));
       await quiet();
-      if (answer === null && anna.interim.length === interim) world.time.advance(25);
+      if (response === null && anna.interim.length === interim) world.time.advance(25);
       await quiet();
-      const heard = answer !== null || anna.interim.length > interim;
+      const heard = response !== null || anna.interim.length > interim;
       assert.ok(heard, `no answer in round ${round}: command ${command}, ${bad.toString("hex")}`);
       if (anna.closed || round % 100 === 99) ready = null;
     }
@@ -144,6 +144,6 @@ interface Prepared {
 async function prepared(server: SmbServer): Promise<Prepared> {
   const anna = await client(server);
   const { file } = await anna.create("file");
-  const { file: folder } = await anna.create("", { disposition: 1, access: 0x1200a9 });
-  return { anna, file, folder };
+  const { file: directory } = await anna.create("", { disposition: 1, access: 0x1200a9 });
+  return { anna, file, folder: directory };
 }

@@ -71,7 +71,7 @@ describe("SMB: what clients say and hear", () => {
     const anna = await client(await new SmbWorld().server());
     const same = Buffer.alloc(16, 0xff);
     const related = { flags: 4 };
-    const answers = await anna.ask(
+    const responses = await anna.ask(
       { command: SMB2_CREATE, body: createBody("new") },
       {
         command: SMB2_QUERY_INFO,
@@ -81,23 +81,23 @@ describe("SMB: what clients say and hear", () => {
       { command: SMB2_CLOSE, body: fixed(24, { b_8: same }), ...related },
     );
     assert.deepEqual(
-      answers.map(({ status }) => status),
+      responses.map(({ status }) => status),
       [0, 0, 0],
     );
-    const refused = await anna.ask(
+    const rejected = await anna.ask(
       { command: SMB2_CREATE, body: createBody("none", { disposition: 1 }) },
       { command: SMB2_CLOSE, body: fixed(24, { b_8: same }), ...related },
     );
-    for (const { status } of refused) assert.equal(status, STATUS_OBJECT_NAME_NOT_FOUND);
+    for (const { status } of rejected) assert.equal(status, STATUS_OBJECT_NAME_NOT_FOUND);
   });
 
   it("who watches a folder hears what was changed in it, by others and at other nodes too", async () => {
     const world = new SmbWorld();
     const anna = await client(await world.server("n1"));
     const ben = await client(await world.server("n2"), "ben", 2);
-    const { file: folder } = await anna.create("", { disposition: 1, access: 0x1200a9 });
+    const { file: directory } = await anna.create("", { disposition: 1, access: 0x1200a9 });
     const watch = async () => {
-      const asked = fixed(32, { u32_4: 4_096, b_8: folder, u32_24: 0xfff });
+      const asked = fixed(32, { u32_4: 4_096, b_8: directory, u32_24: 0xfff });
       const { status, body } = await anna.one(SMB2_CHANGE_NOTIFY, asked);
       assert.equal(status, 0);
       const told: string[] = [];

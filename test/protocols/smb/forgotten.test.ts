@@ -59,7 +59,7 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
   /** Sends a request of the other client; the function tells its outcome so far. */
   function begin(asked: Asked): () => string {
     let status = "waits";
-    void other.smb.ask(asked).then((answers) => (status = outcome(answers)));
+    void other.smb.ask(asked).then((responses) => (status = outcome(responses)));
     return () => status;
   }
 
@@ -205,8 +205,8 @@ describe("SMB: other clients, and the handles that a client leaves in a failover
     assert.equal(opening(), OK);
     linux.smb.connection.end();
     await quiet();
-    const refused = begin(other.create(other.file("f")));
+    const rejected = begin(other.create(other.file("f")));
     await pass(OTHERS_RECONNECT_WITHIN_MS);
-    assert.equal(refused(), STATUS_FILE_NOT_AVAILABLE.toString(16));
+    assert.equal(rejected(), STATUS_FILE_NOT_AVAILABLE.toString(16));
   });
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { onceAnswered } from "../../../src/node/health-checks.js";
+import { afterResponse } from "../../../src/node/health-checks.js";
 import { ADDRESS_LEAVES_WITHIN_MS, smbProtocol } from "../../../src/protocols/smb/server.js";
 import { STATUS_NOTIFY_ENUM_DIR } from "../../../src/protocols/smb/wire/status.js";
 import { SimListener } from "../../../src/testing/cluster-world/sim-socket.js";
@@ -120,7 +120,7 @@ describe("SMB: the virtual IP of a node that stops or is drained", () => {
   it("stays until the requests in flight have their responses", async () => {
     const { world, protocol, anna } = await served();
     const view = { needsAddress: () => protocol.needsAddress?.() === true };
-    const isReady = () => onceAnswered(view, { ok: false, text: "stopping" }).ok;
+    const isReady = () => afterResponse(view, { ok: false, text: "stopping" }).ok;
     assert.equal(isReady(), false);
     world.commitMs = 700;
     // Two commits: the intent, and the outcome of an overwrite.

@@ -162,20 +162,20 @@ describe("SMB: limits hold at their edge", () => {
       close() {},
     };
     await smbProtocol(await new SmbWorld().server(), listener).start();
-    let refused = 0;
+    let rejected = 0;
     const knock = () => {
       const idle = { setNoDelay() {}, setKeepAlive() {}, pause() {}, resume() {} };
-      const socket = Object.assign(new EventEmitter(), idle, { destroy: () => void (refused += 1) });
+      const socket = Object.assign(new EventEmitter(), idle, { destroy: () => void (rejected += 1) });
       connect(socket as unknown as Socket);
       return socket;
     };
     const first = knock();
     for (let connections = 1; connections < limits.smbConnectionsMax; connections++) knock();
-    assert.equal(refused, 0);
+    assert.equal(rejected, 0);
     knock();
-    assert.equal(refused, 1);
+    assert.equal(rejected, 1);
     Object.assign(first, { end() {} }).emit("close");
     knock();
-    assert.equal(refused, 1, "there is room again");
+    assert.equal(rejected, 1, "there is room again");
   });
 });

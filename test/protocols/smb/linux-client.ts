@@ -13,7 +13,7 @@ import {
 } from "../../../src/protocols/smb/wire/header.js";
 import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { quiet } from "../../filenode/world.js";
-import { type Answer, type Asked, context, createBody, fixed, leaseOf, SmbClient } from "./client.js";
+import { type Response, type Asked, context, createBody, fixed, leaseOf, SmbClient } from "./client.js";
 import type { SmbWorld } from "./world.js";
 
 export const Disposition = { OPEN: 1, CREATE: 2, OPEN_IF: 3 } as const;
@@ -86,8 +86,8 @@ export const replayed = (asked: readonly Asked[]): Asked[] =>
   asked.map((one) => ({ ...one, flags: (one.flags ?? 0) | SMB2_FLAGS_REPLAY_OPERATION }));
 
 /** The first status that is no success, in hex. */
-export const outcome = (answers: readonly Answer[]): string =>
-  (answers.find(({ status }) => status !== 0)?.status ?? 0).toString(16);
+export const outcome = (responses: readonly Response[]): string =>
+  (responses.find(({ status }) => status !== 0)?.status ?? 0).toString(16);
 
 /** Behaves as fs/smb/client of Linux 6.12 does: persistent handles with leases, no timeout of its own, one address. */
 export class LinuxClient {

@@ -9,7 +9,7 @@ import {
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { quiet } from "../../filenode/world.js";
 import { broken } from "./broken.js";
-import { type Answer, type Asked, fixed, type SmbClient } from "./client.js";
+import { type Response, type Asked, fixed, type SmbClient } from "./client.js";
 import { client, SmbWorld } from "./world.js";
 
 const ROUNDS = 60;
@@ -55,19 +55,19 @@ async function say(
       texts.map((text) => requestOf(text, files)),
     );
     const interim = anna.interim.length;
-    let answers: Answer[] | null = null;
+    let responses: Response[] | null = null;
     void anna.ask(...asked).then((given) => {
-      answers = given;
+      responses = given;
       for (const [i, { status, body }] of given.entries()) {
         statuses.push(`${asked[i]?.command} ${status.toString(16)}`);
         if (asked[i]?.command === SMB2_CREATE && status === 0) files.push(body.toString("hex", 64, 80));
       }
     });
     await quiet();
-    if (answers === null && anna.interim.length === interim) world.time.advance(25);
+    if (responses === null && anna.interim.length === interim) world.time.advance(25);
     await quiet();
     assert.ok(
-      answers !== null || anna.interim.length > interim,
+      responses !== null || anna.interim.length > interim,
       `no answer to message ${place}: ${texts.join(" ")}`,
     );
     if (anna.closed) break;

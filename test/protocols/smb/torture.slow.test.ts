@@ -147,8 +147,8 @@ describe("SMB: the tests of Samba", () => {
       return this.skip();
     }
     this.timeout(3.5 * WITHIN_MS);
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-smb-"));
-    const config = sambaConfig(folder);
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-smb-"));
+    const config = sambaConfig(directory);
     const expected = chosen();
     assert.notEqual(expected.length, 0, `TORTURE=${CHOICE} matches no test`);
     const came = new Map<string, string>();
@@ -166,7 +166,7 @@ describe("SMB: the tests of Samba", () => {
         console.log(`      (again: ${name}: ${came.get(name) ?? "did not end"})`);
       await run(unexpected().map(alone), lanes);
     }
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
     const different = unexpected().map(
       ({ name, result }) => `${name}: ${came.get(name) ?? "did not end"}, not ${result}`,
     );

@@ -21,7 +21,7 @@ const HASH = ntHash("right");
 const token = (label: string) => ({ label, digest: tokenDigest(label) });
 
 describe("users in the cluster", () => {
-  let folder: string;
+  let directory: string;
   let world: World;
   let users: Users;
   let parts: UsersAdminParts;
@@ -30,19 +30,19 @@ describe("users in the cluster", () => {
     admin.change({ name, action: "passwd", ntHash: ntHash(password) });
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-users-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-users-"));
     const text = `Carla:${HASH.toString("hex")}:*:scanner\ncarla:*:$token$old$${tokenDigest("old")}\n`;
-    writeFileSync(join(folder, "users"), text, { mode: 0o600 });
+    writeFileSync(join(directory, "users"), text, { mode: 0o600 });
     world = new World();
     world.init();
     const runtime = world.time.runtime(1);
     const replica = replicaOf(world.coordinator, "n1");
-    users = await Users.open(join(folder, "users"), runtime);
+    users = await Users.open(join(directory, "users"), runtime);
     followUsers(users, replica);
     parts = { nodeName: "n1", replica, clock: runtime.clock, timeoutMs: 1_000, users, unguarded: undefined };
     admin = new UsersAdmin(parts);
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("hide those of the file, and keep their principal and tokens", async () => {
     assert.deepEqual(await passwd("CARLA", "new"), { hidesFile: true });
@@ -151,9 +151,9 @@ describe("users in the cluster", () => {
   it("can only be removed where other hosts reach gRPC without TLS", async () => {
     await passwd("anna");
     const open = new UsersAdmin({ ...parts, unguarded: "192.0.2.1:7401" });
-    const refusal = /without tls any client that reaches 192.0.2.1:7401/;
-    await assert.rejects(open.change({ name: "anna", action: "passwd", ntHash: HASH }), refusal);
-    await assert.rejects(open.import({ users: [{ name: "ben" }] }), refusal);
+    const rejection = /without tls any client that reaches 192.0.2.1:7401/;
+    await assert.rejects(open.change({ name: "anna", action: "passwd", ntHash: HASH }), rejection);
+    await assert.rejects(open.import({ users: [{ name: "ben" }] }), rejection);
     const config = { listen: { grpc: "192.0.2.1:7401" }, cluster: { members: [] } } as never;
     assert.match(ignoredUsers(config, parts.replica.state), /users cannot log in/);
     await open.change({ name: "anna", action: "remove" });
@@ -185,9 +185,9 @@ describe("users in the cluster", () => {
 
   it("have groups and a SID from level 5 on", () => {
     const state = new StateWorld();
-    for (const level of [4, 5]) {
-      state.ok({ raiseLevel: { level, clusterUid: "0".repeat(32) } });
-      const name = `user${level}`;
+    for (const version of [4, 5]) {
+      state.ok({ raiseLevel: { level: version, clusterUid: "0".repeat(32) } });
+      const name = `user${version}`;
       state.ok({
         setUser: {
           user: { key: name, name, principal: name, sid: "S-1-5-9", groups: [{ name: "g" }] },

@@ -20,14 +20,14 @@ const smbpasswd = (name: string, flags: string, nt = NT) =>
   `${name}:1001:${NONE}:${nt}:[${flags.padEnd(11)}]:LCT-5F5E1000:\n`;
 
 describe("users files as operators bring them", () => {
-  let folder: string;
+  let directory: string;
   let file: string;
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-users-"));
-    file = join(folder, "users");
+    directory = mkdtempSync(join(tmpdir(), "holdfast-users-"));
+    file = join(directory, "users");
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("may have lines of smbpasswd, whose disabled accounts stay disabled", () => {
     const closed = [
@@ -91,7 +91,7 @@ describe("users files as operators bring them", () => {
     assert.notEqual(status, 0);
     assert.match(stderr, /users file .* is unchanged: EFBIG/);
     assert.equal(readFileSync(file, "utf8"), text);
-    assert.deepEqual(readdirSync(folder), ["users"]);
+    assert.deepEqual(readdirSync(directory), ["users"]);
   });
 });
 
@@ -100,15 +100,15 @@ describe("the log of refused logins", () => {
     let nowMs = 0;
     const log = memoryLog();
     const rejections = new RejectionLog({ log, clock: { monotonicMs: () => nowMs, wallMs: () => nowMs } });
-    const refusal = { protocol: "webdav", user: "anna", reason: "wrong password" };
-    for (let i = 0; i <= LINES_PER_ADDRESS; i++) rejections.note({ ...refusal, address: "192.0.2.1" });
+    const rejection = { protocol: "webdav", user: "anna", reason: "wrong password" };
+    for (let i = 0; i <= LINES_PER_ADDRESS; i++) rejections.note({ ...rejection, address: "192.0.2.1" });
     assert.equal(log.lines.length, LINES_PER_ADDRESS);
-    for (let i = 0; i < LINES_MAX; i++) rejections.note({ ...refusal, address: `2001:db8::${i}` });
+    for (let i = 0; i < LINES_MAX; i++) rejections.note({ ...rejection, address: `2001:db8::${i}` });
     assert.equal(log.lines.length, LINES_MAX);
     nowMs = 60_000;
-    rejections.note({ ...refusal, address: "::ffff:192.0.2.1" });
+    rejections.note({ ...rejection, address: "::ffff:192.0.2.1" });
     assert.deepEqual(log.lines.at(-1)?.fields, {
-      ...refusal,
+      ...rejection,
       address: "192.0.2.1",
       omitted: LINES_PER_ADDRESS,
     });

@@ -8,8 +8,8 @@ import { isRoot, SERVICE_ID } from "../../service-user.js";
 describe("a users file that root edits", () => {
   it("stays readable by the node's user, as its owner or through its group", function () {
     if (!isRoot) return this.skip();
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-users-"));
-    const file = join(folder, "users");
+    const directory = mkdtempSync(join(tmpdir(), "holdfast-users-"));
+    const file = join(directory, "users");
     try {
       writeFileSync(file, "anna:*:*\n");
       for (const [uid, mode] of [
@@ -23,7 +23,7 @@ describe("a users file that root edits", () => {
         assert.deepEqual([after.uid, after.gid, after.mode & 0o777], [uid, SERVICE_ID, mode]);
       }
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

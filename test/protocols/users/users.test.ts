@@ -20,7 +20,7 @@ import { until } from "../../until.js";
 const bin = fileURLToPath(new URL("../../../../bin/holdfast.js", import.meta.url));
 
 describe("people with passwords", () => {
-  let folder: string;
+  let directory: string;
   let file: string;
   const time = new TestTime();
   const holdfast = (input: string, ...args: string[]) =>
@@ -31,10 +31,10 @@ describe("people with passwords", () => {
     });
 
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-users-"));
-    file = join(folder, "users");
+    directory = mkdtempSync(join(tmpdir(), "holdfast-users-"));
+    file = join(directory, "users");
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(directory, { recursive: true }));
 
   it("get them by a command, and log in by password or token until they are withdrawn", async () => {
     holdfast("right\n", "passwd", "Anna");
@@ -100,13 +100,13 @@ describe("people with passwords", () => {
   });
 
   it("have one among them from the start on a cluster of this host", async () => {
-    const password = await demoPassword(folder);
+    const password = await demoPassword(directory);
     assert.ok(password !== null && password.length >= 12);
-    assert.equal(await demoPassword(folder), password);
-    assert.equal(statSync(join(folder, "demo-password")).mode & 0o777, 0o600);
+    assert.equal(await demoPassword(directory), password);
+    assert.equal(statSync(join(directory, "demo-password")).mode & 0o777, 0o600);
     assert.deepEqual(parseUsers(readFileSync(file, "utf8")).get("demo")?.ntHash, ntHash(password));
     writeFileSync(file, withToken("demo:*:*\n", "demo", { label: "x", digest: tokenDigest("") }));
-    assert.equal(await demoPassword(folder), null);
+    assert.equal(await demoPassword(directory), null);
   });
 
   it("are told to differ between nodes", () => {
@@ -139,14 +139,14 @@ describe("guessing passwords", () => {
         judged.push(address);
         return "right";
       });
-    const answers = [login("::ffff:10.0.0.1"), login("10.0.0.1"), login("10.0.0.2")];
+    const responses = [login("::ffff:10.0.0.1"), login("10.0.0.1"), login("10.0.0.2")];
     await tick();
     assert.deepEqual(judged, ["10.0.0.2"]);
     time.advance(1_000);
     await tick();
     assert.equal(judged.length, 2);
     time.advance(1_000);
-    assert.deepEqual(await Promise.all(answers), ["right", "right", "right"]);
+    assert.deepEqual(await Promise.all(responses), ["right", "right", "right"]);
     time.advance(60_000);
     assert.equal(await login("10.0.0.1"), "right");
   });

@@ -6,7 +6,7 @@ import { encodeNtacl } from "../../../src/acl/ntacl.js";
 import { localSid } from "../../../src/auth/identity.js";
 import { extendedAttributes, NTACL } from "../../../src/vfs/extended-attributes.js";
 import { v1 } from "../../../src/wire/index.js";
-import { type Answer, ask } from "./ask.js";
+import { type Response, ask } from "./ask.js";
 import { type DavNode, type DavOptions, DavWorld } from "./dav-world.js";
 
 export const patchOf = (text: string) =>
@@ -66,7 +66,7 @@ export class AclWorld {
     path: string,
     headers: Record<string, string> = {},
     body?: string,
-  ): Promise<Answer> {
+  ): Promise<Response> {
     return ask(method, this.node.url + path, { user, headers, ...(body === undefined ? {} : { body }) });
   }
 
@@ -116,15 +116,15 @@ export class AclWorld {
   }
 
   /** Sends a request that has to be rejected with this status, and to change nothing. */
-  async rejected(status: number, ...request: Parameters<AclWorld["ask"]>): Promise<Answer> {
+  async rejected(status: number, ...request: Parameters<AclWorld["ask"]>): Promise<Response> {
     const before = this.snapshot();
-    const answer = await this.ask(...request);
+    const response = await this.ask(...request);
     assert.equal(
-      answer.status,
+      response.status,
       status,
-      `${JSON.stringify(request.slice(0, 4))}: ${answer.status} ${answer.body}`,
+      `${JSON.stringify(request.slice(0, 4))}: ${response.status} ${response.body}`,
     );
     assert.deepEqual(this.snapshot(), before);
-    return answer;
+    return response;
   }
 }

@@ -2,7 +2,7 @@ import { request } from "node:http";
 import { PASSWORD } from "./dav-world.js";
 
 /** What a server said. */
-export interface Answer {
+export interface Response {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
@@ -21,21 +21,21 @@ export function ask(
   method: string,
   url: string,
   { user = "anna", password = PASSWORD, headers, body }: Ask = {},
-): Promise<Answer> {
+): Promise<Response> {
   const [, host = "", port = "", path = ""] = /^http:\/\/([^:/]+):(\d+)(.*)$/.exec(url) ?? [];
   const auth = user === "" ? {} : { auth: `${user}:${password}` };
   const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
   return new Promise((resolve, reject) => {
     const sent = request(
       { host, port, path, method, headers: { ...length, ...headers }, agent: false, ...auth },
-      (answer) => {
+      (response) => {
         const pieces: Buffer[] = [];
-        answer.on("data", (piece: Buffer) => pieces.push(piece));
-        answer.on("error", reject);
-        answer.on("end", () =>
+        response.on("data", (piece: Buffer) => pieces.push(piece));
+        response.on("error", reject);
+        response.on("end", () =>
           resolve({
-            status: answer.statusCode ?? 0,
-            headers: answer.headers as Record<string, string>,
+            status: response.statusCode ?? 0,
+            headers: response.headers as Record<string, string>,
             body: Buffer.concat(pieces).toString("utf8"),
           }),
         );
@@ -50,14 +50,14 @@ export const LOCK_BODY =
   '<?xml version="1.0"?><D:lockinfo xmlns:D="DAV:"><D:lockscope><D:exclusive/></D:lockscope><D:locktype><D:write/></D:locktype><D:owner><D:href>anna</D:href></D:owner></D:lockinfo>';
 
 /** The hrefs of the entries of a multistatus. */
-export function hrefsIn({ body }: Answer): string[] {
+export function hrefsIn({ body }: Response): string[] {
   return [...body.matchAll(/<D:response><D:href>([^<]*)</g)].map(([, href]) => href ?? "");
 }
 
 /** Locks and answers the token. */
 export async function lock(url: string, more: Ask = {}): Promise<string> {
-  const answer = await ask("LOCK", url, { body: LOCK_BODY, ...more });
-  const token = /<(.+)>/.exec(answer.headers["lock-token"] ?? "")?.[1];
-  if (token === undefined) throw new Error(`LOCK ${url}: ${answer.status} ${answer.body}`);
+  const response = await ask("LOCK", url, { body: LOCK_BODY, ...more });
+  const token = /<(.+)>/.exec(response.headers["lock-token"] ?? "")?.[1];
+  if (token === undefined) throw new Error(`LOCK ${url}: ${response.status} ${response.body}`);
   return token;
 }

@@ -35,4 +35,4 @@ export function begin(url: string | URL, headers: OutgoingHttpHeaders): Promise<
 }
 
 /** Rejects when it breaks off. */
-export const bodyOf = async (answer: IncomingMessage) => Buffer.concat(await answer.toArray());
+export const bodyOf = async (response: IncomingMessage) => Buffer.concat(await response.toArray());

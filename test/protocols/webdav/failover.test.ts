@@ -53,18 +53,18 @@ describe("WebDAV when nodes go", () => {
     await ask("PUT", `${node(0).url}/demo/plan.txt`, { body: "first" });
     const headers = { if: `(<${await lock(`${node(0).url}/demo/plan.txt`)}>)` };
     world.end(node(0));
-    const answered: number[] = [];
+    const responded: number[] = [];
     const asked = [
       status("GET", at, { user: "ben" }),
       status("PROPFIND", at, { headers: { depth: "0" } }),
       status("PUT", at, { body: "second", headers }),
-    ].map((answer) => answer.then((code) => void answered.push(code)));
+    ].map((response) => response.then((code) => void responded.push(code)));
     // It needs nobody's consent.
-    await until("the file is described", 10_000, () => answered.length > 0);
-    assert.deepEqual(answered, [207]);
+    await until("the file is described", 10_000, () => responded.length > 0);
+    assert.deepEqual(responded, [207]);
     world.notice(node(0));
     await Promise.all(asked);
-    assert.deepEqual(new Set(answered), new Set([200, 204, 207]));
+    assert.deepEqual(new Set(responded), new Set([200, 204, 207]));
   });
 
   it("a request that belongs to another living node is passed on once, with its body", async () => {

@@ -69,7 +69,7 @@ describe("WebDAV at its limits", function () {
   });
 
   it("pipelined requests", async () => {
-    const answered = (count: number) =>
+    const responded = (count: number) =>
       new Promise<boolean>((resolve) => {
         let text = "";
         const socket = connect(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
@@ -80,7 +80,7 @@ describe("WebDAV at its limits", function () {
         );
         socket.write("OPTIONS / HTTP/1.1\r\nHost: h\r\n\r\n".repeat(count));
       });
-    assert.deepEqual([await answered(PIPELINED_MAX), await answered(10 * PIPELINED_MAX)], [true, false]);
+    assert.deepEqual([await responded(PIPELINED_MAX), await responded(10 * PIPELINED_MAX)], [true, false]);
   });
 
   it("an upload whose lock ends meanwhile gets no 500, and its repeat is judged anew", async () => {

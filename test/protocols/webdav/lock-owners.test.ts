@@ -104,9 +104,9 @@ describe("whose a WebDAV lock is", () => {
   it("another user's shared lock at another node refuses a DELETE at once", async () => {
     const annas = await lock(at("box/a"), { body: SHARED });
     const bens = await lock(at("box/a", 1), { body: SHARED, user: "ben" });
-    const refused = await ask("DELETE", at("box/a"), { headers: { if: `(<${annas}>)` } });
-    assert.equal(refused.status, 423);
-    assert.match(refused.body, /locked by ben/);
+    const rejected = await ask("DELETE", at("box/a"), { headers: { if: `(<${annas}>)` } });
+    assert.equal(rejected.status, 423);
+    assert.match(rejected.body, /locked by ben/);
     await assertBens(bens, 1);
   });
 });

@@ -111,9 +111,9 @@ describe("WebDAV behind a reverse proxy", () => {
   it("sends CORS headers to the listed origins only, and to none by default", async () => {
     const origin = "https://app.example.org";
     const cors = async (method: string, url: string, headers: Record<string, string>) => {
-      const answer = await ask(method, `${url}/demo/box/a`, { user: "", headers });
+      const response = await ask(method, `${url}/demo/box/a`, { user: "", headers });
       return Object.fromEntries(
-        Object.entries(answer.headers).filter(([name]) => name.startsWith("access-control")),
+        Object.entries(response.headers).filter(([name]) => name.startsWith("access-control")),
       );
     };
     assert.deepEqual(await cors("OPTIONS", (await start({}))[0], { origin }), {});

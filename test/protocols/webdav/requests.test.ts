@@ -29,9 +29,9 @@ describe("requests of WebDAV", () => {
 
   it("want a login, but for OPTIONS", async () => {
     assert.equal(await status("OPTIONS", `${node.url}/`, { user: "" }), 200);
-    const refused = await ask("GET", `${url}/`, { user: "" });
-    assert.equal(refused.status, 401);
-    assert.match(refused.headers["www-authenticate"] ?? "", /^Basic /);
+    const rejected = await ask("GET", `${url}/`, { user: "" });
+    assert.equal(rejected.status, 401);
+    assert.match(rejected.headers["www-authenticate"] ?? "", /^Basic /);
     assert.equal(await status("GET", `${url}/`, { password: "wrong" }), 401);
     assert.equal(
       await status("PROPFIND", `${node.url}/`, { user: "OFFICE\\Anna", headers: { depth: "1" } }),
@@ -143,9 +143,9 @@ describe("requests of WebDAV", () => {
     );
     assert.equal(await status("UNLOCK", at, { headers: { "lock-token": `<${token}>` } }), 204);
     const writing = await opened(2);
-    const refused = await ask("LOCK", at, { body: LOCK_BODY });
-    assert.equal(refused.status, 423);
-    assert.match(refused.body, /^carl has it open/);
+    const rejected = await ask("LOCK", at, { body: LOCK_BODY });
+    assert.equal(rejected.status, 423);
+    assert.match(rejected.body, /^carl has it open/);
     await channel.call({ id: ++id, close: { handle: writing.open?.handle ?? null } });
     channel.close();
   });
@@ -164,9 +164,9 @@ describe("requests of WebDAV", () => {
   });
 
   it("that remove a large folder do it at once; with a file open in it all stays, and that is named", async () => {
-    const fill = (folder: string) => {
-      mkdirSync(join(world.share, folder, "below"), { recursive: true });
-      for (let i = 0; i < 100; i++) writeFileSync(join(world.share, folder, "below", `${i}`), "x");
+    const fill = (directory: string) => {
+      mkdirSync(join(world.share, directory, "below"), { recursive: true });
+      for (let i = 0; i < 100; i++) writeFileSync(join(world.share, directory, "below", `${i}`), "x");
     };
     fill("full");
     const before = world.coordinator.revision;
@@ -246,11 +246,11 @@ describe("requests of WebDAV", () => {
     for (let i = 0; i < 150; i++) {
       const body = Buffer.from(i % 2 === 0 ? PROPFIND : LOCK_BODY);
       for (let n = 0; n <= random.below(3); n++) body[random.below(body.length)] = random.below(256);
-      const answer = await status("PROPFIND", `${url}/`, {
+      const response = await status("PROPFIND", `${url}/`, {
         body,
         headers: { depth: "0", if: `(<${i}>)`.slice(random.below(3)) },
       });
-      assert.ok([207, 400, 403, 412].includes(answer), `${answer} for ${body.toString("latin1")}`);
+      assert.ok([207, 400, 403, 412].includes(response), `${response} for ${body.toString("latin1")}`);
     }
   });
 

@@ -8,7 +8,7 @@ import { fileError } from "../../../src/vfs/posix-errors.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { withRealms } from "../../filenode/realms.js";
 import { until } from "../../until.js";
-import { type Answer, type Ask, ask, hrefsIn, LOCK_BODY } from "./ask.js";
+import { type Response, type Ask, ask, hrefsIn, LOCK_BODY } from "./ask.js";
 import { type DavNode, type DavOptions, DavWorld, PASSWORD } from "./dav-world.js";
 
 const LIST = { headers: { depth: "1" } };
@@ -63,7 +63,7 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
     return asked;
   }
 
-  function assertUnavailable({ status, headers, body }: Answer): void {
+  function assertUnavailable({ status, headers, body }: Response): void {
     assert.deepEqual([status, headers["retry-after"]], [503, "5"], body);
   }
 
@@ -154,7 +154,7 @@ describe("WebDAV when the storage refuses, fails or hangs", () => {
       agent: false,
     });
     const status = new Promise((resolve, reject) =>
-      sent.on("response", (answer) => resolve(answer.resume().statusCode)).on("error", reject),
+      sent.on("response", (response) => resolve(response.resume().statusCode)).on("error", reject),
     );
     await new Promise((resolve) => sent.once("continue", resolve));
     await until("the upload has begun", 10_000, () =>

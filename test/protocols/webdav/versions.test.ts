@@ -41,18 +41,18 @@ describe("a file that is written while WebDAV reads it", function () {
     it(`breaks a GET off, also of a range (${age})`, async () => {
       for (const change of CHANGES) {
         makeFile(path, age);
-        const answers = [await get(), await get({ range: "bytes=5-" })];
+        const responses = [await get(), await get({ range: "bytes=5-" })];
         change(path);
-        for (const answer of answers) await assert.rejects(bodyOf(answer));
+        for (const response of responses) await assert.rejects(bodyOf(response));
       }
     });
 
   it("comes as it was when another takes its name", async () => {
     makeFile(path, "old");
-    const answer = await get();
+    const response = await get();
     writeFileSync(`${path}.new`, "new");
     renameSync(`${path}.new`, path);
-    assert.ok((await bodyOf(answer)).equals(OLD));
+    assert.ok((await bodyOf(response)).equals(OLD));
   });
 
   it("comes whole when it only grows, all the time", async () => {

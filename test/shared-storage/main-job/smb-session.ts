@@ -16,7 +16,7 @@ import {
   STATUS_OBJECT_NAME_NOT_FOUND,
 } from "../../../src/protocols/smb/wire/status.js";
 import {
-  type Answer,
+  type Response,
   type Asked,
   context,
   createBody,
@@ -97,29 +97,29 @@ export class PersistentSession {
     this.opens.delete(open);
   }
 
-  async must(command: number, body: () => Buffer): Promise<Answer> {
-    const answer = await this.ask(command, body);
-    assertSuccess(answer.status, `command ${command}`);
-    return answer;
+  async must(command: number, body: () => Buffer): Promise<Response> {
+    const response = await this.ask(command, body);
+    assertSuccess(response.status, `command ${command}`);
+    return response;
   }
 
-  async ask(command: number, body: () => Buffer): Promise<Answer> {
-    const [answer] = await this.compound((isRepeat) => [
+  async ask(command: number, body: () => Buffer): Promise<Response> {
+    const [response] = await this.compound((isRepeat) => [
       { command, body: body(), flags: isRepeat ? SMB2_FLAGS_REPLAY_OPERATION : 0 },
     ]);
-    return answer as Answer;
+    return response as Response;
   }
 
   /** Sends requests in one message, and all of them again if the connection breaks. */
-  compound(requests: (isRepeat: boolean) => readonly Asked[]): Promise<Answer[]> {
+  compound(requests: (isRepeat: boolean) => readonly Asked[]): Promise<Response[]> {
     let isRepeat = false;
     return persistently("an SMB request", async () => {
       const talker = this.talker?.closed === false ? this.talker : await this.reconnect();
       if (talker === null) return null;
-      const answers = await this.route.watching(talker.ask(...requests(isRepeat)), () =>
+      const responses = await this.route.watching(talker.ask(...requests(isRepeat)), () =>
         talker.socket.destroy(),
       );
-      if (!talker.closed) return answers.some(({ status }) => TRY_LATER.has(status)) ? null : answers;
+      if (!talker.closed) return responses.some(({ status }) => TRY_LATER.has(status)) ? null : responses;
       isRepeat = true;
       this.route.next();
       return null;

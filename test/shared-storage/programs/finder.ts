@@ -8,7 +8,12 @@ import {
   STATUS_OBJECT_NAME_NOT_FOUND,
 } from "../../../src/protocols/smb/wire/status.js";
 import { windowsTime } from "../../../src/protocols/smb/wire/times.js";
-import { type Answer, type Asked, createBody, type CreateOptions } from "../../../src/testing/smb/talker.js";
+import {
+  type Response,
+  type Asked,
+  createBody,
+  type CreateOptions,
+} from "../../../src/testing/smb/talker.js";
 import {
   closeRequest,
   NO_FILE,
@@ -38,8 +43,8 @@ const nameOf = (number: number) => `photo-${number}.jpg`;
 const dataOf = (number: number) => Buffer.alloc(20_000, `photo ${number} `);
 
 /** Apple's client takes the responses to a compound all in one message, or each in its own. Any other form fails the call. */
-function assertReadable(answers: readonly Answer[]): void {
-  const isChained = answers.slice(0, -1).map(({ header }) => header.NextCommand !== 0);
+function assertReadable(responses: readonly Response[]): void {
+  const isChained = responses.slice(0, -1).map(({ header }) => header.NextCommand !== 0);
   assert.ok(new Set(isChained).size <= 1, `a compound is answered in parts: ${isChained.join()}`);
 }
 
@@ -54,7 +59,7 @@ export function finder({ session, directory }: Setting): Program {
     ifDone: number[] = [],
   ) => {
     let wasRepeated = false;
-    const answers = await session.compound((isRepeat) => {
+    const responses = await session.compound((isRepeat) => {
       wasRepeated = isRepeat;
       const create: Asked = {
         command: SMB2_CREATE,
@@ -62,9 +67,9 @@ export function finder({ session, directory }: Setting): Program {
       };
       return [create, ...[...middle, closeRequest(NO_FILE)].map(related)];
     });
-    assertReadable(answers);
-    if (wasRepeated && ifDone.includes(answers[0]?.status ?? 0)) return;
-    for (const { status, header } of answers) assertSuccess(status, `command ${header.Command} on ${path}`);
+    assertReadable(responses);
+    if (wasRepeated && ifDone.includes(responses[0]?.status ?? 0)) return;
+    for (const { status, header } of responses) assertSuccess(status, `command ${header.Command} on ${path}`);
   };
   const copy = async (number: number) => {
     const path = pathOf(number);

@@ -8,7 +8,7 @@ import { isParked, World } from "../harness.js";
 import type { ModelLease } from "./lease-book.js";
 
 /** What a model says of a call: it waits, it is done, or the code with which it is refused. */
-export type Answer = "wait" | "done" | v1.ErrorCode;
+export type Response = "wait" | "done" | v1.ErrorCode;
 
 /** A step at a range of one of the client's handles. */
 export interface LockStep {
@@ -21,10 +21,14 @@ export interface LockStep {
 }
 
 /** Fails unless the machine's result is what the model says. */
-export function sameAnswer(answer: Answer, result: v1.ICommandResult): void {
+export function sameResponse(response: Response, result: v1.ICommandResult): void {
   const { ErrorCode } = v1;
   const machine = result.error ? ErrorCode[result.error.code ?? 0] : isParked(result) ? "wait" : "done";
-  assert.equal(machine, typeof answer === "number" ? ErrorCode[answer] : answer, result.error?.message ?? "");
+  assert.equal(
+    machine,
+    typeof response === "number" ? ErrorCode[response] : response,
+    result.error?.message ?? "",
+  );
 }
 
 /** Fails unless the machine's record of a lease is what the model knows of it; no record: one without rights. */

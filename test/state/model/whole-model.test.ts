@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { v1 } from "../../../src/wire/index.js";
 import { type Client, guid, World } from "../harness.js";
 import {
-  type Answer,
+  type Response,
   describePrograms,
   leaseKeyOf,
   type LockStep,
-  sameAnswer,
+  sameResponse,
   sameLease,
   shareModeOf,
   startAgain,
@@ -100,15 +100,15 @@ class Runner {
         ...(key === "" ? {} : { leaseKey: key, lease: asked }),
       }),
     );
-    const attempt = (): Answer => this.model.open(wanted);
-    const answer = this.begin(result, result.open?.pendingId ?? 0, {
+    const attempt = (): Response => this.model.open(wanted);
+    const response = this.begin(result, result.open?.pendingId ?? 0, {
       client,
       path: wanted.path,
       handle: null,
       lock: null,
       attempt,
     });
-    if (answer === "done") this.changed(wanted.path);
+    if (response === "done") this.changed(wanted.path);
   }
 
   private onHandle(one: { client: number; pick: number }, act: (handle: ModelHandle) => void): void {
@@ -129,7 +129,7 @@ class Runner {
     const { connection } = handle;
     const handleId = this.idOf(handle).id;
     const result = this.world.run({ expireHandle: { handleId, connection, deadlineMs } });
-    sameAnswer(ErrorCode.NO_CHANGE, result);
+    sameResponse(ErrorCode.NO_CHANGE, result);
   }
 
   private idOf({ wanted }: ModelHandle): { id: Uint8Array } {
@@ -141,21 +141,21 @@ class Runner {
     const lock = { offset, length, exclusive };
     const elements = [{ ...lock, failImmediately: !mayWait }];
     const result = this.world.run(this.world.lockCommand(this.at(one.client), this.idOf(handle), elements));
-    if (!handle.connected) return sameAnswer(ErrorCode.FILE_CLOSED, result);
+    if (!handle.connected) return sameResponse(ErrorCode.FILE_CLOSED, result);
     const pendingId = result.lock?.pendingId ?? 0;
     // The first attempt has no place yet; the number that it got is that of every later one.
     let place: number | null = null;
-    const attempt = (): Answer => this.model.lock(handle, lock, mayWait, place);
+    const attempt = (): Response => this.model.lock(handle, lock, mayWait, place);
     this.begin(result, pendingId, { client: one.client, path: handle.path, handle, lock, attempt });
     place = pendingId;
   }
 
   private unlock(handle: ModelHandle, { client, offset, length }: LockStep): void {
     const result = this.world.unlock(this.at(client), this.idOf(handle), offset, length);
-    if (!handle.connected) return sameAnswer(ErrorCode.FILE_CLOSED, result);
-    const answer = this.model.unlock(handle, offset, length);
-    sameAnswer(answer, result);
-    if (answer === "done") this.changed(handle.path);
+    if (!handle.connected) return sameResponse(ErrorCode.FILE_CLOSED, result);
+    const response = this.model.unlock(handle, offset, length);
+    sameResponse(response, result);
+    if (response === "done") this.changed(handle.path);
   }
 
   private write(handle: ModelHandle): void {
@@ -164,16 +164,16 @@ class Runner {
     const result = this.world.run({
       breakLeases: { fence, handleId: this.idOf(handle).id, operation: "write" },
     });
-    if (!handle.connected) return sameAnswer(ErrorCode.FILE_CLOSED, result);
-    const attempt = (): Answer => this.model.write(handle);
+    if (!handle.connected) return sameResponse(ErrorCode.FILE_CLOSED, result);
+    const attempt = (): Response => this.model.write(handle);
     const call = { client, path: handle.path, handle, lock: null, attempt };
     this.begin(result, result.effect?.pendingId ?? 0, call);
   }
 
   private close(handle: ModelHandle): void {
     const result = this.world.close(this.at(handle.wanted.client), this.idOf(handle));
-    if (!handle.connected) return sameAnswer(ErrorCode.FILE_CLOSED, result);
-    sameAnswer("done", result);
+    if (!handle.connected) return sameResponse(ErrorCode.FILE_CLOSED, result);
+    sameResponse("done", result);
     this.ended(handle);
   }
 
@@ -185,8 +185,8 @@ class Runner {
   private reconnect(handle: ModelHandle): void {
     const client = this.at(handle.wanted.client);
     const result = this.world.reconnect(client, this.world.handle(this.idOf(handle)));
-    if (handle.connected) return sameAnswer(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
-    sameAnswer("done", result);
+    if (handle.connected) return sameResponse(ErrorCode.OBJECT_NAME_NOT_FOUND, result);
+    sameResponse("done", result);
     assert.equal(result.open?.lease?.state ?? 0, handle.lease?.state ?? 0, "what it had stays as it was");
     this.model.resume(handle, true);
     this.changed(handle.path);
@@ -196,8 +196,8 @@ class Runner {
     const { id, client, path, access } = handle.wanted;
     const spec = { path, guid: `g${id}`, replay: true, access };
     const result = this.world.run(this.world.openCommand(this.at(client), spec));
-    if (handle.used) return sameAnswer(ErrorCode.FILE_NOT_AVAILABLE, result);
-    sameAnswer("done", result);
+    if (handle.used) return sameResponse(ErrorCode.FILE_NOT_AVAILABLE, result);
+    sameResponse("done", result);
     assert.deepEqual(result.open?.handle?.id, guid(id));
     if (handle.connected) return;
     this.model.resume(handle, false);
@@ -208,9 +208,9 @@ class Runner {
     if (!this.model.client(one.client).connected || one.key === 0) return;
     const key = leaseKeyOf(one);
     const result = this.world.ack(this.at(one.client), key, one.state);
-    const answer = this.model.acknowledge(one.client, key, one.state);
-    sameAnswer(answer, result);
-    if (answer === "done") this.changed(PATHS[one.path] ?? "");
+    const response = this.model.acknowledge(one.client, key, one.state);
+    sameResponse(response, result);
+    if (response === "done") this.changed(PATHS[one.path] ?? "");
   }
 
   /** Time passes. The machine says what is due, one after the other; the model says whether it is, and that nothing is left. */
@@ -261,11 +261,11 @@ class Runner {
     if (lease.breaking === null) this.changed(lease.path);
   }
 
-  private begin(result: v1.ICommandResult, pendingId: number, call: Omit<Waiter, "pendingId">): Answer {
-    const answer = call.attempt();
-    sameAnswer(answer, result);
-    if (answer === "wait") this.model.waiters.push({ ...call, pendingId });
-    return answer;
+  private begin(result: v1.ICommandResult, pendingId: number, call: Omit<Waiter, "pendingId">): Response {
+    const response = call.attempt();
+    sameResponse(response, result);
+    if (response === "wait") this.model.waiters.push({ ...call, pendingId });
+    return response;
   }
 
   /**
@@ -274,10 +274,10 @@ class Runner {
    */
   private changed(path: string | null, cancelled: readonly Waiter[] = []): void {
     const done = this.world.eventsOf("pending-done").map(({ pendingDone }) => pendingDone ?? {});
-    const next = (waiter: Waiter, answer: Answer): void => {
+    const next = (waiter: Waiter, response: Response): void => {
       const event = done.shift();
       assert.equal(event?.pendingId, waiter.pendingId, "let go in order");
-      sameAnswer(answer, event?.result ?? {});
+      sameResponse(response, event?.result ?? {});
     };
     for (const waiter of cancelled) next(waiter, ErrorCode.CANCELLED);
     const at = (where: string | null): Waiter[] =>
@@ -285,12 +285,12 @@ class Runner {
     let woken = at(path);
     for (let first = woken.shift(); first !== undefined; first = woken.shift()) {
       const waiter = first;
-      const answer = waiter.attempt();
-      if (answer === "wait") continue;
-      next(waiter, answer);
+      const response = waiter.attempt();
+      if (response === "wait") continue;
+      next(waiter, response);
       this.model.waiters = this.model.waiters.filter((one) => one !== waiter);
       // A handle that was opened, and a call that was refused, are changes too; a lock or a write in place is none.
-      if (answer === "done" && waiter.handle !== null) continue;
+      if (response === "done" && waiter.handle !== null) continue;
       const again = at(waiter.path);
       woken = this.model.waiters.filter((one) => woken.includes(one) || again.includes(one));
     }

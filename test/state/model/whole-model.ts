@@ -1,6 +1,6 @@
 import { v1 } from "../../../src/wire/index.js";
 import { LeaseBook, type LeasedHandle, type ModelLease } from "./lease-book.js";
-import type { Answer } from "./programs.js";
+import type { Response } from "./programs.js";
 import {
   changesData,
   conflicts,
@@ -83,7 +83,7 @@ export interface Waiter {
   readonly handle: ModelHandle | null;
   /** The range that it wants to lock. */
   readonly lock: ModelLock | null;
-  readonly attempt: () => Answer;
+  readonly attempt: () => Response;
 }
 
 /**
@@ -125,7 +125,7 @@ export class WholeModel {
     client.connection += 1;
   }
 
-  open(wanted: Wanted): Answer {
+  open(wanted: Wanted): Response {
     const { path, client, key } = wanted;
     const others = this.handles.filter((handle) => handle.path === path);
     const data = wantsData(wanted.access);
@@ -153,7 +153,7 @@ export class WholeModel {
     return state !== (R | H | W) && (state !== (R | H) || handle.locked);
   }
 
-  write(handle: ModelHandle): Answer {
+  write(handle: ModelHandle): Response {
     handle.used = true;
     return this.breaksOf(handle) ? "wait" : "done";
   }
@@ -163,7 +163,7 @@ export class WholeModel {
   }
 
   /** `place`: of the call that waits already; null: it comes just now. */
-  lock(handle: ModelHandle, lock: ModelLock, mayWait: boolean, place: number | null): Answer {
+  lock(handle: ModelHandle, lock: ModelLock, mayWait: boolean, place: number | null): Response {
     handle.used = true;
     if (this.breaksOf(handle)) return "wait";
     const held = this.handles.some(
@@ -185,7 +185,7 @@ export class WholeModel {
     });
   }
 
-  unlock(handle: ModelHandle, offset: number, length: number): Answer {
+  unlock(handle: ModelHandle, offset: number, length: number): Response {
     handle.used = true;
     const at = handle.locks.findIndex((held) => held.offset === offset && held.length === length);
     if (at < 0) return ErrorCode.RANGE_NOT_LOCKED;
@@ -209,7 +209,7 @@ export class WholeModel {
     this.book.delivered(handle.lease);
   }
 
-  acknowledge(client: number, key: string, state: number): Answer {
+  acknowledge(client: number, key: string, state: number): Response {
     const lease = this.book.of(client, key);
     if (lease === undefined) return ErrorCode.OBJECT_NAME_NOT_FOUND;
     const { breaking } = lease;

@@ -1,5 +1,5 @@
 import { deepEqual, equal } from "node:assert/strict";
-import { dispositionOutcome, mayNameFolder, overwrites } from "../../../src/state/rules/disposition.js";
+import { dispositionOutcome, mayNameDirectory, overwrites } from "../../../src/state/rules/disposition.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { assertCode, World } from "../harness.js";
@@ -28,7 +28,7 @@ describe("rules: dispositions (semantics F1)", () => {
 
   it("a folder has no content to replace: what replaces may not name one, whatever stands there", () => {
     for (const disposition of ALL) {
-      equal(mayNameFolder(disposition), !overwrites(disposition), D[disposition]);
+      equal(mayNameDirectory(disposition), !overwrites(disposition), D[disposition]);
       for (const there of ["absent", "file", "directory"] as const) {
         const world = new World();
         if (there !== "absent") world.file("d", there === "directory");

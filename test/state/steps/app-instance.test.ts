@@ -30,7 +30,7 @@ describe("application takeover", () => {
     return done?.pendingDone?.result ?? undefined;
   }
 
-  function answer(node: string, parked: v1.ICommandResult): void {
+  function respond(node: string, parked: v1.ICommandResult): void {
     const nodeIncarnation = world.machine.node(node)?.incarnation ?? 0;
     world.ok({ lockPrepared: { node, nodeIncarnation, pendingId: parked.open?.pendingId ?? 0 } });
   }
@@ -75,7 +75,7 @@ describe("application takeover", () => {
       world.machine.handle(made.open?.handle?.id ?? new Uint8Array())?.state,
       v1.HandleState.HANDLE_CLOSED,
     );
-    answer("n1", taking);
+    respond("n1", taking);
     const result = doneOf(taking);
     // What the heir saw was not there yet: it looks again.
     assertCode(result ?? {}, ErrorCode.NOT_READY);
@@ -105,7 +105,7 @@ describe("application takeover", () => {
     equal(world.handle(handle).state, v1.HandleState.HANDLE_OPEN);
     world.finish(effect);
     equal(world.handle(handle).state, v1.HandleState.HANDLE_CLOSED);
-    answer("n1", taking);
+    respond("n1", taking);
     equal(doneOf(taking)?.open?.status, v1.OpenResult.Status.DONE);
   });
 
@@ -125,7 +125,7 @@ describe("application takeover", () => {
       world.kill("n2");
       world.connect(heir);
       if (dead) world.kill("n1");
-      else answer("n1", taking);
+      else respond("n1", taking);
       equal(doneOf(taking)?.open?.status, v1.OpenResult.Status.DONE, `dead: ${dead}`);
     }
   });

@@ -14,8 +14,8 @@ class Scene {
   readonly world: World;
   readonly client: Client;
 
-  constructor(count: number, level = 4, spec: OpenSpec = { kind: PLAIN }) {
-    this.world = new World({ level });
+  constructor(count: number, version = 4, spec: OpenSpec = { kind: PLAIN }) {
+    this.world = new World({ level: version });
     this.client = this.world.client("a");
     for (let i = 0; i < count; i++) this.open(`many-${i}`, spec);
   }
@@ -75,8 +75,8 @@ const ENDS: Record<string, (scene: Scene) => unknown> = {
 describe("more handles than one entry closes", function () {
   this.timeout(60_000);
 
-  function mixed(level: number): Scene {
-    const scene = new Scene(MAX + 1, level);
+  function mixed(version: number): Scene {
+    const scene = new Scene(MAX + 1, version);
     for (const kind of [PLAIN, DURABLE, RESILIENT, PERSISTENT])
       scene.open(`kind-${kind}`, { kind, guid: `g${kind}`, lease: RH, leaseKey: `k${kind}`, ...MARKED });
     return scene;

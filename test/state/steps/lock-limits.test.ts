@@ -8,18 +8,18 @@ const { LIMIT_EXCEEDED } = v1.ErrorCode;
 describe("the locks of one file", function () {
   this.timeout(60_000);
 
-  function setUp(level: number) {
-    const world = new World({ level });
+  function setUp(version: number) {
+    const world = new World({ level: version });
     world.file("file");
     const client = world.client("a");
     return { world, client, open: () => world.opened(client, { path: "file" }) };
   }
 
-  for (const level of [3, 4]) {
-    const beyond = level < 4 ? undefined : LIMIT_EXCEEDED;
+  for (const version of [3, 4]) {
+    const beyond = version < 4 ? undefined : LIMIT_EXCEEDED;
 
-    it(`that are held, over all handles, at level ${level}`, () => {
-      const { world, client, open } = setUp(level);
+    it(`that are held, over all handles, at level ${version}`, () => {
+      const { world, client, open } = setUp(version);
       const handles = [open(), open()] as const;
       const shared = Array<v1.ILockElement>(50).fill({ length: 1, failImmediately: true });
       for (let held = 0; held < limits.locksPerFileMax; held += 2 * shared.length)
@@ -29,8 +29,8 @@ describe("the locks of one file", function () {
       assert.equal(world.lock(client, world.opened(client, { path: "other" }), 5, 1).error, undefined);
     });
 
-    it(`that wait, at level ${level}`, () => {
-      const { world, client, open } = setUp(level);
+    it(`that wait, at level ${version}`, () => {
+      const { world, client, open } = setUp(version);
       const [holder, waiter] = [open(), open()];
       world.lock(client, holder, 0, 1);
       const wait = () => world.lock(client, waiter, 0, 1, { failImmediately: false });

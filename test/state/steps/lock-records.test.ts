@@ -8,8 +8,8 @@ import { assertCode, World } from "../harness.js";
 
 const RAISE = { raiseLevel: { level: 7 } };
 
-function setUp(level: number) {
-  const world = new World({ level });
+function setUp(version: number) {
+  const world = new World({ level: version });
   world.file("file");
   const client = world.client("a");
   return { world, client, handles: [0, 1, 2].map(() => world.opened(client)) };

@@ -5,8 +5,8 @@ import { type Client, World } from "../harness.js";
 const FENCE_US = 4_000;
 
 /** A session moved from n1 to n2 by an operation, its freeze taken by the former owner. */
-function moved(level = 1) {
-  const world = new World(level > 1 ? { level } : {});
+function moved(version = 1) {
+  const world = new World(version > 1 ? { level: version } : {});
   const client = world.client("a");
   const items = [{ sessionId: client.sessionId, from: "n1", to: "n2", epochBefore: 1 }];
   world.ok({ beginOperation: { operation: { id: "op", kind: "transfer", items } } });
@@ -147,8 +147,8 @@ describe("the phases of a planned move", () => {
 
 describe("the phases of a takeover", () => {
   /** A session whose owner died; detect, elect and fence as the coordinators knew them. */
-  function takenOver(level = 1) {
-    const world = new World(level > 1 ? { level } : {});
+  function takenOver(version = 1) {
+    const world = new World(version > 1 ? { level: version } : {});
     const client = world.client("a");
     const other = world.client("b");
     world.ok({
@@ -194,11 +194,11 @@ describe("the phases of a takeover", () => {
   });
 
   it("are followed by what lies between processes: in reclaim at first, apart from level 2 on", () => {
-    for (const [level, reclaim, between] of [
+    for (const [version, reclaim, between] of [
       [1, 8_000, 0],
       [2, 5_000, 3_000],
     ]) {
-      const { note, record, owner } = takenOver(level);
+      const { note, record, owner } = takenOver(version);
       note(owner, { leadUs: 1_000_000, reclaimUs: 5_000, clientGapUs: 1_008_000 });
       assert.deepEqual([record().reclaimUs, record().betweenUs ?? 0], [reclaim, between]);
     }
@@ -206,8 +206,8 @@ describe("the phases of a takeover", () => {
 });
 
 describe("a takeover of SMB sessions, which are never resumed", () => {
-  function killed(level: number) {
-    const world = new World({ level });
+  function killed(version: number) {
+    const world = new World({ level: version });
     const [named, unnamed] = ["a", "b", "idle"].map((name) => world.client(name, "n1", { timeoutMs: 1 }));
     world.kill("n1");
     const successors = [

@@ -142,8 +142,8 @@ describe("leases of directories: whose, and what becomes of them", () => {
     const on = world();
     const [a, b] = [on.client("a"), on.client("b")];
     leased(on, b, "one", "kb");
-    const folder = on.opened(a, { path: "one", directory: true, access: ALL });
-    on.close(a, folder);
+    const directory = on.opened(a, { path: "one", directory: true, access: ALL });
+    on.close(a, directory);
     assert.equal(on.lease(b, "kb")?.breaking, false);
     on.close(a, on.opened(a, { path: "one/old", access: 0x4 }));
     assert.equal(on.lease(b, "kb")?.breaking, true);

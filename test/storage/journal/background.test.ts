@@ -14,7 +14,7 @@ const VALUE_BYTES = 16 * 1024;
 const DELAY_MS = 1_234;
 
 describe("the journal's tables stay out of the log's way", () => {
-  let folder: string;
+  let directory: string;
   let store: KvStore;
   /** The timers of tables that are due. */
   let delayed: (() => void)[];
@@ -22,10 +22,10 @@ describe("the journal's tables stay out of the log's way", () => {
   let fsyncs: number[];
 
   const value = (number: number) => Buffer.alloc(VALUE_BYTES, number);
-  const tables = () => readdirSync(folder).filter((name) => name.endsWith(".table"));
+  const tables = () => readdirSync(directory).filter((name) => name.endsWith(".table"));
 
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-tables-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-tables-"));
     [delayed, fsyncs] = [[], []];
     let unsynced = 0;
     const files: Files = {
@@ -48,7 +48,7 @@ describe("the journal's tables stay out of the log's way", () => {
       },
     };
     store = openJournalOn(
-      { folder, files, scheduler },
+      { folder: directory, files, scheduler },
       { segmentBytes: SEGMENT_BYTES, tableDelayMs: () => DELAY_MS },
     );
     for (let batch = 0; delayed.length < 6; batch++) {
@@ -62,7 +62,7 @@ describe("the journal's tables stay out of the log's way", () => {
   });
   afterEach(async () => {
     await store.close();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   it("a table waits for its delay, in whatever order the delays end, and is fsynced in steps", async () => {
@@ -71,7 +71,7 @@ describe("the journal's tables stay out of the log's way", () => {
     await until(
       "the first segments are removed",
       30_000,
-      () => tables().length === 1 && readdirSync(folder).length <= 6,
+      () => tables().length === 1 && readdirSync(directory).length <= 6,
     );
     assert.ok(fsyncs.reduce((sum, bytes) => sum + bytes) > 4 * SYNC_BYTES);
     assert.ok(Math.max(...fsyncs) < 1.25 * SYNC_BYTES, fsyncs.join());

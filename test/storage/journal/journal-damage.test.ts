@@ -25,14 +25,14 @@ const SEGMENT_BYTES = 64 * 1024;
 const ENTRIES = 1200;
 
 /** Without a thread: a start takes a fraction of the time. */
-function openHere(folder: string, segmentBytes: number) {
-  mkdirSync(folder, { recursive: true });
-  return openJournalOn({ folder, files: realFiles, scheduler: realScheduler }, { segmentBytes });
+function openHere(directory: string, segmentBytes: number) {
+  mkdirSync(directory, { recursive: true });
+  return openJournalOn({ folder: directory, files: realFiles, scheduler: realScheduler }, { segmentBytes });
 }
 
 /** A member's folder with tables and several segments, as a killed process leaves it. */
-async function filled(folder: string): Promise<void> {
-  const live = `${folder}-live`;
+async function filled(directory: string): Promise<void> {
+  const live = `${directory}-live`;
   const { storage } = await opened(await openJournal(live, { segmentBytes: SEGMENT_BYTES }));
   for (let index = 1; index <= ENTRIES; index++) {
     const hardState = { term: 1, vote: 1, commit: index - 1 };
@@ -47,13 +47,13 @@ async function filled(folder: string): Promise<void> {
     if (index === 400) storage.compactLog(300, 1);
   }
   await storage.idle();
-  cpSync(live, folder, { recursive: true });
+  cpSync(live, directory, { recursive: true });
   await storage.close();
 }
 
 /** All that a member goes by, as text. */
-async function contents(folder: string): Promise<string> {
-  const kv = openHere(folder, SEGMENT_BYTES);
+async function contents(directory: string): Promise<string> {
+  const kv = openHere(directory, SEGMENT_BYTES);
   try {
     const { storage, durable } = await opened(kv);
     const entries = durable.entries.map(({ index, term, data }) => [
@@ -69,8 +69,8 @@ async function contents(folder: string): Promise<string> {
   }
 }
 
-async function readAll(folder: string): Promise<void> {
-  const store = openHere(folder, SEGMENT_BYTES);
+async function readAll(directory: string): Promise<void> {
+  const store = openHere(directory, SEGMENT_BYTES);
   const view = store.iterate(Buffer.from([1]), Buffer.from([0xff]));
   try {
     while ((await view.next(1000, 1e6)).length > 0);
@@ -86,10 +86,10 @@ describe("damage to a journal's folder", function () {
   const whole = join(base, "whole");
   let expected = "";
   const copy = (): string => {
-    const folder = join(base, "copy");
-    rmSync(folder, { recursive: true, force: true });
-    cpSync(whole, folder, { recursive: true });
-    return folder;
+    const directory = join(base, "copy");
+    rmSync(directory, { recursive: true, force: true });
+    cpSync(whole, directory, { recursive: true });
+    return directory;
   };
 
   before(async () => {
@@ -107,27 +107,27 @@ describe("damage to a journal's folder", function () {
   it(`one changed byte is refused, or changes nothing: ${PLACES} places in all files (SEED=${SEED})`, async () => {
     const random = Prng.fromSeed(SEED);
     const names = readdirSync(whole).filter((name) => statSync(join(whole, name)).size > 0);
-    let refused = 0;
+    let rejected = 0;
     for (let place = 0; place < PLACES; place++) {
-      const folder = copy();
+      const directory = copy();
       const name = names[place % names.length] as string;
-      const bytes = readFileSync(join(folder, name));
+      const bytes = readFileSync(join(directory, name));
       const at = random.below(bytes.length);
       bytes[at] = (bytes[at] as number) ^ (1 + random.below(255));
-      writeFileSync(join(folder, name), bytes);
-      const found = await contents(folder).catch((error: unknown) => {
+      writeFileSync(join(directory, name), bytes);
+      const found = await contents(directory).catch((error: unknown) => {
         assert(isDamage(error), `${name}, byte ${at}: ${String(error)}`);
-        refused++;
+        rejected++;
         return expected;
       });
       assert(found === expected, `${name}, byte ${at}: opened with other data`);
     }
-    assert(refused > PLACES / 4, `${refused} refused`);
+    assert(rejected > PLACES / 4, `${rejected} refused`);
   });
 
   it("is noticed while tables are merged, and ends the writing", async () => {
-    const folder = join(base, "merged");
-    const store = openHere(folder, 8 * 1024);
+    const directory = join(base, "merged");
+    const store = openHere(directory, 8 * 1024);
     const write = (i: number) =>
       settled((done) =>
         store.write(
@@ -136,10 +136,10 @@ describe("damage to a journal's folder", function () {
           done,
         ),
       );
-    const firstTable = () => readdirSync(folder).find((name) => name.endsWith(".table"));
+    const firstTable = () => readdirSync(directory).find((name) => name.endsWith(".table"));
     let i = 0;
     while (firstTable() === undefined) await write(i++);
-    const table = join(folder, firstTable() as string);
+    const table = join(directory, firstTable() as string);
     const bytes = readFileSync(table);
     bytes[100] = (bytes[100] as number) ^ 1;
     writeFileSync(table, bytes);
@@ -148,7 +148,7 @@ describe("damage to a journal's folder", function () {
     };
     await assert.rejects(writing(), isDamage);
     await store.close();
-    await assert.rejects(readAll(folder), isDamage);
+    await assert.rejects(readAll(directory), isDamage);
   });
 
   it("a file that is missing, cut in half or reads as zeros from its middle on is refused", async () => {
@@ -168,9 +168,9 @@ describe("damage to a journal's folder", function () {
         ],
       ];
       for (const [what, harm] of harms) {
-        const folder = copy();
-        harm(join(folder, name));
-        await assert.rejects(contents(folder), isDamage, `${name}: ${what}`);
+        const directory = copy();
+        harm(join(directory, name));
+        await assert.rejects(contents(directory), isDamage, `${name}: ${what}`);
       }
     }
   });

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type KvStore, realScheduler } from "../../../src/runtime/index.js";
 import { memoryLog, memoryMeter } from "../../../src/testing/memory-runtime.js";
-import { DiskGuard, folderSpace } from "../../../src/storage/index.js";
+import { DiskGuard, directorySpace } from "../../../src/storage/index.js";
 import { openJournal } from "../../../src/storage/journal/open-journal.js";
 import { createDisk, type TestDisk } from "../../chaos/disks.js";
 import { until } from "../../until.js";
@@ -14,22 +14,22 @@ const VALUE_BYTES = 32 * 1024;
 
 describe("a journal on a disk that becomes full at once", function () {
   this.timeout(60_000);
-  let folder = "";
+  let directory = "";
   let disk: TestDisk;
   let guard: DiskGuard;
   let store: KvStore;
   const written: number[] = [];
 
   before(async function () {
-    folder = mkdtempSync(join(tmpdir(), "holdfast-full-"));
+    directory = mkdtempSync(join(tmpdir(), "holdfast-full-"));
     try {
-      disk = await createDisk(folder, "disk", 160);
+      disk = await createDisk(directory, "disk", 160);
     } catch (error) {
       console.log(`      SKIPPED: no small file system can be mounted here: ${String(error)}`);
       this.skip();
     }
     guard = new DiskGuard(
-      folderSpace(disk.mountPoint),
+      directorySpace(disk.mountPoint),
       { scheduler: realScheduler, log: memoryLog(), meter: memoryMeter() },
       // Looks so seldom that only a failed write can tell it.
       { reserveBytes: 16 * MIB, fullBytes: MIB, intervalMs: 3_600_000 },
@@ -41,7 +41,7 @@ describe("a journal on a disk that becomes full at once", function () {
   after(async () => {
     await guard?.stop();
     await disk?.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   /** Writes so many values; answers when all are acknowledged. */
@@ -84,7 +84,7 @@ describe("a journal on a disk that becomes full at once", function () {
     await until(
       "the disk is used up",
       20_000,
-      async () => (await folderSpace(disk.mountPoint).freeBytes()) < MIB,
+      async () => (await directorySpace(disk.mountPoint).freeBytes()) < MIB,
     );
     const stuck = done;
     assert(stuck < 700, "some writes wait");

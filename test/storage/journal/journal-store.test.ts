@@ -5,20 +5,20 @@ import { join } from "node:path";
 import { kvStoreConformance } from "../../../src/testing/kv-conformance.js";
 import { openJournal } from "../../../src/storage/journal/open-journal.js";
 
-const folders: string[] = [];
+const directories: string[] = [];
 
-function folder(): string {
+function directory(): string {
   const made = mkdtempSync(join(tmpdir(), "holdfast-journal-"));
-  folders.push(made);
+  directories.push(made);
   return made;
 }
 
 after(() => {
-  for (const made of folders) rmSync(made, { recursive: true, force: true });
+  for (const made of directories) rmSync(made, { recursive: true, force: true });
 });
 
 kvStoreConformance({ describe, it }, "the journal", async () => {
-  let path = join(folder(), "db");
+  let path = join(directory(), "db");
   let store = await openJournal(path);
   return {
     store,
@@ -41,15 +41,15 @@ kvStoreConformance({ describe, it }, "the journal", async () => {
 });
 
 it("the journal takes a synced batch from the answer to one that was not, and goes on behind it", async () => {
-  const path = join(folder(), "db");
+  const path = join(directory(), "db");
   const store = await openJournal(path);
   const keys = ["unsynced", "synced", "behind"];
-  const answers: (Error | null)[] = [];
+  const responses: (Error | null)[] = [];
   await new Promise<void>((resolve) => {
     const writeFrom = (at: number): void => {
       const key = Buffer.from(keys[at] ?? "");
       store.write([{ type: "put", key, value: key }], { sync: at > 0 }, (error) => {
-        answers.push(error);
+        responses.push(error);
         if (at + 1 < keys.length) writeFrom(at + 1);
         else resolve();
       });
@@ -57,7 +57,7 @@ it("the journal takes a synced batch from the answer to one that was not, and go
     writeFrom(0);
   });
   await store.close();
-  assert.deepEqual(answers, [null, null, null]);
+  assert.deepEqual(responses, [null, null, null]);
   const again = await openJournal(path);
   try {
     for (const key of keys) assert.equal(String(await again.get(Buffer.from(key))), key);

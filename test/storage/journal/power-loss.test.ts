@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { KvStore, Scheduler, WriteOp } from "../../../src/runtime/index.js";
 import { openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
-import { type FolderWorld, SimFolder } from "../../../src/testing/sim/sim-folder.js";
+import { type DirectoryWorld, SimDirectory } from "../../../src/testing/sim/sim-folder.js";
 import { SimSpace } from "../../../src/testing/sim/sim-space.js";
 
 const SEED = Number(process.env["SEED"] ?? 11);
@@ -63,15 +63,15 @@ const scheduler: Scheduler = {
   },
 };
 
-function open(folder: SimFolder, prng: Prng, world: Partial<FolderWorld> = {}): KvStore {
+function open(directory: SimDirectory, prng: Prng, world: Partial<DirectoryWorld> = {}): KvStore {
   const sound = { prng, space: new SimSpace(), syncFails: () => false };
-  const files = folder.files({ ...sound, later: (_, run) => void setImmediate(run), ...world });
-  return openJournalOn({ folder: SimFolder.PATH, files, scheduler }, { segmentBytes: SEGMENT_BYTES });
+  const files = directory.files({ ...sound, later: (_, run) => void setImmediate(run), ...world });
+  return openJournalOn({ folder: SimDirectory.PATH, files, scheduler }, { segmentBytes: SEGMENT_BYTES });
 }
 
 /** What a crash left, and what had been written and acknowledged by then. */
 interface Crash {
-  readonly folder: SimFolder;
+  readonly folder: SimDirectory;
   readonly life: Life;
 }
 
@@ -90,7 +90,7 @@ describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`
 
   it("opens after a kill or a power failure at every call, from its making on, and has all that it acknowledged", async () => {
     const prng = Prng.fromSeed(SEED);
-    let start: Crash = { folder: new SimFolder(), life: { history: [new Map()], durable: 0 } };
+    let start: Crash = { folder: new SimDirectory(), life: { history: [new Map()], durable: 0 } };
     const reached = { crashes: 0, lost: 0, merged: 0 };
     for (let lived = 0; lived < 6; lived++) {
       const { folder } = start;
@@ -106,8 +106,8 @@ describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`
       const store = open(folder, prng, { changed });
       Object.assign(life, { history: [await contents(store)], durable: 0 });
       for (let steps = 40; steps > 0; steps--) {
-        const answered = step(store, prng, life);
-        if (prng.chance(2 / 3)) assert(await answered);
+        const responded = step(store, prng, life);
+        if (prng.chance(2 / 3)) assert(await responded);
       }
       await store.close();
       const next = prng.pick(crashes.slice(crashes.length >> 1));
@@ -132,19 +132,22 @@ describe(`the journal on a disk that promises no more than POSIX (SEED=${SEED})`
   it("does not trust a second sync of the pages of one that failed", async () => {
     const prng = Prng.fromSeed(SEED);
     for (let failing = 1; failing <= 80; failing++) {
-      const folder = new SimFolder();
+      const directory = new SimDirectory();
       const life: Life = { history: [new Map()], durable: 0 };
       let syncs = 0;
       try {
-        const store = open(folder, prng, { syncFails: () => ++syncs === failing });
+        const store = open(directory, prng, { syncFails: () => ++syncs === failing });
         while (await step(store, prng, life));
         await store.close();
       } catch (error) {
         assert.match(String(error), /EIO|reports errors/);
       }
       // The host stays up: the start reads from the page cache. Then the power fails.
-      const found = await restart({ folder, life }, prng);
-      await restart({ folder: folder.afterCrash(true, prng), life: { history: [found], durable: 0 } }, prng);
+      const found = await restart({ folder: directory, life }, prng);
+      await restart(
+        { folder: directory.afterCrash(true, prng), life: { history: [found], durable: 0 } },
+        prng,
+      );
     }
   });
 });

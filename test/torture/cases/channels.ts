@@ -52,25 +52,25 @@ export const channelCases: readonly Case[] = [
     name: "bind_negative: who may bind, where and when",
     run: async (world, lose) => {
       const a = await world.holder("bind-negative");
-      const refused = (code: string, binding: Promise<TortureClient>) =>
+      const rejected = (code: string, binding: Promise<TortureClient>) =>
         assert.rejects(binding, new RegExp(`^Error: ${code}$`));
       const attempts = async (): Promise<void> => {
         a.gate.only = null;
-        await refused("ACCESS_DENIED", a.bind({}, { principal: "somebody else" }));
-        await refused("ACCESS_DENIED", a.bind({ clientGuid: guid("another") }));
-        await refused("ACCESS_DENIED", a.bind({ resumeToken: guid("guessed") }));
-        await refused("INVALID_ARGUMENT", a.bind({ clientGuid: new Uint8Array(3) }));
-        await refused("UNKNOWN_SESSION", a.bind({ sessionId: 999_999 }));
-        await refused("UNSUPPORTED_VERSION", a.bind({ protocolVersion: 99 }));
+        await rejected("ACCESS_DENIED", a.bind({}, { principal: "somebody else" }));
+        await rejected("ACCESS_DENIED", a.bind({ clientGuid: guid("another") }));
+        await rejected("ACCESS_DENIED", a.bind({ resumeToken: guid("guessed") }));
+        await rejected("INVALID_ARGUMENT", a.bind({ clientGuid: new Uint8Array(3) }));
+        await rejected("UNKNOWN_SESSION", a.bind({ sessionId: 999_999 }));
+        await rejected("UNSUPPORTED_VERSION", a.bind({ protocolVersion: 99 }));
         const elsewhere = addressOf(world.node(ANCHOR)?.id ?? 0);
-        await refused("NOT_OWNER", a.bind({}, { address: elsewhere }));
+        await rejected("NOT_OWNER", a.bind({}, { address: elsewhere }));
       };
       await attempts();
       await lose();
       const away = addressOf(world.node(world.state.session(a.sessionId)?.owner ?? "")?.id ?? 0);
       a.gate.reopen();
       a.gate.only = null;
-      await refused("PRECONDITION_FAILED", a.bind({}, { address: away }));
+      await rejected("PRECONDITION_FAILED", a.bind({}, { address: away }));
       await a.back();
       await attempts();
       await a.bind();

@@ -5,7 +5,7 @@ import type { Case } from "../run-cases.js";
 import { breakIsKept, lease } from "./persistent-open.js";
 
 type Contender = "attribute" | "compatible" | "overwrite" | "conflict";
-type Answer = "granted" | "FNA" | "waits";
+type Response = "granted" | "FNA" | "waits";
 
 /**
  * Two holders that are away. Beside another nobody has W, and a lock of one takes the other's lease: a pair is any two of
@@ -21,7 +21,7 @@ const PAIRS: readonly (readonly [first: number, second: number])[] = [
 ];
 
 /** What each contender gets where every holder has H; else it is FILE_NOT_AVAILABLE but for attributes. */
-const OPEN: Record<Contender, { answer: Answer; stored?: number }> = {
+const OPEN: Record<Contender, { answer: Response; stored?: number }> = {
   attribute: { answer: "granted" },
   compatible: { answer: "granted" },
   overwrite: { answer: "granted", stored: 0 },
@@ -38,7 +38,7 @@ export const contendedTwoCases: readonly Case[] = PAIRS.flatMap((pair) =>
   (Object.keys(OPEN) as Contender[]).map((contender): Case => {
     const [first, second] = pair;
     const name = `reconnect-contended-two ${first} and ${second}, ${contender}`;
-    const { answer, stored }: { answer: Answer; stored?: number } = expected(pair, contender);
+    const { answer, stored }: { answer: Response; stored?: number } = expected(pair, contender);
     return {
       name,
       run: async (world, lose) => {

@@ -153,14 +153,14 @@ function persistentMeeting(how: Meeting): Case {
       await a.write(held, "mine");
       await lose();
       a.notices.length = 0;
-      let answer: v1.IFileResponse | null = null;
+      let result: v1.IFileResponse | null = null;
       const met = meet(b, name, "ca", how).then((response) => {
-        answer = response;
+        result = response;
         return response;
       });
       if (how.waits) {
         await world.pass(500);
-        assert.equal(answer, null, "it waits for the holder");
+        assert.equal(result, null, "it waits for the holder");
       } else await met;
       assert.equal((await a.backFor(held))?.lease?.state, how.level, "it has lost nothing yet");
       if (how.stored === undefined) {

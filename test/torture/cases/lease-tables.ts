@@ -100,16 +100,16 @@ export const leaseTableCases: readonly Case[] = [
         const held = await a.hold(path, lease(path, level));
         await lose();
         assert.equal((await a.backFor(held))?.lease?.state, level);
-        let answered = false;
+        let responded = false;
         const opened = b.ask({ open: b.openRequest(path, lease(`${path} b`, asked)) }).then((response) => {
-          answered = true;
+          responded = true;
           return response;
         });
         if (waits) {
           const { current, breakTo } = await told(world, a);
           assert.deepEqual([current, breakTo], [level, after]);
           await world.pass(100);
-          assert(!answered, "it waits for the acknowledgement");
+          assert(!responded, "it waits for the acknowledgement");
           await a.must({ ackLease: { key: guid(path), state: after } });
         }
         assert.equal((await opened).open?.lease?.state, others);

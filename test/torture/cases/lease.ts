@@ -111,14 +111,14 @@ export const leaseCases: readonly Case[] = [
       const held = await a.hold("unlink", lease("unlink", RH));
       assert.equal(held.reply.lease?.state, RH);
       await lose();
-      let answer: v1.IFileResponse | null = null;
+      let result: v1.IFileResponse | null = null;
       const mark = { setInfo: { handle: his.reply.handle ?? null, deleteOnClose: true } };
       const marked = b.ask(mark, { request: b.requestId() }).then((response) => {
-        answer = response;
+        result = response;
         return response;
       });
       await world.pass(300);
-      assert.equal(answer, null, "it waits");
+      assert.equal(result, null, "it waits");
       await a.back();
       await a.resume(held);
       await world.until("the stored break", () => a.breaks.length === 1, 5_000);

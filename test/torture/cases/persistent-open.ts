@@ -68,14 +68,14 @@ export const persistentOpenCases: readonly Case[] = [
       await lose();
       const open = { open: b.openRequest("timeout_5") };
       await b.refused(ErrorCode.FILE_NOT_AVAILABLE, open);
-      let answer: v1.IFileResponse = {};
+      let response: v1.IFileResponse = {};
       const from = world.nowMs;
-      while (!answer.open && world.nowMs < from + 10_000) {
+      while (!response.open && world.nowMs < from + 10_000) {
         await world.pass(100);
-        answer = await b.ask(open);
-        if (answer.error) assert.equal(answer.error.code, ErrorCode.FILE_NOT_AVAILABLE);
+        response = await b.ask(open);
+        if (response.error) assert.equal(response.error.code, ErrorCode.FILE_NOT_AVAILABLE);
       }
-      assert(answer.open, "the handle is scavenged");
+      assert(response.open, "the handle is scavenged");
       await a.back();
       await a.refused(ErrorCode.OBJECT_NAME_NOT_FOUND, a.reconnectRequest(held));
     },
@@ -349,14 +349,14 @@ function contended(): Case[] {
           disposition: cell.contender === "overwrite" ? D.OVERWRITE_IF : D.OPEN,
           ...(cell.contender === "attribute" ? {} : lease(`${name} b`, RWH)),
         };
-        let answer: v1.IFileResponse | null = null;
+        let result: v1.IFileResponse | null = null;
         const waiting = b.ask({ open }, { request: b.requestId() }).then((response) => {
-          answer = response;
+          result = response;
           return response;
         });
         if (cell.answer === "waits") {
           await world.pass(500);
-          assert.equal(answer, null, "it waits for the holder");
+          assert.equal(result, null, "it waits for the holder");
         } else {
           const response = await waiting;
           const code = response.error?.code ?? 0;

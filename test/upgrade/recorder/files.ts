@@ -5,7 +5,7 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { askAny } from "../../../src/admin/ask.js";
 import { TestCluster, until } from "../../integration/cluster.js";
-import { readFolder } from "../folder.js";
+import { readDirectory } from "../folder.js";
 import { type Command, Office } from "../office.js";
 import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
 import { moduleOf } from "../release-program.js";
@@ -55,7 +55,7 @@ export async function recordFiles(commit: string, program: string): Promise<void
     const { file: _, ...snapshot } = JSON.parse(command(["snapshot", "status", file, "-o", "json"])) as Plain;
     const recording = recordingOf(commit);
     writeCompressed(recording.files, await readTree(cluster.folder, ["n1/db", "snapshot", "users", "share"]));
-    const { entries, applied, state } = await readFolder(cluster.node("n1").data, storage);
+    const { entries, applied, state } = await readDirectory(cluster.node("n1").data, storage);
     const stored = { entries: entries.length, applied, records: state.size };
     const expected: Expected = { version, stored, listed, snapshot, token, seen };
     writeFileSync(recording.expected, `${JSON.stringify(expected, null, 1)}\n`);

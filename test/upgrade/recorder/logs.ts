@@ -52,13 +52,13 @@ export async function recordLogs(commit: string, program: string): Promise<void>
     return takeCoverage();
   };
   /** The same log in a cluster that has this version from its start. Later entries keep their indexes, which they cite. */
-  const atVersion = ({ name, entries }: TappedLog, level: number): TappedLog => {
+  const atVersion = ({ name, entries }: TappedLog, version: number): TappedLog => {
     const [first = assert.fail(name), ...rest] = entries.filter(
       ([, , command]) => !decoded(command).raiseLevel,
     );
-    const raise = v1.Command.encode({ raiseLevel: { level, clusterUid: "0".repeat(32) } }).finish();
+    const raise = v1.Command.encode({ raiseLevel: { level: version, clusterUid: "0".repeat(32) } }).finish();
     const raised = [first[0], first[1], Buffer.from(raise).toString("base64")] as const;
-    return { name: `${name} (version ${level})`, entries: [first, raised, ...rest] };
+    return { name: `${name} (version ${version})`, entries: [first, raised, ...rest] };
   };
 
   await takeCoverage();
@@ -77,11 +77,11 @@ export async function recordLogs(commit: string, program: string): Promise<void>
   const boundaries = new Cover<TappedLog[], string>();
   for (const log of [...chosen, ...unchanged]) {
     let below = await reachedBy(atVersion(log, 1));
-    for (let level = 2; level <= state.NEWEST_LEVEL; level++) {
-      const reached = await reachedBy(atVersion(log, level));
+    for (let version = 2; version <= state.NEWEST_LEVEL; version++) {
+      const reached = await reachedBy(atVersion(log, version));
       const differences = [...without(reached, below), ...without(below, reached)];
-      const pair = [atVersion(log, level - 1), atVersion(log, level)];
-      boundaries.offer(pair, new Set(differences.map((point) => `${level} ${point}`)));
+      const pair = [atVersion(log, version - 1), atVersion(log, version)];
+      boundaries.offer(pair, new Set(differences.map((point) => `${version} ${point}`)));
       below = reached;
     }
   }

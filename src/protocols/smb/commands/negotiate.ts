@@ -135,7 +135,7 @@ function logNoDialect(connection: Connection, offered: string): void {
   const setting = floor > (server.minDialect ?? 0) && server.encrypt ? "smb.encrypt" : "smb.minDialect";
   const needs = floor === Dialect.SMB_2_0_2 ? "the server" : setting;
   const reason = `the client offers ${offered}; ${needs} requires SMB ${dialectName(floor)} or later`;
-  connection.logRefusal(reason, { message: "SMB negotiation refused" });
+  connection.logRejection(reason, { message: "SMB negotiation refused" });
 }
 
 /** Those of SMB 3 are announced only to a client that has `offered` them (MS-SMB2 3.3.5.4). */

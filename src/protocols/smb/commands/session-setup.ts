@@ -116,7 +116,7 @@ function checkSessionLimits(connection: Connection): void {
   for (const { user } of sessions.values()) if (user === null) unauthenticated += 1;
   if (unauthenticated < limits.smbSessionsMax && sessions.size < SESSIONS_PER_CONNECTION_MAX) return;
   const reason = `the connection has ${sessions.size} sessions, ${unauthenticated} of them not authenticated yet`;
-  connection.logRefusal(reason);
+  connection.logRejection(reason);
   throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
 }
 
@@ -142,7 +142,7 @@ async function authenticate(
     if (error.token.length === 0)
       reject(request, error.ntStatus || STATUS_OF_FAILURE[error.kind], error.message, error.user);
     // An error response has no room for a token.
-    request.connection.logRefusal(error.message, { user: error.user });
+    request.connection.logRejection(error.message, { user: error.user });
     return { login: null, token: error.token };
   }
 }
@@ -198,7 +198,7 @@ function usesOtherDialect({ client, negotiated }: Connection): boolean {
 }
 
 function reject({ connection }: Request, status: number, reason: string, user = ""): never {
-  connection.logRefusal(reason, { user });
+  connection.logRejection(reason, { user });
   throw new SmbError(status);
 }
 

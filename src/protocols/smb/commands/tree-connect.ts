@@ -1,6 +1,6 @@
 import { limits } from "../../../wire/limits.js";
 import { shareKey } from "../../../wire/share-key.js";
-import { bestIngress, exposureOf, noteRefusal, rightOf } from "../authorize.js";
+import { bestIngress, exposureOf, noteRejection, rightOf } from "../authorize.js";
 import type { Tree } from "../model.js";
 import type { Body, Request } from "../request.js";
 import { FILE_ALL_ACCESS, FILE_GENERIC_EXECUTE, FILE_GENERIC_READ } from "../wire/create.js";
@@ -39,9 +39,9 @@ export function treeConnect(request: Request): Body {
   const exposure = share && exposureOf(session, share);
   const rejection = exposure?.rejection(bestIngress(session, connection)) ?? "";
   // The client learns only the status.
-  if (rejection !== "") connection.logRefusal(rejection, { user: session.user?.name ?? "" });
+  if (rejection !== "") connection.logRejection(rejection, { user: session.user?.name ?? "" });
   if (right === "none" || rejection !== "") {
-    noteRefusal(session, share?.name ?? "", request.header.Command, connection.address);
+    noteRejection(session, share?.name ?? "", request.header.Command, connection.address);
     throw new SmbError(STATUS_ACCESS_DENIED);
   }
   if (session.trees.size >= limits.smbTreesMax) throw new SmbError(STATUS_INSUFFICIENT_RESOURCES);
