@@ -126,7 +126,7 @@ const MAY_BLOCK = {
   "console/server.ts": "readFileSync",
   "watchdog/link.ts": "rmSync",
   "watchdog/protocol.ts": "openSync",
-  "node/data-folder.ts": "all",
+  "node/data-directory.ts": "all",
   "node/open-storage.ts": "existsSync",
   "node/open-users.ts": "chmodSync statSync",
   "node/virtual-ip.ts": "readFileSync",

@@ -1,5 +1,5 @@
 import { connect } from "../../src/client/index.js";
-import { watchdogOf } from "./companion.js";
+import { watchdogOf } from "./watchdog.js";
 import { keepWriting, Pulse } from "./pulse.js";
 import { TestCluster, until } from "../../test/integration/cluster.js";
 

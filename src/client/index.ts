@@ -32,7 +32,7 @@ export { clientCredentials, GrpcClientNetwork } from "./grpc-network.js";
 export { Handle, type ByteRange, type FileAttributes, type LockGrant, type LockOptions } from "./handle.js";
 export { ResumeKeys, type KeyCallOptions, type KeyServer } from "./keys.js";
 export type { ClientOptions, ClientTls } from "./options.js";
-export type { NewFile } from "./new-folder.js";
+export type { NewFile } from "./new-directory.js";
 export type { Outcome } from "./outcomes.js";
 export { parsePath, type FilePath } from "./paths.js";
 export type { ReadContentOptions, SmallFile } from "./read-content.js";

@@ -12,7 +12,7 @@ import type { SessionEvents } from "./events.js";
 import { type FileAttributes, Handle } from "./handle.js";
 import { HandleState } from "./handle-state.js";
 import { listEntries } from "./listing.js";
-import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-folder.js";
+import { type DirectoryOptions, makeFilledDirectory, type NewFile } from "./new-directory.js";
 import type { Outcome } from "./outcomes.js";
 import { parsePath } from "./paths.js";
 import { readContent, type ReadContentOptions, readTogether, type SmallFile } from "./read-content.js";

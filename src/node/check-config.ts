@@ -9,7 +9,7 @@ import { errnoOf } from "../wire/errno.js";
 import { HoldfastError } from "../wire/errors.js";
 import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
-import { dataDirectoryProblem, storeProblem } from "./data-folder.js";
+import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";

@@ -4,7 +4,7 @@ import { Metadata } from "@grpc/grpc-js";
 import { useSecurity } from "../admin/endpoint.js";
 import { ConsoleServer } from "../console/server.js";
 import { connectOver, GrpcClientNetwork, type Session } from "../client/index.js";
-import { FORWARDED_FOR, ON_BEHALF_OF } from "../protocols/grpc/pass-on.js";
+import { FORWARDED_FOR, ON_BEHALF_OF } from "../protocols/grpc/forward.js";
 import { enforceHeaderTimeout } from "../protocols/header-timeout.js";
 import type { Users } from "../auth/users/users.js";
 import type { Runtime } from "../runtime/index.js";

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import type { ClusterView } from "../protocols/webdav/cluster-view.js";
-import type { Forwarding } from "../protocols/webdav/pass-on.js";
+import type { Forwarding } from "../protocols/webdav/forward.js";
 import { webdavProtocol } from "../protocols/webdav/server.js";
 import type { Protocol } from "../protocols/api.js";
 import type { Replica } from "../replica/api.js";
@@ -9,7 +9,7 @@ import type { Clock } from "../runtime/index.js";
 import { v1 } from "../wire/index.js";
 import { parseAddress } from "../wire/address.js";
 import type { NodeConfig } from "./config.js";
-import { listenerAt, type ProtocolParts } from "./door.js";
+import { listenerAt, type ProtocolParts } from "./protocol-listener.js";
 
 /** The label by which nodes know where others serve WebDAV. */
 const LABEL = "webdav";

@@ -1,6 +1,6 @@
 import type { CoordinatorDeps } from "../coordinator/index.js";
 import type { LeaseKeeper } from "../filenode/lease/lease-keeper.js";
-import { SelfFence } from "../filenode/lease/standstill.js";
+import { SelfFence } from "../filenode/lease/self-fence.js";
 import type { Replica } from "../replica/api.js";
 import type { Runtime } from "../runtime/index.js";
 import type { NodeConfig } from "./config.js";

@@ -8,7 +8,7 @@ import { watchdogClient } from "./watchdog.js";
 import { Certificates, dialSecurity } from "./certificates.js";
 import { startConsole } from "./console.js";
 import { type ConfigSources, type NodeConfig, unguardedAddress } from "./config.js";
-import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-folder.js";
+import { lockDataDirectory, prepareDataDirectory, writePidFile } from "./data-directory.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { RpcGuard } from "../rpc/server/guard.js";
 import { policyOf } from "./grpc-policy.js";

@@ -1,12 +1,12 @@
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
-import { FileServiceForwarder, principalOf } from "../protocols/grpc/pass-on.js";
+import { FileServiceForwarder, principalOf } from "../protocols/grpc/forward.js";
 import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
 import { consoleUserOf } from "./console-pass.js";
 import { webdav } from "./dav.js";
-import { listenerAt, type ProtocolParts } from "./door.js";
+import { listenerAt, type ProtocolParts } from "./protocol-listener.js";
 import { networkInterfacesAt } from "./network-interfaces.js";
 
 /** The ways in that this node's configuration asks for. */

@@ -8,7 +8,7 @@ import { realFiles, syncDirectory } from "../storage/journal/files.js";
 import { fromSnapshotMeta } from "../wire/snapshot-meta.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { NodeConfig } from "../node/config.js";
-import { prepareDataDirectory } from "../node/data-folder.js";
+import { prepareDataDirectory } from "../node/data-directory.js";
 import { quoted } from "../wire/shell.js";
 import { loadDirectory, membersOf, openDirectory, renew, uidOf } from "./begin.js";
 import { ownedLike } from "./owner.js";

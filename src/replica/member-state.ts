@@ -4,7 +4,7 @@ import type { Timer } from "../runtime/api.js";
 import type { SnapshotSink, SnapshotSource } from "../transport/api.js";
 import type { v1 } from "../wire/index.js";
 import { ForwardFilter } from "./forward-filter.js";
-import { Refusals } from "./refusals.js";
+import { Refusals } from "./rejections.js";
 
 /** A command that another member has passed on. */
 export interface Incoming {

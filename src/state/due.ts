@@ -2,7 +2,7 @@ import { v1 } from "../wire/index.js";
 import { limits } from "../wire/limits.js";
 import { bytesOf } from "./ids.js";
 import type { Store, TimedRow } from "./store.js";
-import { pendingCloseOf } from "./steps/doomed.js";
+import { pendingCloseOf } from "./steps/bulk-close.js";
 import { takeoverCommands } from "./steps/takeover.js";
 import type { HandleRow } from "./tables/handle-row.js";
 import { LeaseRow } from "./tables/leases.js";

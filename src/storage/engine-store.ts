@@ -2,7 +2,7 @@ import { sleep } from "../runtime/wait.js";
 import type { KvIterator, KvStore, Scheduler, WriteOp } from "../runtime/api.js";
 import { asBuffer } from "../wire/same-bytes.js";
 import { closedError, rejectionOf, storageFailed } from "./errors.js";
-import { isFull, isOutOfSpace } from "./folder-errors.js";
+import { isFull, isOutOfSpace } from "./directory-errors.js";
 import type { Witness } from "./sync-witness.js";
 
 /** Between two attempts to go on after the disk was full: time for an operator to make room. */

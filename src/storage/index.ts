@@ -1,6 +1,6 @@
 export { isDamage, REBUILD_FROM_PEERS, StorageError, type StorageTrouble } from "./errors.js";
 export { EngineStore, type KvEngine } from "./engine-store.js";
-export { lockDirectory } from "./folder-lock.js";
+export { lockDirectory } from "./directory-lock.js";
 export { openStore, type StoreKind, storeOf } from "./open-store.js";
 export { rocksProblem } from "./rocksdb/rocks-binding.js";
 export { openRocks } from "./rocksdb/rocks-kv.js";
@@ -10,4 +10,4 @@ export { FORMAT_VERSION, type ExpectedIdentity } from "./identity.js";
 export { StateSnapshot, chunkCrc } from "./state-snapshot.js";
 export { type AppliedPosition } from "./records.js";
 export { DiskGuard, type DiskSpace } from "./disk-guard.js";
-export { directorySpace } from "./folder-space.js";
+export { directorySpace } from "./directory-space.js";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import type { KvStore } from "../runtime/api.js";
 import { realRandom } from "../runtime/random.js";
-import { openError } from "./folder-errors.js";
+import { openError } from "./directory-errors.js";
 import { storeIn } from "./journal/catalog.js";
 import { realFiles } from "./journal/files.js";
 import { openJournal } from "./journal/open-journal.js";

@@ -3,7 +3,7 @@ import type { HoldfastError } from "../wire/errors.js";
 import type { ShareFeatures, Vfs } from "./api.js";
 import { PosixVfs } from "./posix-vfs.js";
 import { withSnapshots } from "./previous-versions.js";
-import type { OpenedShare } from "./shares/keeper.js";
+import type { OpenedShare } from "./shares/monitor.js";
 import { Snapshots } from "./snapshot-list.js";
 import { snapshotsInside } from "./snapshots.js";
 import { withStreams } from "./streams.js";

@@ -6,7 +6,7 @@ import { text } from "node:stream/consumers";
 import { Metadata } from "@grpc/grpc-js";
 import { CONSOLE_ROUTES } from "../../src/access/table.js";
 import { GOOD_FOR_MS, passFor, SESSION_PASS } from "../../src/node/console-pass.js";
-import { ON_BEHALF_OF } from "../../src/protocols/grpc/pass-on.js";
+import { ON_BEHALF_OF } from "../../src/protocols/grpc/forward.js";
 import { SMB2_SET_INFO } from "../../src/protocols/smb/wire/header.js";
 import { byPassword } from "../../src/auth/users/logins.js";
 import { hashPassword } from "../../src/auth/users/passwords.js";

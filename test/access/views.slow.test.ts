@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { Metadata } from "@grpc/grpc-js";
 import { connectKeys } from "../../src/client/index.js";
-import { FORWARDED_FOR, ON_BEHALF_OF } from "../../src/protocols/grpc/pass-on.js";
+import { FORWARDED_FOR, ON_BEHALF_OF } from "../../src/protocols/grpc/forward.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { until } from "../until.js";

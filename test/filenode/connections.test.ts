@@ -6,7 +6,7 @@ import {
   type sendUnaryData,
   type ServerDuplexStream,
 } from "@grpc/grpc-js";
-import { FileServiceForwarder } from "../../src/protocols/grpc/pass-on.js";
+import { FileServiceForwarder } from "../../src/protocols/grpc/forward.js";
 import { GrpcHeartbeats } from "../../src/filenode/lease/grpc-heartbeat.js";
 import { nullLog, realClock, realRandom, realScheduler, type Scheduler } from "../../src/runtime/index.js";
 import { nullMeter } from "../../src/runtime/null.js";

@@ -10,7 +10,7 @@ import {
 } from "@grpc/grpc-js";
 import { access } from "../../src/wire/access.js";
 import { fileServiceHandlers } from "../../src/protocols/grpc/server.js";
-import { FileServiceForwarder } from "../../src/protocols/grpc/pass-on.js";
+import { FileServiceForwarder } from "../../src/protocols/grpc/forward.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { fromServiceError } from "../../src/wire/grpc-errors.js";
 import { v1 } from "../../src/wire/index.js";

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { askEach, askInTurn } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { assertSame, readDirectory, replayed } from "../upgrade/folder.js";
+import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
 import { FIRST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";
 import { TestCluster, until } from "./cluster.js";

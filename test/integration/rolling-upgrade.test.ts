@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { askEach } from "../../src/admin/ask.js";
 import * as present from "../../src/client/index.js";
 import { NEWEST_LEVEL } from "../../src/state/index.js";
-import { assertSame, readDirectory, replayed } from "../upgrade/folder.js";
+import { assertSame, readDirectory, replayed } from "../upgrade/directory.js";
 import { expectedOf } from "../upgrade/recorded.js";
 import { LATEST_RELEASE, moduleOf, programOrSkip } from "../upgrade/release-program.js";
 import { type ClientLibrary, Work } from "../upgrade/work.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { StateMachine } from "../../src/state/index.js";
 import { createStateMachine } from "../../src/state/index.js";
-import { indexing } from "../../src/state/tables/crowds.js";
+import { indexing } from "../../src/state/tables/trait-indexes.js";
 import { wholeCommand } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
 

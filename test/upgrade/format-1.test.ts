@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { assertLists, opened, readDirectory, replayed } from "./folder.js";
+import { assertLists, opened, readDirectory, replayed } from "./directory.js";
 import { assertReplays, commandsIn } from "./logs.js";
 import { DATA, type Listed, type LoggedRun, plain, readCompressed } from "./recorded.js";
 

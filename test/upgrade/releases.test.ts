@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSnapshot, openSnapshot } from "../../src/recovery/snapshot-file.js";
-import { assertLists, assertSame, opened, readDirectory, replayed } from "./folder.js";
+import { assertLists, assertSame, opened, readDirectory, replayed } from "./directory.js";
 import { assertReplays, commandsIn } from "./logs.js";
 import { expectedOf, readCompressed, type RecordedLogs, recordedReleases, recordingOf } from "./recorded.js";
 import { LATEST_RELEASE } from "./release-program.js";

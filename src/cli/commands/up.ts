@@ -8,7 +8,7 @@ import { mountCommands } from "../deploy/mount-commands.js";
 import { noteCluster, ownShares } from "../deploy/own-shares.js";
 import { EXIT } from "../exit-codes.js";
 import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../local-cluster.js";
-import { noteBasePort, prepareDirectory, runningNodes, shown } from "../local-folder.js";
+import { noteBasePort, prepareDirectory, runningNodes, shown } from "../local-directory.js";
 import { requireNodeParts } from "../node-parts.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";

@@ -8,7 +8,7 @@ import { userContext } from "../context-file.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import type { LocalShare } from "../local-cluster.js";
-import { shown } from "../local-folder.js";
+import { shown } from "../local-directory.js";
 import { quoted } from "../../wire/shell.js";
 import { ETC, FENCE_KEYRING } from "./bundle.js";
 import { ClusterDirectory } from "./cluster-directory.js";

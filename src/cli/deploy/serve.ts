@@ -13,7 +13,7 @@ import { userStore } from "../commands/users-store.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import type { LocalNode, LocalShare } from "../local-cluster.js";
-import { runningNodes } from "../local-folder.js";
+import { runningNodes } from "../local-directory.js";
 import { inOurWords, nodeConfig } from "../node-config.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";

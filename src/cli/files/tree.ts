@@ -9,7 +9,12 @@ import { isBelow } from "../../wire/paths.js";
 import { printResponse } from "../document.js";
 import { fetchFile, keepFile } from "./get.js";
 import { type Entry, isGone, localEntries, remoteEntries } from "./entries.js";
-import { DirectoryFinish, localDirectories, remoteDirectories, type TargetDirectories } from "./folders.js";
+import {
+  DirectoryFinish,
+  localDirectories,
+  remoteDirectories,
+  type TargetDirectories,
+} from "./directories.js";
 import { nameOf, pack, packs, SMALL, smallByDirectory } from "./packs.js";
 import { sideBySide } from "./side-by-side.js";
 import { inDirectory, type OnInterrupt, remote, withSession } from "./session.js";

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import type { NodeConfig } from "../config.js";
-import { prepareDataDirectory } from "../data-folder.js";
+import { prepareDataDirectory } from "../data-directory.js";
 import { checkFence } from "../configured-fence.js";
 import { domainSettings } from "../open-users.js";
 import { checkDomain } from "./domain.js";

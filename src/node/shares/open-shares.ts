@@ -1,8 +1,8 @@
 import { sleep } from "../../runtime/wait.js";
 import { readFile } from "node:fs/promises";
-import { ShareOwnership, type ShareRegister } from "../../vfs/shares/belonging.js";
+import { ShareOwnership, type ShareRegister } from "../../vfs/shares/share-ownership.js";
 import type { FileIdRegister } from "../../vfs/shares/file-ids.js";
-import { ShareMonitor } from "../../vfs/shares/keeper.js";
+import { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { mountWith } from "../../vfs/shares/mounts.js";
 import { hasExactTimes } from "../../vfs/exact-times.js";
 import { sambaAclRejection } from "../../vfs/shares/samba-acls.js";

@@ -2,7 +2,7 @@ import type { LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
 import type { Replica } from "../../replica/api.js";
 import type { Runtime, Timer } from "../../runtime/api.js";
 import type { Vfs } from "../../vfs/api.js";
-import type { ShareMonitor } from "../../vfs/shares/keeper.js";
+import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { v1 } from "../../wire/index.js";
 import type { Share } from "./share-catalog.js";
 

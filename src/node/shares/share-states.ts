@@ -1,4 +1,4 @@
-import type { ShareMonitor } from "../../vfs/shares/keeper.js";
+import type { ShareMonitor } from "../../vfs/shares/monitor.js";
 import { isUnspecified, parseAddress } from "../../wire/address.js";
 import type { v1 } from "../../wire/index.js";
 import type { NodeConfig } from "../config.js";

@@ -11,7 +11,7 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { toServiceError } from "../../wire/grpc-errors.js";
 import type { v1 } from "../../wire/index.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
-import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./pass-on.js";
+import { FORWARDED, FORWARDED_FOR, type FileServiceForwarder, ingressOf } from "./forward.js";
 import { serveStream } from "./stream.js";
 import { UnaryCalls } from "../stateless-sessions.js";
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Ingress } from "../../access/exposure.js";
 import { ipOf, Networks } from "../../wire/networks.js";
-import { type Forwarding, forwardedIngress } from "./pass-on.js";
+import { type Forwarding, forwardedIngress } from "./forward.js";
 import { namesOf } from "./places.js";
 
 /** A request as its client sees it, which differs from the node's view behind a reverse proxy. */

@@ -34,7 +34,7 @@ import { lock, unlock } from "./lock-requests.js";
 import { HttpAuthenticator } from "./login.js";
 import { Origins, type ProxySettings } from "./origin.js";
 import { hasLockHere, ownerElsewhere } from "./owner.js";
-import { NotReached, PASSED_ON, forward } from "./pass-on.js";
+import { NotReached, PASSED_ON, forward } from "./forward.js";
 import { propfind } from "./propfind.js";
 import { PropertyStore } from "./property-store.js";
 import { proppatch } from "./proppatch.js";

@@ -8,7 +8,7 @@ import { enterSession, enterHandle, unknownHandle } from "../steps/fence.js";
 import { waitingText } from "../steps/holders.js";
 import { acknowledge, endBreak, storeBreak } from "../steps/lease-rows.js";
 import { park } from "../steps/parking.js";
-import { barrierOf, noteEndMoved } from "../steps/tails.js";
+import { barrierOf, noteEndMoved } from "../steps/write-barriers.js";
 import { markUsed } from "../steps/using.js";
 import { isBreakOperation } from "../rules/lease-break.js";
 import { isLeaseState } from "../../wire/lease-state.js";

@@ -15,7 +15,7 @@ import {
 import { onHandleOnce } from "../steps/on-handle.js";
 import { finishPending } from "../steps/parking.js";
 import { onceOnly } from "../steps/reply-cache.js";
-import { noteFileSize } from "../steps/tails.js";
+import { noteFileSize } from "../steps/write-barriers.js";
 import { advanceSequence, markUsed } from "../steps/using.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import { SessionRow } from "../tables/sessions.js";

@@ -6,7 +6,7 @@ import { EventKind } from "../events.js";
 import { idOf } from "../ids.js";
 import { endSession } from "../steps/closing.js";
 import { closeFragile } from "../steps/disconnecting.js";
-import { closesLater, type BulkClose, BULK_CLOSES } from "../steps/doomed.js";
+import { closesLater, type BulkClose, BULK_CLOSES } from "../steps/bulk-close.js";
 import { enterSession, checkNode } from "../steps/fence.js";
 import { markDisconnected, mayRun, moveSession, noteReturn } from "../steps/ownership.js";
 import { inheritPause, noteExpiry } from "../steps/pauses.js";

@@ -13,7 +13,7 @@ import { effectText } from "./effect-conflicts.js";
 import { upNodes } from "./file-locks.js";
 import { byHandleId } from "./order.js";
 import { finishPending } from "./parking.js";
-import { mayAppend } from "./tails.js";
+import { mayAppend } from "./write-barriers.js";
 
 /**
  * What a takeover comes to: a refusal, or what the open has to wait for; `nodes` have to say first that nothing of the

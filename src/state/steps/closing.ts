@@ -13,7 +13,7 @@ import { fail, type Tx } from "../tx.js";
 import { leaveLease, startBreak } from "./lease-rows.js";
 import { noteChanged, parentKeyOf, passDelete } from "./changes.js";
 import { endDelegations } from "./delegation-rows.js";
-import { pendingCloseOf } from "./doomed.js";
+import { pendingCloseOf } from "./bulk-close.js";
 import { byHandleId } from "./order.js";
 import { announceLocks } from "../legacy/lock-lists.js";
 import { removeAllLocks } from "./lock-rows.js";
@@ -21,7 +21,7 @@ import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { placeNumber, sessionCandidates } from "./placement.js";
 import { finishPending } from "./parking.js";
 import { deferDelete } from "./streams.js";
-import { noteWriterGone } from "./tails.js";
+import { noteWriterGone } from "./write-barriers.js";
 
 /**
  * Why a handle is closed. "client": its client asked. "disconnect": it does not outlive its connection. "lost": it does

@@ -1,7 +1,7 @@
 import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 import { closeHandle } from "./closing.js";
-import { closesLater, type BulkClose } from "./doomed.js";
+import { closesLater, type BulkClose } from "./bulk-close.js";
 import { byHandleId } from "./order.js";
 
 /** Closes what does not outlive the connection or server that has just ended. Costs nothing when all handles are persistent. */

@@ -8,7 +8,7 @@ import { bytesOf, type Id, idOf } from "../ids.js";
 import { Access } from "../rules/access.js";
 import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
-import { barrierFrom } from "../rules/tail.js";
+import { barrierFrom } from "../rules/write-barrier.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -44,7 +44,7 @@ import {
   barrierBefore,
   barrierBeforeText,
   writerMovedSince,
-} from "./tails.js";
+} from "./write-barriers.js";
 
 /** An effect that is to be announced, for the first time or again after it was parked. */
 export interface EffectAttempt {

@@ -7,7 +7,7 @@ import type { EffectRow } from "../tables/records.js";
 import { failed, type Tx } from "../tx.js";
 import { noteChangedBy } from "./changes.js";
 import { buryTombstone, closeHandle } from "./closing.js";
-import { BULK_CLOSES } from "./doomed.js";
+import { BULK_CLOSES } from "./bulk-close.js";
 import { handleOfEffect } from "./effects.js";
 import { dropEffect } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";

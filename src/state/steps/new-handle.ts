@@ -12,7 +12,7 @@ import type { Tx } from "../tx.js";
 import { locksBeside } from "../legacy/lock-lists.js";
 import { endsNoLease } from "./breaks.js";
 import { firstLease, grantTo } from "./lease-grants.js";
-import { barrierOf } from "./tails.js";
+import { barrierOf } from "./write-barriers.js";
 
 /** Reserves the handle: its id and guid are taken from now on, a replay finds it. */
 export function newHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): HandleRow {

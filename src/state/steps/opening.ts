@@ -12,7 +12,13 @@ import { completeOpen, newHandle, promiseOpen } from "./new-handle.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
 import { mayBeSole } from "./sole.js";
-import { raiseBarrier, nodesToClose, liftBarrier, barrierBefore, barrierBeforeText } from "./tails.js";
+import {
+  raiseBarrier,
+  nodesToClose,
+  liftBarrier,
+  barrierBefore,
+  barrierBeforeText,
+} from "./write-barriers.js";
 
 /**
  * Executes a create: refuses it, parks it until a lease break or an effect is over, opens at once where nothing outside

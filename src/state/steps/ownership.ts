@@ -7,7 +7,7 @@ import type { Tx } from "../tx.js";
 import { limits } from "../../wire/limits.js";
 import { endDelegations } from "./delegation-rows.js";
 import { closeFragile } from "./disconnecting.js";
-import { BULK_CLOSES } from "./doomed.js";
+import { BULK_CLOSES } from "./bulk-close.js";
 import { tellOwner } from "./effect-rows.js";
 import { nodeGone } from "./locking.js";
 import { keyCandidates, placeNumber, placeText, sessionCandidates } from "./placement.js";

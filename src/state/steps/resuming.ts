@@ -5,7 +5,7 @@ import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { deliverBreak, followHandle } from "./lease-rows.js";
-import { noteWriterGone } from "./tails.js";
+import { noteWriterGone } from "./write-barriers.js";
 import { releaseSole } from "./sole.js";
 
 /**

@@ -5,7 +5,7 @@ import { idOf } from "../ids.js";
 import { addTo, listOf, removeFrom, SetIndex } from "./row-index.js";
 import { PathIndex } from "./path-index.js";
 import type { EffectRow } from "./records.js";
-import { fileKey } from "./crowds.js";
+import { fileKey } from "./trait-indexes.js";
 import { VariantIndex } from "./variant-index.js";
 
 /** Announced effects without an outcome, findable by path (source and target), file, owner, session and handle. */

@@ -114,7 +114,7 @@ export class HandleRow extends SmallFields {
     return session.connected && this.connection === session.connection && session.replacedBy === 0;
   }
 
-  /** Its session has noted an end that it may not outlive (steps/doomed.ts). */
+  /** Its session has noted an end that it may not outlive (steps/bulk-close.ts). */
   get mayHavePendingClose(): boolean {
     return this.session.r.ends.length > 0;
   }

@@ -1,6 +1,6 @@
 import { v1 } from "../../wire/index.js";
 import type { Id } from "../ids.js";
-import { TraitIndexes, type Grouping, type Searchable } from "./crowds.js";
+import { TraitIndexes, type Grouping, type Searchable } from "./trait-indexes.js";
 import { HandleLocks, type HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { FileLockIndex, type LockRow } from "./locks.js";

@@ -4,7 +4,7 @@ import { idKey, Kind } from "../keys.js";
 import { type Full, maker } from "../record.js";
 import { Row } from "../row.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
-import { TraitIndexes, fileKey, type Grouping, type Searchable } from "./crowds.js";
+import { TraitIndexes, fileKey, type Grouping, type Searchable } from "./trait-indexes.js";
 import type { HandleRow } from "./handle-row.js";
 import { LargeMap } from "./large-map.js";
 import { PathIndex } from "./path-index.js";

@@ -3,7 +3,7 @@ import { bytesOf, type Id } from "../ids.js";
 import { Kind, numberKey } from "../keys.js";
 import { Row } from "../row.js";
 import { endOf, type HeldLock, type Range } from "../rules/lock-conflict.js";
-import { fileKey } from "./crowds.js";
+import { fileKey } from "./trait-indexes.js";
 import { type Interval, IntervalTree } from "./interval-tree.js";
 
 /** A byte-range lock that a handle holds. It is a record only if `HandleLocks.areRecords` says so. */

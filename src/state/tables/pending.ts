@@ -1,7 +1,7 @@
 import { parentOf } from "../../wire/paths.js";
 import { addTo, listOf, removeFrom } from "./row-index.js";
 import { PathIndex } from "./path-index.js";
-import { fileKey } from "./crowds.js";
+import { fileKey } from "./trait-indexes.js";
 import type { PendingRow } from "./records.js";
 import { VariantIndex } from "./variant-index.js";
 

@@ -64,7 +64,7 @@ export class SessionRow extends Row {
   readonly handles = new Set<HandleRow>();
   /** Closed ones, in the order of closing. */
   readonly tombstones = new Set<HandleRow>();
-  /** Those on files with many handles: their groups depend on the session (crowds.ts). */
+  /** Those on files with many handles: their groups depend on the session (trait-indexes.ts). */
   indexed: Set<HandleRow> | null = null;
   /** Handles in place that do not survive their server. */
   fragile = 0;

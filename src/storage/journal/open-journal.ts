@@ -1,7 +1,7 @@
 import type { KvStore, Scheduler } from "../../runtime/api.js";
 import { realScheduler } from "../../runtime/scheduler.js";
-import { isFull } from "../folder-errors.js";
-import { lockJournal } from "../folder-lock.js";
+import { isFull } from "../directory-errors.js";
+import { lockJournal } from "../directory-lock.js";
 import { SyncWitness } from "../sync-witness.js";
 import { segmentsIn } from "./catalog.js";
 import { type Files, makeDirectory, realFiles } from "./files.js";

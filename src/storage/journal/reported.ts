@@ -1,6 +1,6 @@
 import { HoldfastError } from "../../wire/errors.js";
 import { REBUILD_FROM_PEERS, storageFailed } from "../errors.js";
-import { openError } from "../folder-errors.js";
+import { openError } from "../directory-errors.js";
 import { Damage } from "./files.js";
 
 /** What went wrong with a folder, as an error that the product's interfaces know. */

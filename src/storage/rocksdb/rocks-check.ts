@@ -1,7 +1,7 @@
 import { readdir, readFile, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { REBUILD_FROM_PEERS, storageFailed } from "../errors.js";
-import { openError } from "../folder-errors.js";
+import { openError } from "../directory-errors.js";
 import { checkLog, type LogFile } from "./rocks-log-check.js";
 import { readManifest, type Manifest } from "./rocks-manifest.js";
 import { checkTable } from "./rocks-table.js";

@@ -3,7 +3,7 @@ import { realScheduler } from "../../runtime/scheduler.js";
 import { asBuffer } from "../../wire/same-bytes.js";
 import { writeU64 } from "../bytes.js";
 import { type EngineIterator, EngineStore, type KvEngine } from "../engine-store.js";
-import { isOutOfSpace, openError } from "../folder-errors.js";
+import { isOutOfSpace, openError } from "../directory-errors.js";
 import { makeDirectory, realFiles } from "../journal/files.js";
 import {
   closeDatabase,

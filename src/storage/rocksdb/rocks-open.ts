@@ -1,7 +1,7 @@
 import { readU64 } from "../bytes.js";
 import { lostWrites } from "../errors.js";
 import { checkDatabase, holdsDatabase } from "./rocks-check.js";
-import { openError } from "../folder-errors.js";
+import { openError } from "../directory-errors.js";
 import { realFiles } from "../journal/files.js";
 import { reported } from "../journal/reported.js";
 import { readWitness, witnessLost, writeWitness } from "../sync-witness.js";

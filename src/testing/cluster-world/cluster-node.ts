@@ -5,7 +5,7 @@ import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
 import { DEFER_MS } from "../../filenode/options.js";
 import { createFileNode } from "../../filenode/file-node.js";
 import { type HeartbeatNetwork, LeaseKeeper } from "../../filenode/lease/lease-keeper.js";
-import { SelfFence } from "../../filenode/lease/standstill.js";
+import { SelfFence } from "../../filenode/lease/self-fence.js";
 import type { Vfs } from "../../vfs/api.js";
 import { shareGate, ShareRoot } from "../../vfs/share-gate.js";
 import type { Coordinator } from "../../coordinator/index.js";
@@ -31,9 +31,9 @@ import {
 import { JournalDisk } from "../sim/journal-disk.js";
 import type { AdmitPeer } from "../../transport/handshake.js";
 import type { Introductions, PeerEvents, Transport } from "../../transport/api.js";
-import { Companions } from "./companions.js";
+import { Companions } from "./watchdogs.js";
 import type { Fences } from "./fences.js";
-import { smbListener } from "./smb-door.js";
+import { smbListener } from "./smb-listener.js";
 import { type HeldWrites, type InKernel, type ShareTimes, processVfs } from "./sim-vfs.js";
 import type { SimStreams } from "./stream-network.js";
 

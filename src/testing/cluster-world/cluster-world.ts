@@ -17,7 +17,7 @@ import {
 } from "../sim/index.js";
 import type { Prng } from "../sim/prng.js";
 import { ClusterClient } from "./cluster-client.js";
-import { Companions } from "./companions.js";
+import { Companions } from "./watchdogs.js";
 import { ClusterChecks } from "./cluster-checks.js";
 import { ClusterFaults } from "./cluster-faults.js";
 import { DiskDamage } from "./disk-damage.js";

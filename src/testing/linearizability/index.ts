@@ -1,6 +1,6 @@
 export * from "./check.js";
 export * from "./explain.js";
-export * from "./fair-refusals.js";
+export * from "./fair-rejections.js";
 export * from "./history.js";
 export * from "./lock-model.js";
 export * from "./open-table-model.js";

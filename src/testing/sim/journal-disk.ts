@@ -6,7 +6,7 @@ import { scanRecords, SECTOR } from "../../storage/journal/record.js";
 import { readWitness } from "../../storage/sync-witness.js";
 import { hex } from "../../wire/format.js";
 import { SimDisk, type SimOpener } from "./sim-disk.js";
-import { type DirectoryWorld, SimDirectory } from "./sim-folder.js";
+import { type DirectoryWorld, SimDirectory } from "./sim-directory.js";
 
 /** Small, so that a run of seconds fills segments, writes tables and merges them. */
 const SEGMENT_BYTES = [8 * 1024, 32 * 1024];

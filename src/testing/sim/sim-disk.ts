@@ -1,7 +1,7 @@
 import type { KvStore, Scheduler } from "../../runtime/api.js";
 import { EngineStore } from "../../storage/engine-store.js";
 import { lostWrites } from "../../storage/errors.js";
-import { openError } from "../../storage/folder-errors.js";
+import { openError } from "../../storage/directory-errors.js";
 import type { Prng } from "./prng.js";
 import { applyBatch, SimEngine, type Written } from "./sim-engine.js";
 import { SimSpace } from "./sim-space.js";

@@ -1,7 +1,7 @@
 import type { Bugs } from "../bug.js";
 
 const FENCING = "coordinator/fencing.js";
-const SELF_FENCE = "filenode/lease/standstill.js";
+const SELF_FENCE = "filenode/lease/self-fence.js";
 
 /** Known bugs of fencing. */
 export const FENCE_BUGS = {

@@ -274,9 +274,9 @@ export const STATE_BUGS = {
     rule: "C4",
     breaks: "others write behind the place where an unresolved append or cut may still be taken back",
     patches: [
-      ["state/steps/tails.js", 'if (fileId === "")', "if (true)"],
+      ["state/steps/write-barriers.js", 'if (fileId === "")', "if (true)"],
       [
-        "state/steps/tails.js",
+        "state/steps/write-barriers.js",
         "function nodesToClose(tx, share, fileId, here) {",
         "function nodesToClose(tx, share, fileId, here) { return [];",
       ],

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Metadata } from "@grpc/grpc-js";
-import { FORWARDED, FORWARDED_FOR } from "../../../src/protocols/grpc/pass-on.js";
+import { FORWARDED, FORWARDED_FOR } from "../../../src/protocols/grpc/forward.js";
 import { AES_128_CCM } from "../../../src/protocols/smb/crypto/encryption.js";
 import {
   SMB2_SHAREFLAG_ENCRYPT_DATA,
@@ -15,7 +15,7 @@ import {
   SRV_COPYCHUNK,
   SRV_COPYCHUNK_COPY,
 } from "../../../src/protocols/smb/wire/fsctl.js";
-import { PASSED_ON } from "../../../src/protocols/webdav/pass-on.js";
+import { PASSED_ON } from "../../../src/protocols/webdav/forward.js";
 import { PASSWORD } from "../../../src/testing/smb/talker.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";

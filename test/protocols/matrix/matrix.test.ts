@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type DavNode, DavWorld } from "../webdav/dav-world.js";
-import { type ProtocolClient, type Hold, OPERATIONS } from "./door.js";
-import { clientsOf, type ProtocolClients } from "./doors.js";
+import { type ProtocolClient, type Hold, OPERATIONS } from "./client.js";
+import { clientsOf, type ProtocolClients } from "./clients.js";
 
 /**
  * One has a file, and another wants something with it, each through any door and at a node of its own. What comes does not depend on

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PASSED_ON } from "../../../src/protocols/webdav/pass-on.js";
+import { PASSED_ON } from "../../../src/protocols/webdav/forward.js";
 import { ask, lock } from "./ask.js";
 import { type DavNode, DavWorld } from "./dav-world.js";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { KvStore, Scheduler, WriteOp } from "../../../src/runtime/index.js";
 import { openJournalOn } from "../../../src/storage/journal/open-journal.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
-import { type DirectoryWorld, SimDirectory } from "../../../src/testing/sim/sim-folder.js";
+import { type DirectoryWorld, SimDirectory } from "../../../src/testing/sim/sim-directory.js";
 import { SimSpace } from "../../../src/testing/sim/sim-space.js";
 
 const SEED = Number(process.env["SEED"] ?? 11);

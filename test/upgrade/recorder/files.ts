@@ -5,7 +5,7 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { askAny } from "../../../src/admin/ask.js";
 import { TestCluster, until } from "../../integration/cluster.js";
-import { readDirectory } from "../folder.js";
+import { readDirectory } from "../directory.js";
 import { type Command, Office } from "../office.js";
 import { type Expected, type Listed, type Plain, plain, recordingOf, writeCompressed } from "../recorded.js";
 import { moduleOf } from "../release-program.js";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Refusals } from "../../src/replica/refusals.js";
+import { Refusals } from "../../src/replica/rejections.js";
 import { DISK_REJECTED, rejectRival } from "../../src/transport/handshake.js";
 import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 

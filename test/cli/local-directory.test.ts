@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { localNodes } from "../../src/cli/local-cluster.js";
-import { noteBasePort, prepareDirectory, runningNodes } from "../../src/cli/local-folder.js";
+import { noteBasePort, prepareDirectory, runningNodes } from "../../src/cli/local-directory.js";
 
 describe("the folder of holdfast up", () => {
   let data: string;

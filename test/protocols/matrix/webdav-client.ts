@@ -1,5 +1,5 @@
 import { ask, type Ask, lock, LOCK_BODY } from "../webdav/ask.js";
-import type { ProtocolClient, Operation } from "./door.js";
+import type { ProtocolClient, Operation } from "./client.js";
 
 /** A WebDAV client, at one node. */
 export function webdavClient(url: string): ProtocolClient {

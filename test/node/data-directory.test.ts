@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { prepareDataDirectory, writePidFile } from "../../src/node/data-folder.js";
+import { prepareDataDirectory, writePidFile } from "../../src/node/data-directory.js";
 import { NODE_EXIT, NodeExitError } from "../../src/runtime/exit-codes.js";
 
 describe("the data folder", () => {

@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { Access } from "../rules/access.js";
 import { overwrites } from "../rules/disposition.js";
-import { barrierFrom } from "../rules/tail.js";
+import { barrierFrom } from "../rules/write-barrier.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow, PendingRow } from "../tables/records.js";
 import type { Tx } from "../tx.js";

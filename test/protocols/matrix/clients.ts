@@ -4,10 +4,10 @@ import type { Runtime } from "../../../src/runtime/api.js";
 import { services } from "../../../src/wire/services.js";
 import { client, smbServer } from "../smb/world.js";
 import type { DavNode } from "../webdav/dav-world.js";
-import type { ProtocolClient } from "./door.js";
-import { grpcClient } from "./grpc-door.js";
-import { smbClient } from "./smb-door.js";
-import { webdavClient } from "./webdav-door.js";
+import type { ProtocolClient } from "./client.js";
+import { grpcClient } from "./grpc-client.js";
+import { smbClient } from "./smb-client.js";
+import { webdavClient } from "./webdav-client.js";
 
 /** All ways in to one node. */
 export interface ProtocolClients {

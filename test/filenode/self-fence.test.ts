@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Vfs } from "../../src/vfs/api.js";
-import { SelfFence } from "../../src/filenode/lease/standstill.js";
+import { SelfFence } from "../../src/filenode/lease/self-fence.js";
 import { shareGate, ShareRoot } from "../../src/vfs/share-gate.js";
 import { quiet, TestTime } from "./world.js";
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { getSystemErrorName } from "node:util";
 import { errnoOf } from "../wire/errno.js";
 import { StorageError } from "./errors.js";
-import { inUse, openError } from "./folder-errors.js";
+import { inUse, openError } from "./directory-errors.js";
 
 /** Flags of open(2) on macOS and of libuv on Windows that Node has no names for: the file is locked while it is open. */
 const OPEN_LOCKED: Partial<Record<NodeJS.Platform, number>> = {

@@ -1,7 +1,7 @@
 import { type AccessOption, connect, type Handle } from "../../../src/client/index.js";
 import { HoldfastError } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
-import type { ProtocolClient, Hold, Operation } from "./door.js";
+import type { ProtocolClient, Hold, Operation } from "./client.js";
 
 const BYTES = { offset: 0, length: 3 };
 const NOBODY = { read: false, write: false, delete: false };

@@ -6,7 +6,7 @@ import type { Vfs } from "../api.js";
 import { isDisconnected } from "../posix-errors.js";
 import { type GateNode, shareGate, ShareRoot } from "../share-gate.js";
 import type { ThreadBudget } from "../thread-budget.js";
-import type { ShareOwnership } from "./belonging.js";
+import type { ShareOwnership } from "./share-ownership.js";
 import { agreeOnFileIds, type FileIdRegister } from "./file-ids.js";
 import { type Mount, mayCache, mountAdvice, mountProblem } from "./mounts.js";
 import { renewNodeDirectory } from "./node-directory.js";

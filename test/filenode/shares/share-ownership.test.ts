@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/belonging.js";
+import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/share-ownership.js";
 import { readIdentities, readIdentity } from "../../../src/vfs/shares/identity.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";

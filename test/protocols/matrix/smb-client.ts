@@ -13,7 +13,7 @@ import {
 import { utf16 } from "../../../src/protocols/smb/wire/layout.js";
 import { until } from "../../until.js";
 import { context, type CreateOptions, fixed, leaseOf, type SmbClient } from "../smb/client.js";
-import type { ProtocolClient, Hold, Operation } from "./door.js";
+import type { ProtocolClient, Hold, Operation } from "./client.js";
 
 const READ = 0x120089;
 const WRITE = 0x120116;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isFull, isOutOfSpace, openError } from "../../src/storage/folder-errors.js";
+import { isFull, isOutOfSpace, openError } from "../../src/storage/directory-errors.js";
 import type { StorageTrouble } from "../../src/storage/errors.js";
 
 /** A path with words in it that mean something elsewhere. */
