@@ -12,13 +12,13 @@ import { freeBasePort } from "./ports.js";
 import { Child, waitFor } from "./processes.js";
 import { PASSWORD, USER } from "./users.js";
 
-/** A real cluster of three processes in a folder of its own. */
+/** A real cluster of three processes in a directory of its own. */
 export interface HoldfastCluster {
   /** gRPC addresses, the leader's first. */
   readonly addresses: readonly string[];
   /** Where they serve health and metrics. */
   readonly http: readonly string[];
-  /** The folder that they serve as "demo". */
+  /** The directory that they serve as "demo". */
   readonly share: string;
   readonly leader: Child;
   readonly followers: readonly Child[];
@@ -32,7 +32,7 @@ export interface HoldfastCluster {
 const bin = fileURLToPath(new URL("../../bin/holdfast.js", import.meta.url));
 
 /**
- * Starts three nodes and waits until one leads and all are ready. `profile`: folder for CPU profiles; `users`: file of the people who may
+ * Starts three nodes and waits until one leads and all are ready. `profile`: directory for CPU profiles; `users`: file of the people who may
  * come over SMB and WebDAV; `more`: further shares.
  */
 export async function startHoldfast(

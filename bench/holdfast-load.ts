@@ -19,7 +19,7 @@ export interface Plan {
 
 const SERVER = { server: "bench", incarnation: 1 };
 
-/** The file server whose keys are stored. It must live as long as anything is stored: a dead one's commands are refused. */
+/** The file server whose keys are stored. It must live as long as anything is stored: a dead one's commands are rejected. */
 export function keyServer(cluster: HoldfastCluster): ResumeKeys {
   return connectKeys({ nodes: cluster.addresses, ...SERVER });
 }

@@ -29,7 +29,7 @@ export interface LoadOptions {
 }
 
 /**
- * Closed loop: `inFlight` workers, each with one operation under way, for `seconds`. Only operations that ended well
+ * Closed loop: `inFlight` workers, each with one operation in progress, for `seconds`. Only operations that ended well
  * inside the time count.
  */
 export async function closedLoop(

@@ -33,7 +33,7 @@ const { holdfast } = loadPackageDefinition(definition) as unknown as { holdfast:
 const Coordinator = holdfast.v1["Coordinator"] as unknown as new (address: string, with_: object) => Client;
 const clients = coordinators.map((address) => new Coordinator(address, credentials.createInsecure()));
 
-/** One call, at whichever coordinator answers; a refusal has its code, anything else is asked again elsewhere. */
+/** One call, at whichever coordinator answers; a rejection has its code, anything else is asked again elsewhere. */
 async function call(method: string, request: object): Promise<Result> {
   for (let attempt = 0; ; attempt++) {
     const client = clients[attempt % clients.length] as unknown as Record<string, Call>;
@@ -68,7 +68,7 @@ function openBeats(client: Client, i: number): void {
   });
   beats.on("data", ({ sequence, granted, error }) => {
     const sent = sentAt.get(sequence);
-    // Refused for good, and no lease is left: this incarnation will never serve again. Whoever starts it starts the next.
+    // Rejected for good, and no lease is left: this incarnation will never serve again. Whoever starts it starts the next.
     if (error?.code === LEASE_LOST && performance.now() >= leaseUntil) process.exit(EXIT_LEASE_LOST);
     if (!granted || sent === undefined) return;
     if (++sent.grants > coordinators.length / 2)

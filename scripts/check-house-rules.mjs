@@ -250,6 +250,45 @@ const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".m
 for (const page of ["README.md", "CHANGELOG.md", ...pages.map((name) => join("docs", name))])
   checkWords(join(root, page), (line) => line);
 
+/** Words that no identifier and no file name has, and the term to write instead. */
+const INVENTED_WORDS = [
+  [/^doors?$/i, "listener"],
+  [/^patien(ce|t|tly)$/i, "timeout"],
+  [/^wish(es|ed)?$/i, "options"],
+  [/^riders?$/i, "piggybacked"],
+  [/^doom(s|ed)?$/i, "to be closed"],
+  [/^fates?$/i, "outcome"],
+  [/^crowd(s|ed|ing)?$/i, "index"],
+  [/^standstill$/i, "self-fence"],
+  [/^belonging$/i, "ownership"],
+  [/^anew$/i, "again"],
+  [/^founders?$/i, "initial member"],
+  [/^companion(s|ship)?$/i, "watchdog"],
+];
+/** Names that releases offered or that become JSON, and those that are named after them. */
+const KEPT_NAMES = new Set([
+  "Companions",
+  "IBeginAnew",
+  "PeerDoor",
+  "beginAnew",
+  "companions",
+  "doomed",
+  "patient",
+]);
+const NOT_CODE =
+  /\/\/.*|\/\*[^]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`|\/(?<=[(,:=]\s*\/)(?:\\.|[^/\\\n])+\//g;
+
+for (const top of ["src", "test", "bench"].filter((name) => readdirSync(root).includes(name)))
+  for (const path of sources(join(root, top))) {
+    const file = relative(root, path);
+    const names = new Set(`${file} ${readFileSync(path, "utf8").replace(NOT_CODE, " ")}`.match(/\w+/g));
+    for (const name of names)
+      for (const word of KEPT_NAMES.has(name) ? [] : name.split(/_|(?<=[a-z])(?=[A-Z])/)) {
+        const [, term] = INVENTED_WORDS.find(([invented]) => invented.test(word)) ?? [];
+        if (term !== undefined) problems.push(`${file}: "${word}" in the name ${name}; write: ${term}`);
+      }
+  }
+
 if (problems.length > 0) {
   console.error(problems.join("\n"));
   process.exit(1);

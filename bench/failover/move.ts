@@ -24,7 +24,7 @@ export async function plannedMoves(count: number): Promise<number[]> {
       pulse.longestMs = 0;
       await move.run(session);
       await until("the client has come along", WITHIN_MS, () => session.owner !== owner);
-      // The longest wait may be that of the write that is still under way.
+      // The longest wait may be that of the write that is still in progress.
       const before = pulse.answers;
       await Promise.race([worker, until("it goes on", WITHIN_MS, () => pulse.answers >= before + 2)]);
       values.push(pulse.longestMs);

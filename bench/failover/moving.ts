@@ -2,7 +2,7 @@ import { missing, MovingAddress } from "../../test/protocols/moving-address/host
 import { round } from "../../test/protocols/moving-address/round.js";
 
 /**
- * How long clients of SMB wait when the node with the address that moves is killed: from their last answer to the next one, on the same
+ * How long clients of SMB wait when the node with the address that moves is killed: from their last response to the next one, on the same
  * handle. Null where it cannot run, which it says.
  */
 export async function addressMoves(count: number): Promise<number[] | null> {

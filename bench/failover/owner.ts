@@ -10,7 +10,7 @@ const IN_FLIGHT = 64;
 const BYTES = 512;
 const WITHIN_MS = 60_000;
 
-/** How long nothing is answered when the owner of a busy session ends, again and again. Each node has its companion. */
+/** How long nothing is answered when the owner of a busy session ends, again and again. Each node has its watchdog. */
 export async function ownerEnds(count: number, ending: Ending): Promise<number[]> {
   const cluster = await TestCluster.create(3);
   const watchdogs = await Promise.all(cluster.nodes.map(watchdogOf));

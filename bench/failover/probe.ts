@@ -15,7 +15,7 @@ export interface Store {
 export interface UnaryMethod {
   readonly path: string;
   readonly request: (key: string) => Uint8Array;
-  /** Whether the answer says that it worked. */
+  /** Whether the response says that it worked. */
   readonly accepts: (response: Uint8Array) => boolean;
 }
 
@@ -81,7 +81,7 @@ export class BackgroundLoad {
 }
 
 /**
- * From `harm` to the answer of the first put that was started afterwards: a put every 5 ms, in turn at each address.
+ * From `harm` to the response of the first put that was started afterwards: a put every 5 ms, in turn at each address.
  * Answers milliseconds, or Infinity when none was answered within `limitMs`.
  */
 export async function timeToRecover(

@@ -1,6 +1,6 @@
 import type { Handle } from "../../src/client/index.js";
 
-/** The longest time between two answers, as a client with one or many calls under way sees it. */
+/** The longest time between two answers, as a client with one or many calls in progress sees it. */
 export class Pulse {
   private lastMs = performance.now();
   longestMs = 0;

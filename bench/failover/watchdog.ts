@@ -5,7 +5,7 @@ import { giveToService, serviceNode, serviceUser } from "../../test/service-user
 
 const BIN = fileURLToPath(new URL("../../../bin/holdfast-companion.js", import.meta.url));
 
-/** Starts the companion of a node, as its service does; resolves when it waits for the node. */
+/** Starts the watchdog of a node, as its service does; resolves when it waits for the node. */
 export function watchdogOf(node: LocalNode): Promise<ChildProcess> {
   giveToService(node.data);
   const child = spawn(...serviceNode([BIN, node.data]), {

@@ -1,4 +1,4 @@
-/** Lists a folder through the library and prints how many entries came: `list ENDPOINTS share:/folder`. */
+/** Lists a directory through the library and prints how many entries came: `list ENDPOINTS share:/folder`. */
 import { connect } from "../../src/client/index.js";
 
 const [endpoints = "", directory = ""] = process.argv.slice(2);

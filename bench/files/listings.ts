@@ -15,7 +15,7 @@ export interface Listings {
   readonly rounds: Rounds;
 }
 
-/** Folders of empty files, listed through the library and as a table; and what the nodes went through meanwhile. */
+/** Directories of empty files, listed through the library and as a table; and what the nodes went through meanwhile. */
 export async function listings({ counts, cluster, cli, rounds }: Listings): Promise<string[][]> {
   const before = await most(cluster, "elections_started_total");
   const all = counts.map((count) => {

@@ -1,6 +1,6 @@
 /**
  * `make bench-files`: Holdfast beside Samba, a plain grpc-js stream and `cp`. All take turns, round by round. Environment: ONLY (parts,
- * comma-separated: large, folder, smb, windows, acls, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in folder and smb,
+ * comma-separated: large, directory, smb, windows, acls, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in directory and smb,
  * 1000 in windows, 300 in kernel and ceph), ENTRIES (sizes of listed directories: 10000,100000), PROFILE (directory for CPU profiles of
  * nodes and clients), JSON (file for every run), MARKDOWN (document in which each part rewrites its tables).
  */

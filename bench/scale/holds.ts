@@ -18,7 +18,7 @@ export interface Hold {
 /** What loads the watch into a node. */
 export const HOLD_WATCH = `--import=${fileURLToPath(new URL("hold-watch.js", import.meta.url))}`;
 
-/** Where a node with this data folder writes what held it. */
+/** Where a node with this data directory writes what held it. */
 export function holdsFile(data: string): string {
   return join(data, "holds");
 }

@@ -3,8 +3,8 @@
  * takeover costs, and what a handle costs in memory. Then three real processes: start, takeover while others work,
  * restart, snapshot to an empty member. ONLY=snapshot: the sender's part of a snapshot in one process. ONLY=restart: one
  * node, a group of its own, started TIMES times from a full disk. ONLY=backup: `holdfast snapshot save` beside others' work. Environment: SESSIONS, HANDLES (per session), ONLY (state,
- * live, snapshot or restart), TIMES, KEEP (folder that stays, with a disk to start from the next time: for restart), JSON
- * (file), PROFILE (folder for CPU profiles of the nodes), REALTIME=1 (survivors and clients at real-time priority while the
+ * live, snapshot or restart), TIMES, KEEP (directory that stays, with a disk to start from the next time: for restart), JSON
+ * (file), PROFILE (directory for CPU profiles of the nodes), REALTIME=1 (survivors and clients at real-time priority while the
  * takeover is timed, on a machine that others use).
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -19,7 +19,7 @@ function group(nodes: readonly LocalNode[]) {
 }
 
 /**
- * Writes the data folders of a cluster whose first node owns everything: what its members would have on disk after as
+ * Writes the data directories of a cluster whose first node owns everything: what its members would have on disk after as
  * many sessions and opens, without the hour that the clients would take. Each node starts from there as after a stop.
  */
 export async function prepareDirectories(nodes: readonly LocalNode[], options: ScaleOptions): Promise<void> {

@@ -20,7 +20,7 @@ export async function restartScale(
   note: Note,
   flags: readonly string[],
 ): Promise<void> {
-  // A member that was removed never comes back under its number, so each run in a kept folder adds another one.
+  // A member that was removed never comes back under its number, so each run in a kept directory adds another one.
   const joined = kept(directory, "joined", 0) + 1;
   const all = localNodes(directory, await portsOf(directory), 1 + joined);
   const node = all[0] as LocalNode;
@@ -51,7 +51,7 @@ export async function restartScale(
   }
 }
 
-/** A folder that is kept has its addresses in its records. */
+/** A directory that is kept has its addresses in its records. */
 async function portsOf(directory: string): Promise<number> {
   const port = kept(directory, "port", 0) || (await freeBasePort([0, 1, 100, 101]));
   writeFileSync(join(directory, "port"), String(port));

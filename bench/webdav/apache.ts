@@ -9,7 +9,7 @@ const MODULES = "/usr/lib/apache2/modules";
 
 const OTHER = "www-data";
 
-/** An Apache of its own on loopback, with mod_dav and one folder. */
+/** An Apache of its own on loopback, with mod_dav and one directory. */
 export interface Apache {
   readonly url: string;
   /** What it serves. */

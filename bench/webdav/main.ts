@@ -1,6 +1,6 @@
 /**
- * `make bench-webdav`: a large file sent and fetched by curl, and a folder listed, from Holdfast and from Apache's mod_dav in turns.
- * Environment: MEGABYTES (1000), ENTRIES (10000), ROUNDS (3), PROFILE (folder for processor profiles of the nodes), MARKDOWN (document
+ * `make bench-webdav`: a large file sent and fetched by curl, and a directory listed, from Holdfast and from Apache's mod_dav in turns.
+ * Environment: MEGABYTES (1000), ENTRIES (10000), ROUNDS (3), PROFILE (directory for processor profiles of the nodes), MARKDOWN (document
  * whose table between the markers is rewritten).
  */
 import { randomBytes } from "node:crypto";

@@ -74,7 +74,7 @@ export class Subject {
 }
 
 function rejectionOf(who: Who, what: string, name: string): HoldfastError {
-  // On a Raft link, PERMISSION_DENIED means that the node's disk is refused, and ends it. A new member may only be unknown here yet.
+  // On a Raft link, PERMISSION_DENIED means that the node's disk is rejected, and ends it. A new member may only be unknown here yet.
   const code = who === "peer" ? ErrorCode.ACCESS_DENIED : ErrorCode.PERMISSION_DENIED;
   const denied = (text: string, next: string) => new HoldfastError(code, `${what} ${text}`, { next });
   if (who === "operator")

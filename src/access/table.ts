@@ -1,4 +1,4 @@
-/** Who may use what. The servers look each request up here, and refuse what has no row. docs/access.md explains the rows. */
+/** Who may use what. The servers look each request up here, and reject what has no row. docs/access.md explains the rows. */
 import { access } from "../wire/access.js";
 import { v1 } from "../wire/index.js";
 import { LeaseBit } from "../wire/lease-state.js";
@@ -260,7 +260,7 @@ export const HANDLE_CALLS = {
 
 export type HandleCall = keyof typeof HANDLE_CALLS;
 
-/** A field whose values a reader may not all use: the open is refused, or goes on with less. */
+/** A field whose values a reader may not all use: the open is rejected, or goes on with less. */
 export type OpenRow =
   | "reader"
   | { readonly forWriters: (open: v1.IOpenRequest) => boolean }
@@ -288,7 +288,7 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   inPassing: "reader",
   kind: "reader",
   timeoutMs: "reader",
-  // The state holds these three to the principal, and refuses an id that was used.
+  // The state holds these three to the principal, and rejects an id that was used.
   createGuid: "reader",
   closeMyOrphans: "reader",
   handleId: "reader",

@@ -2,7 +2,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { type AdminCalls, AdminEndpoint } from "./endpoint.js";
 
-/** Where a cluster is asked, and how long an answer may take. */
+/** Where a cluster is asked, and how long a response may take. */
 export interface AskedCluster {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
@@ -21,7 +21,7 @@ export type Response<T> =
   | { readonly address: string; readonly value: T }
   | { readonly address: string; readonly error: HoldfastError };
 
-/** Asks every endpoint at once; each has a row in the answer, those that do not answer too. */
+/** Asks every endpoint at once; each has a row in the response, those that do not answer too. */
 export function askEach<M extends keyof AdminCalls>(
   { endpoints, timeoutMs }: AskedCluster,
   method: M,
@@ -94,7 +94,7 @@ async function knownNodes(reachable: AskedCluster): Promise<ReadonlyMap<string, 
     const ours = nodes.filter((node) => node.foreign !== true && node.status === v1.NodeStatus.NODE_UP);
     const named = new Set<string>();
     for (const { name, grpcAddress } of [...members, ...ours]) {
-      // Before the founding the others are numbers alone.
+      // Before the bootstrap the others are numbers alone.
       if (!name || !grpcAddress || named.has(name)) continue;
       named.add(name);
       known.set(grpcAddress, name);

@@ -37,9 +37,9 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     /** Version and a digest of the sources; empty for a program that does not say. */
     build: state.build ?? "",
     formatVersion: figure(state.formatVersion),
-    /** The newest cluster level that the node's program can apply. Programs that do not say know the first only. */
+    /** The newest cluster version that the node's program can apply. Programs that do not say know the first only. */
     level: figure(state.level || 1),
-    /** The cluster's level, as far as the node has applied. */
+    /** The cluster's version, as far as the node has applied. */
     clusterLevel: figure(state.clusterLevel || 1),
     httpAddress: state.httpAddress ?? "",
     clusterId: state.clusterId ?? "",

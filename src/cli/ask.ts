@@ -2,7 +2,7 @@ import { createInterface } from "node:readline/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { usageError } from "./usage-error.js";
 
-/** Asks before something that clients feel or that cannot be taken back; throws unless the answer is yes. */
+/** Asks before something that clients feel or that cannot be taken back; throws unless the user says yes. */
 export async function consent(question: string, yes: boolean): Promise<void> {
   if (yes) return;
   if (process.stdin.isTTY !== true)

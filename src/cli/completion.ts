@@ -45,7 +45,7 @@ complete -o default -F _holdfast holdfast
 `;
 }
 
-/** Found by its name in a folder of `fpath`, or read with `source`. */
+/** Found by its name in a directory of `fpath`, or read with `source`. */
 function zsh(places: readonly Place[]): string {
   const known = places.slice(1).map(({ path }) => `"${path}"`);
   const described = (words: Place["commands"]) =>

@@ -5,7 +5,7 @@ import { editUsersFile } from "./commands/users-edit.js";
 import { hashPassword, ntHash } from "../auth/users/passwords.js";
 import { parseUsers, withAccount } from "../auth/users/users-file.js";
 
-/** Beside the folders of the nodes. */
+/** Beside the directories of the nodes. */
 export const USERS_FILE = "users";
 export const DEMO_PASSWORD_FILE = "demo-password";
 export const DEMO_USER = "demo";

@@ -13,7 +13,7 @@ export interface LocalNode {
   readonly dav?: string;
   /** Where browsers find the console; absent: they do not. */
   readonly console?: string;
-  /** Its own folder. */
+  /** Its own directory. */
   readonly data: string;
   /** Its configuration file. */
   readonly config: string;
@@ -31,7 +31,7 @@ export const SMB_OFFSET = 200;
 export const DAV_OFFSET = 300;
 export const CONSOLE_OFFSET = 400;
 
-/** Nodes n1, n2, ... on loopback from `basePort` on, with their folders under `data`. */
+/** Nodes n1, n2, ... on loopback from `basePort` on, with their directories under `data`. */
 export function localNodes(data: string, basePort: number, count = 3): LocalNode[] {
   return Array.from({ length: count }, (_, i) => {
     const name = `n${i + 1}`;

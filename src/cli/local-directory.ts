@@ -5,13 +5,13 @@ import { DEMO_PASSWORD_FILE, DEMO_USER, USERS_FILE } from "./demo-user.js";
 import { askHttp, localConfig, type LocalNode, type LocalShare } from "./local-cluster.js";
 import { usageError } from "./usage-error.js";
 
-/** Beside the folders of the nodes: the ports under which they served first. */
+/** Beside the directories of the nodes: the ports under which they served first. */
 const BASE_PORT_FILE = "base-port";
 const SHARE = "share";
 /** How many foreign files are named. */
 const NAMED = 3;
 
-/** Makes the folder of `holdfast up` with a configuration for each node; throws where it is not ours to use. */
+/** Makes the directory of `holdfast up` with a configuration for each node; throws where it is not ours to use. */
 export function prepareDirectory(
   data: string,
   basePort: number,
@@ -67,11 +67,11 @@ export function noteBasePort(data: string, basePort: number): void {
   try {
     writeFileSync(join(data, BASE_PORT_FILE), `${basePort}\n`);
   } catch {
-    // Only the later refusal is lost; the nodes serve.
+    // Only the later rejection is lost; the nodes serve.
   }
 }
 
-/** Many projects have a folder `data` of their own, which is no place for ours. Hidden files, as `.gitkeep`, do not count. */
+/** Many projects have a directory `data` of their own, which is no place for ours. Hidden files, as `.gitkeep`, do not count. */
 function rejectStrangers(data: string, nodes: readonly LocalNode[]): void {
   if (!existsSync(data) || nodes.some((node) => existsSync(node.config))) return;
   const ours = new Set([SHARE, USERS_FILE, DEMO_PASSWORD_FILE, ...nodes.map((node) => node.name)]);
@@ -84,7 +84,7 @@ function rejectStrangers(data: string, nodes: readonly LocalNode[]): void {
   );
 }
 
-/** Those of the nodes that serve already, from these very folders. */
+/** Those of the nodes that serve already, from these very directories. */
 export async function runningNodes(nodes: readonly LocalNode[]): Promise<LocalNode[]> {
   // After a crash the pid in the file may be another program's by now: the port tells.
   const running = await Promise.all(nodes.map(async (node) => isAlive(node) && askHttp(node, "livez")));
@@ -100,7 +100,7 @@ function isAlive(node: LocalNode): boolean {
   }
 }
 
-/** A path as it is written in the present folder. */
+/** A path as it is written in the present directory. */
 export function shown(path: string): string {
   const short = relative(process.cwd(), path);
   return short === "" || short.startsWith("..") ? path : short;

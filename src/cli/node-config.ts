@@ -3,7 +3,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { EXIT } from "./exit-codes.js";
 import { requireNodeParts } from "./node-parts.js";
 
-/** The configuration of a node of this host, for commands that work on its data folder. */
+/** The configuration of a node of this host, for commands that work on its data directory. */
 export async function nodeConfig(file: string): Promise<NodeConfig> {
   requireNodeParts();
   const { loadConfig } = await import("../node/config.js");

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { packagePath } from "../runtime/package-path.js";
 import { usageError } from "./usage-error.js";
 
-/** Only a data folder of that store needs it, and says so when it is opened. */
+/** Only a data directory of that store needs it, and says so when it is opened. */
 const ROCKSDB = "@salto-io/rocksdb";
 
 /**

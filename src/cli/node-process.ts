@@ -71,7 +71,7 @@ export class NodeProcess {
 
   /**
    * Polls /readyz; false after `READY_WITHIN_MS` or when the process ends before. Not before the node has said that it
-   * listens: until then an answer at that port comes from something else, as another cluster that runs already.
+   * listens: until then a response at that port comes from something else, as another cluster that runs already.
    */
   async untilReady(): Promise<boolean> {
     const deadline = Date.now() + READY_WITHIN_MS;
@@ -83,7 +83,7 @@ export class NodeProcess {
   }
 }
 
-/** Makes this process the companion of a node. Null: its file system has no sockets, and the node does without. */
+/** Makes this process the watchdog of a node. Null: its file system has no sockets, and the node does without. */
 export function attachWatchdog(context: CliContext, node: LocalNode): Promise<Server | null> {
   return startWatchdog(node.data, () => {}).catch((error: unknown) => {
     context.say(

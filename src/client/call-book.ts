@@ -93,13 +93,13 @@ export class CallBook implements CallTaker, QueueOwner {
     return call.promise;
   }
 
-  /** Since when a call has been waiting for its answer; null when none does. Waiting for a lock does not count. */
+  /** Since when a call has been waiting for its response; null when none does. Waiting for a lock does not count. */
   waitingSinceMs(): number | null {
     const oldest = this.#deadlines.oldest((call) => call.spec.blocking !== true && !call.abandoned);
     return oldest?.begunAtMs ?? null;
   }
 
-  /** Handles on which a write waits for an answer or for its turn: it goes out as soon as the handle is back. */
+  /** Handles on which a write waits for a response or for its turn: it goes out as soon as the handle is back. */
   writtenHandles(): Set<CallHandle> {
     const written = new Set<CallHandle>();
     for (const call of this.#deadlines.all())
@@ -161,7 +161,7 @@ export class CallBook implements CallTaker, QueueOwner {
     });
   }
 
-  /** An answer arrived on a present link. */
+  /** A response arrived on a present link. */
   onAnswer(response: v1.IFileResponse): void {
     const call = this.queue.answered(response.id as number);
     if (call === undefined) return;
@@ -202,7 +202,7 @@ export class CallBook implements CallTaker, QueueOwner {
       case "again-new":
         if (call.spec.options?.waitForAvailable === false || call.cancelling !== null || call.abandoned)
           return void this.#settle(call, error);
-        // The refusal may be stored under the present id. A call that may have happened under its id keeps it; only a create is
+        // The rejection may be stored under the present id. A call that may have happened under its id keeps it; only a create is
         // told apart by its guid as well.
         if (!call.uncertain || call.spec.body.open) this.queue.dropId(call);
         return this.queue.pause(call, retryAfter(error));
@@ -249,10 +249,10 @@ export class CallBook implements CallTaker, QueueOwner {
     const isBack = await this.#owner.reclaim(handle).catch(() => null);
     if (call.stage !== "reclaiming") return;
     if (isBack === null || this.#isElsewhere(call)) return this.queue.again(call);
-    // Refused for the moment only, the handle is asked for again once the call is refused again.
+    // Rejected for the moment only, the handle is asked for again once the call is rejected again.
     if (!isBack && handle.status === "open") return this.queue.pause(call, retryAfter(error));
     if (!isBack) return void this.#settle(call, error);
-    // The refusal may be stored under the present id, and the repeat would get it again. But what may have happened
+    // The rejection may be stored under the present id, and the repeat would get it again. But what may have happened
     // under an id is asked for under that id and no other.
     if (!call.uncertain) this.queue.dropId(call);
     this.queue.again(call);
@@ -296,7 +296,7 @@ export class CallBook implements CallTaker, QueueOwner {
     call.promise.then(forget, forget);
   }
 
-  /** The caller's patience is over. What was not sent, or refused for certain, has not happened; the rest is unknown. */
+  /** The caller's timeout has expired. What was not sent, or rejected for certain, has not happened; the rest is unknown. */
   #giveUp(call: Call, why: HoldfastError): void {
     if (call.stage === "settled" || call.abandoned) return;
     const mayHaveHappened = call.changesSomething && (call.stage === "sent" || call.uncertain);
@@ -313,7 +313,7 @@ export class CallBook implements CallTaker, QueueOwner {
     this.#abandon(call, why);
   }
 
-  // A cancel that was under way died with its link; so did what it was to cancel.
+  // A cancel that was in progress died with its link; so did what it was to cancel.
   linkGone(call: Call): void {
     if (call.cancelling !== null) this.#abandon(call, call.cancelling);
   }

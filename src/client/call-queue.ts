@@ -93,7 +93,7 @@ export class CallQueue {
     this.dropId(call);
   }
 
-  /** The call that an answer is for; it is not awaited any more. */
+  /** The call that a response is for; it is not awaited any more. */
   answered(id: number): Call | undefined {
     const call = this.#sent.get(id);
     if (call !== undefined) this.#takeOff(call);
@@ -231,7 +231,7 @@ class Lanes {
     else this.#mutating.push(call);
   }
 
-  /** Hands calls to `take`, oldest of each line first, until it refuses. Settled ones are dropped on the way. */
+  /** Hands calls to `take`, oldest of each line first, until it rejects. Settled ones are dropped on the way. */
   drain(take: (call: Call) => boolean): void {
     for (const lane of [this.#plain, this.#mutating, this.#blocking]) {
       for (let call = lane.peek(); call !== null && take(call); call = lane.peek()) lane.shift();

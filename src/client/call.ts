@@ -11,7 +11,7 @@ export interface CallOptions {
   readonly deadlineMs?: number;
   /** Gives the call up when it fires. */
   readonly signal?: AbortSignal;
-  /** False: FILE_NOT_AVAILABLE (another client's handle is protected for the moment) is an answer, not a reason to wait. */
+  /** False: FILE_NOT_AVAILABLE (another client's handle is protected for the moment) is a response, not a reason to wait. */
   readonly waitForAvailable?: boolean;
 }
 
@@ -76,15 +76,15 @@ export class Call {
   readonly promise: Promise<v1.IFileResponse>;
   stage: CallStage = "queued";
   slot: Slot | null = null;
-  /** The channel that it was sent on, while its answer is awaited. */
+  /** The channel that it was sent on, while its response is awaited. */
   link: FileLink | null = null;
-  /** An attempt of it was lost without an answer, or with one that leaves it open: it may have happened. */
+  /** An attempt of it was lost without a response, or with one that leaves it open: it may have happened. */
   uncertain = false;
-  /** It goes out again under the id under which a node has refused it: a repeat, as far as that node can tell. */
+  /** It goes out again under the id under which a node has rejected it: a repeat, as far as that node can tell. */
   repeated = false;
   /** Its caller was told that the outcome is unknown; it is only followed up. */
   abandoned = false;
-  /** A cancel was sent, and the answer to it is awaited. */
+  /** A cancel was sent, and the response to it is awaited. */
   cancelling: HoldfastError | null = null;
   /** How often its handle was taken up again because a node did not have it. */
   reclaims = 0;

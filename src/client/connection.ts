@@ -238,7 +238,7 @@ export class Connection implements CallBookOwner, LinksOwner {
   }
 
   // Without a call of its own a client would not notice that its session has left the node, and it would expire. Other
-  // refusals pass, or become this one.
+  // rejections pass, or become this one.
   ping(link: FileLink): void {
     this.calls.ask({ ping: {} }, link).then(
       ({ error }) => {
@@ -353,7 +353,7 @@ export class Connection implements CallBookOwner, LinksOwner {
     if (this.#state === "ready") this.#move("close");
     if (this.#state === "lost") return;
     const goodbye = this.calls.add({ body: { closeSession: {} }, mutating: true, options: { deadlineMs } });
-    // Whatever the answer, this side is done with the session.
+    // Whatever the response, this side is done with the session.
     await goodbye.catch(() => undefined);
   }
 
@@ -393,12 +393,12 @@ class Silence {
     this.#pausedSinceMs = sinceMs;
   }
 
-  /** A call goes on here whose handle has left another session: the first answer ends the pause that the move was. */
+  /** A call goes on here whose handle has left another session: the first response ends the pause that the move was. */
   continues(begunAtMs: number): void {
     if (this.#respondedAtMs < begunAtMs) this.#pausedSinceMs ??= begunAtMs;
   }
 
-  /** An answer came; gives the length of the pause that it has ended, if there was one. */
+  /** A response came; gives the length of the pause that it has ended, if there was one. */
   answered(nowMs: number): number | null {
     const sinceMs = this.#pausedSinceMs;
     this.#respondedAtMs = nowMs;

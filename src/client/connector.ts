@@ -24,7 +24,7 @@ export interface ResumeStep {
   readonly lostOwner: boolean;
 }
 
-/** A link with the answer to its first frame. */
+/** A link with the response to its first frame. */
 interface Greeted {
   readonly link: FileLink;
   readonly answer: v1.IFileResponse;
@@ -60,7 +60,7 @@ export class Connector {
   readonly #endpoints: Endpoints;
   #search: Search<Greeted> | null = null;
   #prepared: Prepared | null = null;
-  /** Rounds since the last success: each is more patient with silent nodes than the one before. */
+  /** Rounds since the last success: each waits longer for silent nodes than the one before. */
   #rounds = 0;
 
   constructor(network: ClientNetwork, runtime: Runtime, settings: ClientSettings, endpoints: Endpoints) {
@@ -106,7 +106,7 @@ export class Connector {
     return attached(greeted);
   }
 
-  /** Tries this address now, beside what is under way, unless this round has tried it already. */
+  /** Tries this address now, beside what is in progress, unless this round has tried it already. */
   suggest(address: string): void {
     this.#search?.suggest(address);
   }
@@ -178,7 +178,7 @@ export class Connector {
     return (await search.found).result;
   }
 
-  /** An answer that names the owner: goes there at once, in this round if it was not asked yet, else in the next. */
+  /** A response that names the owner: goes there at once, in this round if it was not asked yet, else in the next. */
   #heed(error: HoldfastError, search: Search<Greeted>): void {
     const owner = error.extras.owner?.grpcAddress;
     if (!owner) return;

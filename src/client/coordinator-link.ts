@@ -11,7 +11,7 @@ import { firstGood, orAborted } from "./race.js";
 import { Backoff, reactionTo } from "./retry.js";
 import type { ClientNetwork, ClientStream } from "./transport-api.js";
 
-/** An answer, and whether an earlier copy of the request may have been carried out as well. */
+/** A response, and whether an earlier copy of the request may have been carried out as well. */
 export interface CoordinatorResponse {
   readonly response: v1.ICoordinatorResponse;
   readonly uncertain: boolean;
@@ -32,7 +32,7 @@ const PAUSE_FIRST_MS = 15;
 const PAUSE_MAX_MS = 250;
 const SWEEP_MS = 50;
 const FIRST_ID = 16;
-/** Any call that every node answers at once; its answer is not awaited. */
+/** Any call that every node answers at once; its response is not awaited. */
 const PING: v1.ICoordinatorRequest = { id: 1, query: { stale: true, cluster: {} } };
 
 /** A link has no session, and needs no settings for one. */
@@ -71,7 +71,7 @@ export class CoordinatorLink {
   }
 
   /**
-   * Resolves with the answer, errors that are final included; rejects when the deadline comes first: OUTCOME_UNKNOWN if
+   * Resolves with the response, errors that are final included; rejects when the deadline comes first: OUTCOME_UNKNOWN if
    * the request may have been carried out.
    */
   call(

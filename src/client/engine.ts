@@ -37,7 +37,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   /** The session that handles of this one left to move alone; null for one that a program opened. */
   readonly #parent: SessionEngine | null;
   readonly #derived = new Map<number, SessionEngine>();
-  /** The handles of the session step under way, in its order. */
+  /** The handles of the session step in progress, in its order. */
   #asked: HandleState[] = [];
   /** Epoch of the latest break of each lease that was told on the present links. */
   readonly #breaksHeard = new Map<string, number>();
@@ -108,7 +108,7 @@ export class SessionEngine implements ConnectionOwner, HandleHome {
   }
 
   async takeUp(first: boolean, responses: readonly v1.IFileResponse[]): Promise<void> {
-    // The node tells again which breaks wait for an answer.
+    // The node tells again which breaks wait for a response.
     this.#breaksHeard.clear();
     for (const handle of this.handles) {
       if (handle.outlivesConnection) handle.status = "stale";

@@ -5,7 +5,7 @@ import type { ConnectionState } from "./connection-table.js";
 export interface SessionEvents {
   /** The connection moved to another state. */
   state: { readonly from: ConnectionState; readonly to: ConnectionState };
-  /** The connection was lost and is looked for anew; calls wait. */
+  /** The connection was lost and is looked for again; calls wait. */
   disconnected: { readonly node: string; readonly reason: string };
   /** The session is back, handles and locks with it. */
   reconnected: { readonly node: string; readonly epoch: number; readonly pauseMs: number };
@@ -23,7 +23,7 @@ export interface SessionEvents {
   handleMoved: { readonly path: string; readonly to: string; readonly session: number };
   /** A handle is gone, for another reason than the program's own close. */
   handleLost: { readonly path: string; readonly reason: string; readonly error: HoldfastError };
-  /** The whole session is gone: expired while the cluster was out of reach, or replaced. Connect anew. */
+  /** The whole session is gone: expired while the cluster was out of reach, or replaced. Connect again. */
   lost: { readonly error: HoldfastError };
   /** A node became reachable or unreachable, as a witness saw it. */
   nodeChange: { readonly node: string; readonly available: boolean; readonly reason: string };

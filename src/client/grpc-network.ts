@@ -61,7 +61,7 @@ export class GrpcClientNetwork implements ClientNetwork {
     this.#clock = clock;
     this.#security = security;
     this.#metadata = metadata;
-    // One for each dial under way.
+    // One for each dial in progress.
     setMaxListeners(0, this.#closing.signal);
   }
 
@@ -170,7 +170,7 @@ export class GrpcClientNetwork implements ClientNetwork {
     this.#clients.delete(address);
   }
 
-  /** A client whose connection stands; a refusal rejects at once, silence after `timeoutMs`. */
+  /** A client whose connection stands; a rejection rejects at once, silence after `timeoutMs`. */
   async #ready(address: string, timeoutMs: number, key = address): Promise<Client> {
     const client = this.#client(address, key);
     try {

@@ -94,7 +94,7 @@ export class HandleState implements CallHandle {
   }
 
   /**
-   * The lock request in it was answered. After a success its next one is a new generation. After a refusal it is not:
+   * The lock request in it was answered. After a success its next one is a new generation. After a rejection it is not:
    * the state may never have seen the request, and after fifteen such generations the sixteenth would carry the number
    * of the last success, be taken for its repeat and be answered with a lock that is not there.
    */

@@ -160,7 +160,7 @@ export class Handle {
   }
 
   /** Locks a range; waits while another client holds it, up to the deadline. */
-  // `Grant` is void for programs that were written before there was an answer, and declare a Promise<void>.
+  // `Grant` is void for programs that were written before there was a response, and declare a Promise<void>.
   lock<Grant extends LockGrant | void = LockGrant>(range: ByteRange, options?: LockOptions): Promise<Grant>;
   lock(range: ByteRange, options?: LockOptions): Promise<LockGrant>;
   async lock(range: ByteRange, options: LockOptions = {}): Promise<LockGrant> {

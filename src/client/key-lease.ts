@@ -67,7 +67,7 @@ export class KeyLease {
   #beat(): void {
     const sequence = this.#term.sent(this.#runtime.clock.monotonicMs());
     const { server: node, incarnation } = this.#options;
-    // A coordinator refuses a longer lease than its own.
+    // A coordinator rejects a longer lease than its own.
     const leaseMs = limits.leaseMsDefault;
     for (const coordinator of this.#coordinators.values()) {
       if (coordinator.stream !== null) coordinator.stream.send({ node, incarnation, sequence, leaseMs });

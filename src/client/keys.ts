@@ -159,8 +159,8 @@ export class ResumeKeys {
   }
 
   /**
-   * `settle`: asked when the call was refused and an earlier copy of it may have gone through, which would be the reason
-   * for the refusal; gives the record if so.
+   * `settle`: asked when the call was rejected and an earlier copy of it may have gone through, which would be the reason
+   * for the rejection; gives the record if so.
    */
   async #execute(
     command: v1.ICommand,

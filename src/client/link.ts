@@ -19,7 +19,7 @@ interface Question {
 const FIRST_QUESTION = 2 ** 40;
 
 /**
- * One stream to one node. After `close` nothing arrives any more, whatever the transport still holds, so an answer of a dead
+ * One stream to one node. After `close` nothing arrives any more, whatever the transport still holds, so a response of a dead
  * channel is never taken for one of the living.
  */
 export class FileLink implements StreamEvents<v1.IFileResponse> {
@@ -122,7 +122,7 @@ export class FileLink implements StreamEvents<v1.IFileResponse> {
 export interface LivenessOptions {
   readonly pingIntervalMs: number;
   readonly silenceLimitMs: number;
-  /** Bytes of files that are under way on the link; absent: it carries none. */
+  /** Bytes of files that are in progress on the link; absent: it carries none. */
   readonly bytesInFlight?: () => number;
   /** Puts a ping on the link. */
   readonly ping: () => void;

@@ -6,7 +6,7 @@ import { type CallOptions, callOptions } from "./call.js";
 import type { SessionEngine } from "./engine.js";
 import { parsePath } from "./paths.js";
 
-/** A small file that comes with a new folder. */
+/** A small file that comes with a new directory. */
 export interface NewFile {
   readonly name: string;
   readonly content: Uint8Array;
@@ -15,24 +15,24 @@ export interface NewFile {
   readonly modifiedMs?: number;
 }
 
-/** What a new folder is to be. Nodes of an earlier version take no notice of it. */
+/** What a new directory is to be. Nodes of an earlier version take no notice of it. */
 export interface DirectoryOptions {
   /** Permission bits, less what its parent does not allow. The owner keeps all rights. */
   readonly mode?: number;
   readonly modifiedMs?: number;
 }
 
-/** What making a folder needs: a session's engine, and what one message may carry. */
+/** What making a directory needs: a session's engine, and what one message may carry. */
 export interface DirectoryMaker {
   readonly engine: SessionEngine;
   readonly runtime: Runtime;
   readonly chunkBytesMax: number;
 }
 
-/** Messages under way at once. */
+/** Messages in progress at once. */
 const AHEAD = 4;
 
-/** Makes a folder with all its files, which stand there at once, or not at all. Each file fits into one message. */
+/** Makes a directory with all its files, which stand there at once, or not at all. Each file fits into one message. */
 export async function makeFilledDirectory(
   { engine, runtime, chunkBytesMax }: DirectoryMaker,
   directory: string,

@@ -93,7 +93,7 @@ export function resolveOptions(options: ClientOptions): ClientSettings {
     throw invalid("clientName", settings.clientName, `at most ${limits.labelBytesMax} bytes`);
   if ((options.tls?.cert === undefined) !== (options.tls?.key === undefined))
     throw invalid("tls", Object.keys(options.tls ?? {}), "cert and key are required together");
-  // One slow node must not use up more than the caller's whole patience.
+  // One slow node must not use up more than the caller's whole timeout.
   return { ...settings, attemptTimeoutMs: Math.min(settings.attemptTimeoutMs, settings.deadlineMs) };
 }
 

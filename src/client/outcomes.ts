@@ -5,7 +5,7 @@ import { keepLast } from "../runtime/keep-last.js";
 
 /**
  * What became of a call whose caller had stopped waiting. `not-done`: it never reached the log and never will; the caller
- * may ask anew.
+ * may ask again.
  */
 export type Outcome =
   | { readonly kind: "done"; readonly response: v1.IFileResponse }

@@ -16,7 +16,7 @@ export interface SearchPlan {
   readonly isFinal: (error: HoldfastError) => boolean;
 }
 
-/** A search under way. */
+/** A search in progress. */
 export interface Search<T> {
   /** Rejects with `Nowhere`, or with the signal's reason. */
   readonly found: Promise<{ readonly address: string; readonly result: T }>;
@@ -27,7 +27,7 @@ export interface Search<T> {
 /**
  * Parallel connection (semantics.md D1): the first address at once; after a short stagger a random subset of the rest
  * beside it; the first that completes its attempt wins and all others are called off. A failure starts the next addresses
- * without waiting for the stagger, so a refused endpoint costs no time and a blackholed one costs the stagger.
+ * without waiting for the stagger, so a rejected endpoint costs no time and a blackholed one costs the stagger.
  */
 export function firstGood<T extends { close(): void }>(
   { scheduler, random }: { readonly scheduler: Scheduler; readonly random: Random },

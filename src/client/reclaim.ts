@@ -9,7 +9,7 @@ import { Backoff, reactionTo } from "./retry.js";
 export interface ReclaimOwner {
   /** Asks on the present link; rejects once it is gone. */
   ask(body: v1.IFileRequest): Promise<v1.IFileResponse>;
-  /** The cluster refuses the handle for good. */
+  /** The cluster rejects the handle for good. */
   loseHandle(handle: HandleState, error: HoldfastError): void;
   /** The handle is in another session by now, as the error says. */
   handleMoved(handle: HandleState, error: HoldfastError): void;
@@ -39,7 +39,7 @@ export async function reclaimAll(
   await Promise.all(Array.from({ length: Math.min(WINDOW, handles.length) }, some));
 }
 
-/** A refusal for the moment is asked again; a refusal for good loses this handle and no other. */
+/** A rejection for the moment is asked again; a rejection for good loses this handle and no other. */
 async function reclaim(
   runtime: Runtime,
   handle: HandleState,

@@ -6,7 +6,7 @@ import { ErrorCode } from "../wire/errors.js";
  *
  * - `settle`: the caller gets it.
  * - `again`: the same call under the same id, here, after a pause, marked as a repeat. It uses up nothing.
- * - `again-new`: the call was refused for the moment; asked again later under a new id.
+ * - `again-new`: the call was rejected for the moment; asked again later under a new id.
  * - `elsewhere`: this node is the wrong one: find the right one, then send again under the same id.
  * - `reclaim`: the handle's volatile id may be out of date: reconnect the handle once, then send again.
  * - `sequence`: the slot's number is in doubt: see `Slot.fallBack`.
@@ -41,7 +41,7 @@ export function reactionTo(code: ErrorCode): Reaction {
 }
 
 /**
- * Refusals that may come after the deed: a node looks at its lease and its ownership before it starts, and once more
+ * Rejections that may come after the deed: a node looks at its lease and its ownership before it starts, and once more
  * before it answers.
  */
 export function leavesOpen(code: ErrorCode): boolean {

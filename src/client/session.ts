@@ -252,7 +252,7 @@ export class Session {
   }
 
   /**
-   * Small files of one folder in one call, by name. A file that is missing in the answer did not fit into the message, is open, or
+   * Small files of one directory in one call, by name. A file that is missing in the response did not fit into the message, is open, or
    * is gone: `readFile` reads it, or says why not.
    */
   readFiles(

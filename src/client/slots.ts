@@ -28,7 +28,7 @@ export class Slot {
   /**
    * SEQUENCE_MISORDERED: the number is neither the last nor the next one. Errors decided before the log use up no number,
    * and from outside the two kinds look alike, so the one below is tried, down to the last that is known to be used up.
-   * False when there is none left, and the answer stands.
+   * False when there is none left, and the response stands.
    */
   fallBack(): boolean {
     if (this.sequence - 1 <= this.#confirmed) return false;

@@ -27,7 +27,7 @@ export class WitnessWatcher {
   #revision = 0;
   #silence: Timer | null = null;
   #pause: Timer | null = null;
-  /** The node that refused or failed last: another one is tried first. */
+  /** The node that rejected or failed last: another one is tried first. */
   #bad = "";
   #closed = false;
 

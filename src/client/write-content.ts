@@ -18,7 +18,7 @@ export interface WriteContentOptions extends CallOptions {
   readonly disposition?: DispositionOption;
   /** Called with the number of bytes that are durable so far. */
   readonly onProgress?: (bytes: number) => void;
-  /** Permission bits for a file that is new, less what its folder does not allow. Default: the folder's. */
+  /** Permission bits for a file that is new, less what its directory does not allow. Default: the directory's. */
   readonly mode?: number;
   /** When the content was last changed, as Unix time; before 1970 below zero. Default: now. */
   readonly modifiedMs?: number;
@@ -106,7 +106,7 @@ async function putWhole(
       return all.length;
     }
     isStaged = true;
-    // It goes alone: what can be refused is refused before more is sent.
+    // It goes alone: what can be rejected is rejected before more is sent.
     await stage(0, isZeros(all) ? NO_BYTES : all);
     options.onProgress?.(chunk);
     const size = await pour(

@@ -15,7 +15,7 @@ import { shareViews } from "./shares.js";
 
 const MOVES_SHOWN = 8;
 const EVENTS_MAX = 2_000;
-/** Longest wait for an answer of one look. */
+/** Longest wait for a response of one look. */
 const RESPONSE_TIMEOUT_MS = 2_000;
 /** Between two readings of the events when nothing seems to have happened. */
 const EVENTS_EVERY_MS = 30_000;
@@ -96,7 +96,7 @@ export class Collector {
     };
   }
 
-  /** By a transfer of nothing: nodes of every version refuse it, and look first at who asks. */
+  /** By a transfer of nothing: nodes of every version reject it, and look first at who asks. */
   private async readRights(asked: AskedCluster): Promise<void> {
     if (asked.endpoints.length === 0) return;
     await askAny(asked, "Transfer", {}).catch((error: unknown) => {
@@ -106,7 +106,7 @@ export class Collector {
     });
   }
 
-  /** Of all nodes: each knows whom it has refused. */
+  /** Of all nodes: each knows whom it has rejected. */
   private async waits(asked: AskedCluster): Promise<WaitView[]> {
     const responses = await askEach(asked, "ListWaits", { stale: true });
     const found = new Map<string, WaitView>();

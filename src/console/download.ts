@@ -5,7 +5,7 @@ import { num } from "../wire/format.js";
 import type { v1 } from "../wire/index.js";
 import type { ReopenedFile } from "./reopened-file.js";
 
-/** Sends one version of a file, or the rest of one; where it is changed meanwhile the answer breaks off before its end. */
+/** Sends one version of a file, or the rest of one; where it is changed meanwhile the response breaks off before its end. */
 export async function download(
   file: ReopenedFile,
   request: IncomingMessage,
@@ -53,7 +53,7 @@ async function send(
   head: Readonly<Record<string, string | number>>,
   content: AsyncGenerator<Uint8Array>,
 ): Promise<void> {
-  // What cannot be read is refused in words, as long as nothing is on its way.
+  // What cannot be read is rejected in words, as long as nothing is on its way.
   const first = await content.next();
   response.writeHead(status, head);
   if (!first.done) response.write(first.value);

@@ -3,13 +3,13 @@ import type { v1 } from "../wire/index.js";
 
 export { EventKind } from "../state/index.js";
 
-/** Takes an answer in. Must not throw. */
+/** Takes a response in. Must not throw. */
 export type Take = (response: v1.ICommandResult) => void;
 
 /** The coordinator as the file node in the same process sees it: the calls and checks of the public gRPC service. */
 export interface CoordinatorClient {
   /**
-   * Never rejects: errors are in the result. `take` gets the answer in its place in the log: after the events of earlier
+   * Never rejects: errors are in the result. `take` gets the response in its place in the log: after the events of earlier
    * entries, before those of its own and of later ones. The promise may be followed up any time after that.
    */
   execute(command: v1.ICommand, deadlineMs?: number, take?: Take): Promise<v1.ICommandResult>;

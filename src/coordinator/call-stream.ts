@@ -14,7 +14,7 @@ const NO_COMMAND: v1.ICommand = {};
 
 /**
  * Commands and queries in, answers out as they come. Answers of one turn leave in one frame, if the caller takes that.
- * Reading stops while too many calls are under way; what a frame has beyond that waits here.
+ * Reading stops while too many calls are in progress; what a frame has beyond that waits here.
  */
 export class CallStream {
   private readonly responses: FrameGather<v1.ICoordinatorResponse>;

@@ -15,7 +15,7 @@ type Body = NonNullable<v1.Command["body"]>;
 type Text = string | null | undefined;
 type Bytes = Uint8Array | null | undefined;
 
-/** What is wrong with a command's fields: in words, or by the state's own rules, so that the log is spared what it would refuse. */
+/** What is wrong with a command's fields: in words, or by the state's own rules, so that the log is spared what it would reject. */
 type Flaw = string | Problem;
 
 /** The cause that a stopping node gives for its own NodeDown. */
@@ -23,7 +23,7 @@ export const LEAVING = "orderly stop";
 
 /**
  * What a file server may ask for, and what each field may be. All other commands belong to the cluster itself (its first
- * record, expiries, members) or to operators, and are refused here.
+ * record, expiries, members) or to operators, and are rejected here.
  */
 const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) => Flaw } = {
   registerNode: ({ node }) => {
@@ -90,7 +90,7 @@ export function bodyOf(command: v1.ICommand): Body | undefined {
   return undefined;
 }
 
-/** Why a command from outside is refused before it is proposed; null when it may go on. */
+/** Why a command from outside is rejected before it is proposed; null when it may go on. */
 export function gate(command: v1.ICommand): v1.IErrorDetail | null {
   const body = bodyOf(command);
   if (body === undefined) return invalid("the command has no body, or one that this version does not know");

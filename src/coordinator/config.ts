@@ -11,11 +11,11 @@ export interface CoordinatorConfig {
   readonly leaseMarginMs: number;
   /** Deadline of a call that names none. */
   readonly callTimeoutMs: number;
-  /** Calls of one stream that may be under way; beyond it the stream is not read. */
+  /** Calls of one stream that may be in progress; beyond it the stream is not read. */
   readonly streamInFlightMax: number;
   /** Events kept for watches that resume. */
   readonly eventsKeptMax: number;
-  /** Events that may wait for one slow watch before it is told to load anew. */
+  /** Events that may wait for one slow watch before it is told to load again. */
   readonly watchQueueMax: number;
   /** A watch hears something at least this often. */
   readonly watchProgressMs: number;

@@ -224,7 +224,7 @@ export class Coordinator {
     return response;
   }
 
-  /** A node's companion says that the node's process has ended. Answers why it is not believed, or null. */
+  /** A node's watchdog says that the node's process has ended. Answers why it is not believed, or null. */
   processEnded(node: string, secret: Uint8Array): v1.IErrorDetail | null {
     const rejected = this.promises.ended(node, secret);
     if (rejected !== null) return rejected;

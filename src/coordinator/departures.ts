@@ -25,7 +25,7 @@ export class Departures {
     this.nextMs = now + LOOK_MS;
     const state = this.host.state();
     const members = new Set([...state.members()].map(({ name }) => name));
-    // Before the first leader has recorded the founders, no member has left.
+    // Before the first leader has recorded the initial members, no member has left.
     if (members.size === 0) return;
     for (const { name, status, foreign } of state.nodes())
       if (status === v1.NodeStatus.NODE_DOWN && !foreign && !members.has(name) && ownsNothing(state, name))

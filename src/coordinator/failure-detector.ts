@@ -31,7 +31,7 @@ interface Suspect extends Revoked {
   lastAliveMs: number;
   /** The latest heartbeat that any coordinator has granted. */
   lastHeartbeatMs: number;
-  /** Its companion has said to a coordinator that the process has ended: nothing of it can write any more. */
+  /** Its watchdog has said to a coordinator that the process has ended: nothing of it can write any more. */
   processEnded: boolean;
   underWay: boolean;
   retryMs: number;

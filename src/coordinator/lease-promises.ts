@@ -22,9 +22,9 @@ interface Promised {
   healthyMs: number | null;
   /** Set once and for ever: this incarnation gets no more promises from here. */
   revokedMs: number | null;
-  /** Of the secret that its companion has; empty: it has none. */
+  /** Of the secret that its watchdog has; empty: it has none. */
   endDigest: string;
-  /** The companion has said that the process has ended. */
+  /** The watchdog has said that the process has ended. */
   processEnded: boolean;
 }
 
@@ -130,7 +130,7 @@ export class LeasePromises {
   }
 
   /**
-   * The companion of a node says that the node's process has ended, and the promise with it. It is believed only with the
+   * The watchdog of a node says that the node's process has ended, and the promise with it. It is believed only with the
    * secret of that very process. Answers why it is not, or null.
    */
   ended(name: string, secret: Uint8Array): v1.IErrorDetail | null {
@@ -155,7 +155,7 @@ export class LeasePromises {
       if (member.name === name) return true;
       known = true;
     }
-    // Before the first leader has recorded the founders, every node passes for a member.
+    // Before the first leader has recorded the initial members, every node passes for a member.
     return !known;
   }
 

@@ -1,7 +1,7 @@
 import type { CoordinatorClient, CoordinatorEvents } from "./api.js";
 import type { Coordinator } from "./coordinator.js";
 
-/** The door of a coordinator for the file node beside it. */
+/** The interface of a coordinator for the file node beside it. */
 export function localCoordinatorClient(coordinator: Coordinator): CoordinatorClient {
   return {
     execute: (command, deadlineMs, take) => coordinator.execute(command, deadlineMs, take),

@@ -5,7 +5,7 @@ import { hex } from "../wire/format.js";
 import { isBelow, parentOf } from "../wire/paths.js";
 
 /**
- * Answers a query from the local state, which is as fresh as `revision` says. The answer belongs to the asker: nothing in
+ * Answers a query from the local state, which is as fresh as `revision` says. The response belongs to the asker: nothing in
  * it changes when the state does. A file node beside its coordinator gets it without a wire in between, and keeps sessions
  * and effects from it to compare later events with.
  */

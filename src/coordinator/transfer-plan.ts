@@ -9,7 +9,7 @@ import { quoted } from "../wire/shell.js";
 const HISTORY_MAX = 100;
 
 /**
- * What a transfer would do now: which sessions go where, which nodes were refused and why, what stands in the way, and
+ * What a transfer would do now: which sessions go where, which nodes were rejected and why, what stands in the way, and
  * how long a session is likely to be frozen; of a forced one also how long owners that do not answer are waited for, where
  * `leaseLeftMs` knows it. The hash names exactly this plan: when the world changes, it changes too.
  * Throws UNKNOWN_* and INVALID_ARGUMENT; blockers are part of the plan.
@@ -254,7 +254,7 @@ function assign(
   return items;
 }
 
-/** Why those refused that could have taken it; of the one that was asked for alone, where one was. */
+/** Why those rejected that could have taken it; of the one that was asked for alone, where one was. */
 function whyNot(candidates: readonly v1.ICandidate[], owner: string, to: string | null | undefined): string {
   const asked = candidates.filter((each) => (to ? each.node === to : each.node !== owner));
   return asked.length === 0 ? "" : ` (${asked.map((each) => `${each.node}: ${each.reason}`).join("; ")})`;

@@ -77,7 +77,7 @@ export class Transfers {
     return planTransfer(this.#replica.state, request, this.#replica.appliedIndex, this.#leaseLeftMs);
   }
 
-  /** Begins the operation that `plan` would print; refuses when the world is not as the caller says. */
+  /** Begins the operation that `plan` would print; rejects when the world is not as the caller says. */
   async begin(request: v1.ITransferRequest): Promise<v1.IOperationRecord> {
     const id = request.operationId ?? "";
     const repeated = await this.#known(id);
@@ -228,7 +228,7 @@ export class Transfers {
       const command = this.#nextCommand(id, item, verdict.session);
       if (command !== null) steps.push(this.#replica.propose(command, { deadlineMs: this.#deadline() }));
     }
-    // A refusal is no news here: the next look sees what has become of it.
+    // A rejection is no news here: the next look sees what has become of it.
     await Promise.all(steps);
     if (open > 0) return;
     const state = failures.length === 0 ? "done" : "failed";

@@ -23,7 +23,7 @@ interface Kept {
 /**
  * Events of the last revisions, and all watches. Each watch gets them in order, none left out, none twice.
  * What cannot be given any more (it is too old, a snapshot skipped it, or the watch is too slow) is never silently
- * left out: the watch is told to load anew from a revision, and goes on from there.
+ * left out: the watch is told to load again from a revision, and goes on from there.
  */
 export class WatchHub {
   private kept: Kept[] = [];
@@ -153,7 +153,7 @@ export class Watch {
     if (wanted.length === 0) return;
     if (!this.blocked) return this.send({ events: wanted, progressRevision: revision });
     if (this.queue.length + wanted.length > this.queueMax) {
-      // Too slow: what waits is of no use any more, the whole state will be loaded anew.
+      // Too slow: what waits is of no use any more, the whole state will be loaded again.
       this.queue = [];
       this.lagging = true;
       return;

@@ -17,7 +17,7 @@ export interface WitnessDeps {
 /** Where a registration's notices go. False: nothing more can be taken now; `resume` is called when it can. */
 export type WitnessSink = (notice: v1.IWitnessNotice) => boolean;
 
-/** Availability changes that may wait for one slow client; beyond it the client is told to look at everything anew. */
+/** Availability changes that may wait for one slow client; beyond it the client is told to look at everything again. */
 export const CHANGES_QUEUED_MAX = 256;
 const KEEPALIVE_MS_DEFAULT = 5_000;
 const KEEPALIVE_MS_MIN = 100;

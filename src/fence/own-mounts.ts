@@ -125,7 +125,7 @@ export class OwnMounts {
       await sleep(runtime.scheduler, RETRY_MS)
     ) {
       const record = replica.state.node(node);
-      // Its registration is under way, perhaps with the former labels.
+      // Its registration is in progress, perhaps with the former labels.
       if (record?.incarnation !== incarnation) continue;
       if (record.status !== v1.NodeStatus.NODE_UP || record.labels?.[label] === labels[label]) return;
       if (!(await replica.propose({ registerNode: { node: { ...record, labels } } })).error) return;

@@ -40,7 +40,7 @@ export const filenodeLimits = {
   delegatedWorkMax: 32,
   /** A session that has opened nothing under its delegations for so long returns them. */
   delegationIdleMs: 1000,
-  /** A directory that was recalled or refused is not requested again for so long. */
+  /** A directory that was recalled or rejected is not requested again for so long. */
   delegationBackoffMs: 5000,
   /** How long a new stream waits for the calls in flight on the session's older stream. */
   drainMs: 2000,

@@ -11,7 +11,7 @@ const WORTH_BYTES = 256 * 1024 * 1024;
  */
 export function collectLargeHeap(worthBytes = WORTH_BYTES): boolean {
   if (getHeapStatistics().used_heap_size < worthBytes) return false;
-  // The engine has no other door to its collector for a process that was started without the flag.
+  // The engine has no other way to its GC for a process that was started without the flag.
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   setFlagsFromString("--no-expose-gc");

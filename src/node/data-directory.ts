@@ -16,7 +16,7 @@ import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { quoted } from "../wire/shell.js";
 import { storageExit } from "./storage-exits.js";
 
-/** Makes the folder of a node and checks that it can be written. */
+/** Makes the directory of a node and checks that it can be written. */
 export function prepareDataDirectory(directory: string): void {
   try {
     makeDirectory(directory, 0o750);
@@ -32,7 +32,7 @@ export function prepareDataDirectory(directory: string): void {
   }
 }
 
-/** Makes this process the only node on the folder; answers what gives it back. Before ports and reserve are touched. */
+/** Makes this process the only node on the directory; answers what gives it back. Before ports and reserve are touched. */
 export function lockDataDirectory(directory: string): Promise<() => void> {
   return lockDirectory(directory).catch((thrown: unknown) => {
     throw storageExit(directory, thrown);
@@ -49,7 +49,7 @@ export function storeProblem(directory: string, preferred?: StoreKind): string |
   }
 }
 
-/** Why this user could not use the folder or make it, as far as that shows without writing; null if nothing is wrong. */
+/** Why this user could not use the directory or make it, as far as that shows without writing; null if nothing is wrong. */
 export function dataDirectoryProblem(directory: string): string | null {
   let nearest = directory;
   while (!existsSync(nearest)) nearest = dirname(nearest);
@@ -62,7 +62,7 @@ export function dataDirectoryProblem(directory: string): string | null {
   }
 }
 
-/** `data/<node>/pid`, for scripts. To be written once the folder's lock is held; answers what removes it. */
+/** `data/<node>/pid`, for scripts. To be written once the directory's lock is held; answers what removes it. */
 export function writePidFile(directory: string): () => void {
   const file = join(directory, "pid");
   try {

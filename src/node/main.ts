@@ -68,7 +68,7 @@ export function checkNode(sources: ConfigSources): number {
 
 /**
  * Signals that would end a process, or open a debugger's port, and mean neither here: a closed terminal, a tool that rotates
- * logs, a slip of the finger. SIGHUP opens the log anew, and reads certificates, users and rights.
+ * logs, a slip of the finger. SIGHUP opens the log again, and reads certificates, users and rights.
  */
 function ignoreSignals(node: () => RunningNode | undefined): void {
   process.on("SIGHUP", () => node()?.reload());

@@ -54,7 +54,7 @@ export interface RunningNode {
   stop(why: string): Promise<void>;
   /** Writes out the log; for the end of the process. */
   flushLog(): void;
-  /** Goes on in a new log file where the old one was moved away, and reads certificates, users and rights anew. */
+  /** Goes on in a new log file where the old one was moved away, and reads certificates, users and rights again. */
   reload(): void;
 }
 
@@ -86,7 +86,7 @@ class Undo {
 }
 
 /**
- * Starts a node: folder, log, HTTP, database, replica, roles, gRPC. Rejects with NodeExitError, everything undone. `fatal`
+ * Starts a node: directory, log, HTTP, database, replica, roles, gRPC. Rejects with NodeExitError, everything undone. `fatal`
  * is called when a running node cannot go on, `tell` with a line for the terminal. With `sources`, where the configuration
  * came from, the node follows the rights in its file.
  */

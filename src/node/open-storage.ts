@@ -11,7 +11,7 @@ import { storageExit } from "./storage-exits.js";
 const FIRST_INCARNATION = 1;
 
 /**
- * Reads what a store says about itself. An empty one becomes this node's: a founder's beside `initialMembers`, or, with null,
+ * Reads what a store says about itself. An empty one becomes this node's: an initial member's beside `initialMembers`, or, with null,
  * that of a member which gets everything from the others. Rejects for one that is another node's, damaged, or newer.
  */
 export async function claimStorage(
@@ -34,8 +34,8 @@ export async function claimStorage(
 }
 
 /**
- * Opens the database of a node, and with it takes the lock on the data folder. An empty disk becomes this node's; a
- * disk of another node, of another cluster or of a newer version, and a damaged one, are refused. `makeRoom` is called
+ * Opens the database of a node, and with it takes the lock on the data directory. An empty disk becomes this node's; a
+ * disk of another node, of another cluster or of a newer version, and a damaged one, are rejected. `makeRoom` is called
  * when a write finds no space.
  */
 export async function openNodeStorage(

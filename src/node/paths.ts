@@ -16,7 +16,7 @@ function ownHome(): string | null {
 
 /**
  * Reads a path of the configuration; a relative one counts from `directory`. No shell has looked at it: a leading `~` is this
- * user's home all the same, while quotes and variables in it would silently name a new folder. What is there under the very
+ * user's home all the same, while quotes and variables in it would silently name a new directory. What is there under the very
  * name is taken as it is.
  */
 export function findPath(text: string, directory: string, givenHome?: string | null): FoundPath {

@@ -30,7 +30,7 @@ const SLICE_HANDLES = 1_000;
  * connected or not. It looks at all sessions after a change of users or rights, and at each one that comes here.
  */
 export class Revocation {
-  /** Sessions to be looked at. One stays until nothing is found, so what the log refuses is tried again. */
+  /** Sessions to be looked at. One stays until nothing is found, so what the log rejects is tried again. */
   private suspects = new Set<number>();
   private allSuspect = true;
   private readonly busy = new Set<number>();

@@ -64,7 +64,7 @@ export interface Roles {
   readonly transfers: Transfers;
   /** Begins to serve, once the node listens: registration needs the cluster, which needs this node. */
   begin(): void;
-  /** Lets the protocols read their files anew. */
+  /** Lets the protocols read their files again. */
   reload(): void;
   /** Zero before the first registration. */
   incarnation(): number;
@@ -79,7 +79,7 @@ export interface Roles {
   shareStates(): v1.IShareState[];
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
-  /** Clients that were refused a file since others have it. */
+  /** Clients that were rejected a file since others have it. */
   rejectedOpens(): readonly RejectedOpen[];
   /** Finishes what runs and gives the sessions away. */
   stop(): Promise<void>;
@@ -210,7 +210,7 @@ async function startFileNode(
     unserved: () => parts.replica.wrongState || served.unserved,
     inUse: () => fileNode.core.sessions.size > 0,
     onRegistered() {
-      // It serves from here on, so its companion has to know whom to tell of its end.
+      // It serves from here on, so its watchdog has to know whom to tell of its end.
       parts.watchdogClient.begin();
       served.follow();
       return fileNode.start();

@@ -53,7 +53,7 @@ export function rejectedExit(name: string, directory: string, rejection: Holdfas
 }
 
 /**
- * The leader counts on entries that this disk acknowledged and does not have: an older copy of the folder was put back, or
+ * The leader counts on entries that this disk acknowledged and does not have: an older copy of the directory was put back, or
  * the disk lost writes that it had called durable. Started again it would vote with less than it promised, as soon as a
  * leader comes that does not remember; so it ends like any other damage.
  */

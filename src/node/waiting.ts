@@ -3,7 +3,7 @@ import type { Scheduler } from "../runtime/api.js";
 import { every } from "../runtime/wait.js";
 
 const LOOK_MS = 1_000;
-/** Founders that are started together are through with each other by then. */
+/** Initial members that are started together are through with each other by then. */
 const BOOTSTRAP_GRACE_MS = 3_000;
 
 /** Tells why a node takes no part yet once that has lasted a while, and again whenever it changes. Answers what ends it. */

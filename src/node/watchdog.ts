@@ -7,13 +7,13 @@ import type { NodeConfig } from "./config.js";
 import { WatchdogLink } from "../watchdog/link.js";
 import type { NodeWord } from "../watchdog/protocol.js";
 
-/** What lets a companion report the end of this process. */
+/** What lets a watchdog report the end of this process. */
 export interface WatchdogClient {
   /** For the coordinators, with each heartbeat. */
   readonly endDigest: Uint8Array;
-  /** The node is registered, and the coordinators are known: tells its companion. Again after each new registration. */
+  /** The node is registered, and the coordinators are known: tells its watchdog. Again after each new registration. */
   begin(): void;
-  /** What `status` says of the companion; empty when nothing is wrong. */
+  /** What `status` says of the watchdog; empty when nothing is wrong. */
   problem(): string;
   /** The node has taken its leave in order. */
   leave(): void;

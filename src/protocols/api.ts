@@ -5,7 +5,7 @@ export interface Protocol {
   readonly name: string;
   /** Takes clients from now on; called when the node serves. */
   start(): Promise<void>;
-  /** Reads files of its own anew, such as a certificate. */
+  /** Reads files of its own again, such as a certificate. */
   reload?(): void;
   /** The node was taken for dead. Clients may have repeated elsewhere what it holds of theirs: none of that may be done any more. */
   abandon?(): void;

@@ -32,14 +32,14 @@ export const SESSION_GONE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.USER_SESSION_DELETED,
 ]);
 
-/** Clients of other protocols give up a server after half a minute without an answer. */
+/** Clients of other protocols give up a server after half a minute without a response. */
 export const RETRY_TIMEOUT_MS = 25_000;
 const PAUSE_FIRST_MS = 10;
 const PAUSE_MAX_MS = 250;
 
 /** How a call is made. */
 export interface CallOptions {
-  /** It gets a request id, so that a repeat has the answer of the first run: for what must not be done twice. */
+  /** It gets a request id, so that a repeat has the response of the first run: for what must not be done twice. */
   readonly once?: boolean;
   /** It may wait long for others. */
   readonly waits?: boolean;
@@ -62,7 +62,7 @@ export interface Cancellation {
 }
 
 /**
- * A patient client inside the node, for protocols whose own clients take an error for the outcome. While leaders change, it
+ * A retrying client inside the node, for protocols whose own clients take an error for the outcome. While leaders change, it
  * repeats a call until the cluster tells what became of it.
  */
 export class Caller {
@@ -80,7 +80,7 @@ export class Caller {
     this.slots = new Slots(usedUpTo);
   }
 
-  /** Resolves with the answer; rejects with the HoldfastError that is the outcome. */
+  /** Resolves with the response; rejects with the HoldfastError that is the outcome. */
   async call(body: v1.IFileRequest, options: CallOptions = {}): Promise<v1.IFileResponse> {
     if (!options.once) return this.untilKnown(body, options, null);
     const slot = await this.slots.take(options.waits ?? false);

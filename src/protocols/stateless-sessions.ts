@@ -16,7 +16,7 @@ interface ThinSession {
 }
 
 /**
- * Single calls of thin clients, each of which proves anew whose it is. The session counts as connected until none came
+ * Single calls of thin clients, each of which proves again whose it is. The session counts as connected until none came
  * for its timeout; a session that is on a stream here is used through that stream's channel.
  */
 export class UnaryCalls {
@@ -166,7 +166,7 @@ export class UnaryCalls {
 const STAND_IN_TRIES = 20;
 const STAND_IN_PAUSE_MS = 100;
 
-/** A reconnect is not refused because the handle is back already: by a stand-in, or by the same call, whose answer was lost. */
+/** A reconnect is not rejected because the handle is back already: by a stand-in, or by the same call, whose response was lost. */
 function asked(request: v1.IFileRequest): v1.IFileRequest {
   const { reconnect } = request;
   if (!reconnect || reconnect.volatileId) return request;

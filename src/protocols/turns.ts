@@ -12,7 +12,7 @@ export function requestsFor(bytes: number): number {
 
 /**
  * Spreads the messages of a connection over turns of the event loop. A socket brings megabytes in one turn, and requests that
- * are refused wait for nothing.
+ * are rejected wait for nothing.
  */
 export class Turns<Message> {
   /** No more should be read: what comes is only queued. */

@@ -78,9 +78,9 @@ export interface RaftMember {
   stalled(): void;
   /** Feeds a message from a peer. Messages from non-members and stale terms are dealt with here; never throws for them. */
   step(message: Message): void;
-  /** Appends one entry for each element, all or none. The answer's index is that of the first; the rest follow it. */
+  /** Appends one entry for each element, all or none. The response's index is that of the first; the rest follow it. */
   propose(data: readonly Uint8Array[]): ProposeResult;
-  /** `ifConfIndex`: refuse unless the configuration in force was introduced at that index. */
+  /** `ifConfIndex`: reject unless the configuration in force was introduced at that index. */
   proposeConfChange(change: ConfChange, ifConfIndex?: Index): ProposeResult;
   /**
    * `request` is the caller's number, given back in `reads` or `failedReads`. Never to be used again, by a later process
@@ -109,7 +109,7 @@ export interface RaftMember {
   /**
    * A committed configuration change reached the state machine; answers the configuration now in force. To be called for
    * every entry of kind ConfChange or ConfChangeV2 in a `committed` range, in order, before `applied` covers it, with
-   * `decodeConfChange(entry)`; null when the state machine refuses the change.
+   * `decodeConfChange(entry)`; null when the state machine rejects the change.
    */
   applyConfChange(change: ConfChange | null): ConfState;
   /**

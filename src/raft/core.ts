@@ -39,9 +39,9 @@ export class Core {
   confEntries: Index[] = [];
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** Election timeout of this role, drawn anew at each change of role. */
+  /** Election timeout of this role, drawn again at each change of role. */
   randomizedTicks = 0;
-  /** Ticks during which votes are refused after a restart, because a lease may lean on an earlier promise. */
+  /** Ticks during which votes are rejected after a restart, because a lease may lean on an earlier promise. */
   graceTicks = 0;
   /** The shell does not want this member to stand for election now. */
   heldBack = false;
@@ -233,7 +233,7 @@ export class Core {
     this.trace(`became candidate at term ${this.term}`);
   }
 
-  /** Changes neither term nor vote; forgets the leader, or its lease would refuse the votes of others (lesson L2). */
+  /** Changes neither term nor vote; forgets the leader, or its lease would reject the votes of others (lesson L2). */
   becomePreCandidate(): void {
     if (this.role === "leader") broken("no leader becomes pre-candidate", this.id, this.term);
     this.votes = new Map();

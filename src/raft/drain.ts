@@ -160,7 +160,7 @@ export function persisted(core: Core, seq: number): void {
 
 /**
  * The entries that the log held when the batch was handed out are durable, if the term has not changed since: in a later
- * term a replaced suffix may have come back with equal (index, term), and its newest write may still be under way (L27).
+ * term a replaced suffix may have come back with equal (index, term), and its newest write may still be in progress (L27).
  * Each term begins with a batch of its own, so nothing stays unconfirmed. A snapshot is committed state in any term.
  */
 export function confirmBatch(core: Core, batch: OutstandingBatch): void {

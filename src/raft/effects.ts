@@ -38,7 +38,7 @@ export interface ReadReady {
   readonly index: Index;
 }
 
-/** Why a proposal, a read or a transfer was refused or lost. */
+/** Why a proposal, a read or a transfer was rejected or lost. */
 export type DropReason =
   | "not-leader"
   | "no-leader"

@@ -3,7 +3,7 @@ const ROUNDS_MAX = 64;
 
 /**
  * How long a leader may answer reads without asking: from the send time of the latest round of heartbeats that a quorum
- * has answered. Send time, because a quorum's promise to refuse votes starts when it hears the heartbeat, which is never
+ * has answered. Send time, because a quorum's promise to reject votes starts when it hears the heartbeat, which is never
  * before that (lesson L41).
  */
 export class Lease {

@@ -221,7 +221,7 @@ function progressStatus(core: Core, id: RaftId, progress: Progress): RaftStatus[
 }
 
 /**
- * Makes a member from what its disk holds. Throws RangeError for settings that `validateOptions` refuses, and
+ * Makes a member from what its disk holds. Throws RangeError for settings that `validateOptions` rejects, and
  * `InvariantError` for a durable state that cannot be.
  */
 export function restoreRaft(options: RaftOptions, durable: DurableState): RaftMember {
@@ -230,13 +230,13 @@ export function restoreRaft(options: RaftOptions, durable: DurableState): RaftMe
   return new Member(new Core(options, durable, PRODUCTION_MODE));
 }
 
-/** Index of the state that every founding member starts with. */
+/** Index of the state that every bootstrap member starts with. */
 const BOOTSTRAP_INDEX = 1;
 
 /**
- * The durable state of a founding member: an empty state machine at index 1 with the first configuration, as if a
+ * The durable state of a bootstrap member: an empty state machine at index 1 with the first configuration, as if a
  * snapshot had been installed. So a member that joins later, which starts from nothing, is always brought up by a
- * snapshot, and can never replay the log against a configuration that it was not founded with.
+ * snapshot, and can never replay the log against a configuration that it was not bootstrapped with.
  */
 export function foundingState(confState: ConfState): DurableState {
   return {
@@ -263,7 +263,7 @@ export function joiningState(): DurableState {
   };
 }
 
-/** Makes a founding member of a new group. The shell must have stored `foundingState` before anything leaves. */
+/** Makes a bootstrap member of a new group. The shell must have stored `foundingState` before anything leaves. */
 export function createRaft(options: RaftOptions, confState: ConfState): RaftMember {
   return restoreRaft(options, foundingState(confState));
 }

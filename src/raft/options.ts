@@ -44,7 +44,7 @@ export function validateOptions(options: RaftOptions): string[] {
 }
 
 /**
- * Lease reads lean on two promises of the others: they refuse votes while they hear a leader (CheckQuorum), and their
+ * Lease reads lean on two promises of the others: they reject votes while they hear a leader (CheckQuorum), and their
  * clocks do not run faster than the drift that the caller subtracted from the duration.
  */
 function leaseProblems(options: RaftOptions): string[] {

@@ -10,7 +10,7 @@ export interface PendingRead {
   readonly from: RaftId;
   /** The asking member's number. */
   readonly request: number;
-  /** Commit index when the read arrived: what its answer must at least show. */
+  /** Commit index when the read arrived: what its response must at least show. */
   readonly index: Index;
   /** Confirmed as soon as a quorum has echoed this position or a later one. */
   readonly position: number;

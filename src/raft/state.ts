@@ -14,7 +14,7 @@ export interface CoreMode {
   /** etcd lets vote requests leave before what they advertise is durable. We do not: a crash between the two would let a member vote twice. */
   readonly voteRequestsAtOnce: boolean;
   /**
-   * etcd appends an empty entry in place of a refused configuration change and leaves a TimeoutNow unanswered that it
+   * etcd appends an empty entry in place of a rejected configuration change and leaves a TimeoutNow unanswered that it
    * cannot follow; we append nothing and say why, and tell the leader (lesson L37).
    */
   readonly etcdRefusals: boolean;
@@ -30,7 +30,7 @@ export const PRODUCTION_MODE: CoreMode = Object.freeze({
   snapshotsInline: false,
 });
 
-/** A leadership transfer under way. */
+/** A leadership transfer in progress. */
 export interface Transfer {
   readonly target: RaftId;
   /** Of the leadership that it belongs to. */
@@ -38,7 +38,7 @@ export interface Transfer {
   sentTimeoutNow: boolean;
 }
 
-/** What only a leader has. Made anew at each election, so that nothing outlives a leadership (lessons L36, L42). */
+/** What only a leader has. Made again at each election, so that nothing outlives a leadership (lessons L36, L42). */
 export class LeaderState {
   reads = new ReadQueue();
   lease = new Lease();
@@ -75,7 +75,7 @@ export interface OutstandingBatch {
 /** A read that this follower has passed on to its leader. */
 export interface ForwardedRead {
   readonly request: number;
-  /** Ticks until it is given up: the message or its answer may be lost. */
+  /** Ticks until it is given up: the message or its response may be lost. */
   ticksLeft: number;
 }
 

@@ -58,7 +58,7 @@ export function step(core: Core, message: Message): string | null {
   return null;
 }
 
-/** False when the message ends here: a vote refused because a leader is being heard. */
+/** False when the message ends here: a vote rejected because a leader is being heard. */
 function meetHigherTerm(core: Core, message: Message): boolean {
   const { kind } = message;
   if ((kind === MessageKind.Vote || kind === MessageKind.PreVote) && rejectedByLease(core, message)) {

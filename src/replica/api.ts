@@ -4,7 +4,7 @@ import type { v1 } from "../wire/index.js";
 
 /** How long and under which conditions a proposal may wait. */
 export interface ProposeOptions {
-  /** Monotonic deadline in ms of the runtime's clock; at it the answer is DEADLINE_EXCEEDED or OUTCOME_UNKNOWN. */
+  /** Monotonic deadline in ms of the runtime's clock; at it the response is DEADLINE_EXCEEDED or OUTCOME_UNKNOWN. */
   readonly deadlineMs?: number;
 }
 
@@ -35,7 +35,7 @@ export interface Replica {
   clusterTimeMs(): number;
   /** Events after application, in order. The returned function ends it. */
   onEvents(listener: (events: readonly v1.IEvent[], revision: Index) => void): () => void;
-  /** After a snapshot was installed, events were skipped: everything derived from them must be loaded anew. */
+  /** After a snapshot was installed, events were skipped: everything derived from them must be loaded again. */
   onResync(listener: (revision: Index) => void): () => void;
   onRoleChange(listener: (status: LeaderInfo) => void): () => void;
   leader(): LeaderInfo;
@@ -43,7 +43,7 @@ export interface Replica {
   transferLeadership(to: RaftId): Promise<v1.IErrorDetail | null>;
   /** If this member leads: hands leadership to the fittest other one, and waits for as long as an election takes. */
   handOver(): Promise<void>;
-  /** One membership change; `ifConfIndex` refuses when the configuration has moved on. */
+  /** One membership change; `ifConfIndex` rejects when the configuration has moved on. */
   changeMembers(change: MemberChange): Promise<v1.IErrorDetail | null>;
   /** Sends a frame of the layers above to a peer (lease revocations). */
   sendToPeer(to: RaftId, frame: v1.IPeerFrame): void;

@@ -18,7 +18,7 @@ export interface ReplicaConfig {
   readonly clusterId: string;
   /** Which program this is, for people at the other members. */
   readonly build: string;
-  /** The newest cluster level that this member can apply. Lower than the program's own, it acts as an older program would. */
+  /** The newest cluster version that this member can apply. Lower than the program's own, it acts as an older program would. */
   readonly newestLevel: number;
   /** Members that a fresh cluster starts with; used for addresses until the state knows them. */
   readonly initialMembers: readonly v1.IMemberRecord[];
@@ -29,7 +29,7 @@ export interface ReplicaConfig {
   readonly heartbeatTicks: number;
   /** Deadline of a proposal that names none. */
   readonly proposeTimeoutMs: number;
-  /** Proposals that may wait at this member; beyond it the answer is OVERLOADED. */
+  /** Proposals that may wait at this member; beyond it the response is OVERLOADED. */
   readonly pendingProposalsMax: number;
   /** Bytes of commands that may wait for commit at the leader. */
   readonly uncommittedBytesMax: number;

@@ -119,7 +119,7 @@ function tryToFollow(member: Member, lost: RaftId): void {
   tryLater(member, AGAIN_MIN_MS + member.random.below(AGAIN_SPREAD_MS));
 }
 
-/** How long the votes that were asked for get before they are asked for anew. */
+/** How long the votes that were asked for get before they are asked for again. */
 function ownElection({ elections }: Member, nowMs: number, term: Term): number {
   if (elections.candidateSinceMs === 0) elections.candidateSinceMs = nowMs;
   elections.lostTerm = term;

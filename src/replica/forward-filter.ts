@@ -9,9 +9,9 @@ interface Seen {
 }
 
 /**
- * At the leader, for one leadership: which forwarded proposals were taken up or refused already. A forward is repeated
- * under the same number when its answer stays away, and a network may deliver it twice; it is appended once. What was
- * refused stays refused, because its origin has gone on under a new number.
+ * At the leader, for one leadership: which forwarded proposals were taken up or rejected already. A forward is repeated
+ * under the same number when its response stays away, and a network may deliver it twice; it is appended once. What was
+ * rejected stays rejected, because its origin has gone on under a new number.
  */
 export class ForwardFilter {
   /** As many as members have passed something on in this leadership: a handful. */

@@ -8,9 +8,9 @@ import type { Proposal } from "./proposals.js";
 
 /** Bytes of commands in one forward frame. */
 const FORWARD_FRAME_BYTES = 512 * 1024;
-/** A command without an answer is passed on again after this time, under the same number. */
+/** A command without a response is passed on again after this time, under the same number. */
 export const FORWARD_RETRY_MS = 300;
-/** After a refusal that may be over soon. */
+/** After a rejection that may be over soon. */
 const REJECTED_HOLD_MS = 20;
 /** Forwards repeated in one tick. */
 const REPEATS_MAX = 256;
@@ -36,7 +36,7 @@ export function forward(member: Member, proposals: readonly Proposal[]): void {
   flush();
 }
 
-/** Sends forwards again that had no answer for a while: the frame may have been lost with its link. */
+/** Sends forwards again that had no response for a while: the frame may have been lost with its link. */
 export function repeatUnanswered(member: Member): void {
   const { role, book, clock } = member;
   if (role.isLeader || role.leaderId === 0 || !member.connected.has(role.leaderId)) return;
@@ -91,7 +91,7 @@ export function reject(
   }
 }
 
-/** A leader, or one that is none any more, refused what was passed on to it. */
+/** A leader, or one that is none any more, rejected what was passed on to it. */
 export function forwardRefused(member: Member, rejected: v1.IForwardRefused): void {
   if (rejected.originBoot !== member.boot) return;
   member.passed.refusedUntilMs = member.clock.monotonicMs() + REJECTED_HOLD_MS;

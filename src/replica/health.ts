@@ -30,12 +30,12 @@ export function problemsOf({ dead, role, deps, storage }: Member): string[] {
   return problems;
 }
 
-/** The answer when more commands wait at a node than it can hold. */
+/** The response when more commands wait at a node than it can hold. */
 export function overloaded(node: string, waiting: number): v1.IErrorDetail {
   return errorDetail(ErrorCode.OVERLOADED, `${waiting} commands wait at ${node}`, { node, retryAfterMs: 50 });
 }
 
-/** The answer to a command that needs space, at a leader that has none. */
+/** The response to a command that needs space, at a leader that has none. */
 export function diskFull(node: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.DISK_FULL,
@@ -44,7 +44,7 @@ export function diskFull(node: string): v1.IErrorDetail {
   );
 }
 
-/** The answer to a call that waited in vain and certainly had no effect. */
+/** The response to a call that waited in vain and certainly had no effect. */
 export function waitedFor({ role }: Member, what: string): v1.IErrorDetail {
   if (role.leaderId !== 0) return errorDetail(ErrorCode.DEADLINE_EXCEEDED, what);
   return errorDetail(ErrorCode.NO_QUORUM, `${what}: no leader is known`, {
@@ -116,7 +116,7 @@ function demiseOf(name: string, error: Error) {
   };
 }
 
-/** Everything that waits here gets its answer; commands that were never sent get this one. */
+/** Everything that waits here gets its response; commands that were never sent get this one. */
 export function failAll(member: Member, error: v1.IErrorDetail): void {
   member.book.close(error);
   member.reads.close();

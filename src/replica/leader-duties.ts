@@ -12,7 +12,7 @@ const DATE_OFF_MS = 1_000;
 const ADVANCE_TIME_MS = 1_000;
 
 /**
- * What a ready leader does unasked, at each tick: writes the first record of a fresh cluster, raises its level as soon as all
+ * What a ready leader does unasked, at each tick: writes the first record of a fresh cluster, raises its version as soon as all
  * members can apply a newer one, proposes what time has made due, and keeps cluster time in the log while something waits for
  * it. Every command names the incarnation of what it ends, so one that comes late, from a leader that has been replaced
  * meanwhile, does nothing.

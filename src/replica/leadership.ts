@@ -78,7 +78,7 @@ function endHandovers(
   for (const { done } of ended) done(error);
 }
 
-/** A refusal of the core in words. */
+/** A rejection of the core in words. */
 function transferError(target: RaftId, reason: DropReason): v1.IErrorDetail {
   switch (reason) {
     case "target-is-leader":
@@ -99,7 +99,7 @@ function transferError(target: RaftId, reason: DropReason): v1.IErrorDetail {
 
 // ---- who belongs -----------------------------------------------------------------------------------------------------
 
-/** Resolves with null when the change is applied here, or with why it was refused. */
+/** Resolves with null when the change is applied here, or with why it was rejected. */
 export function changeMembers(member: Member, change: MemberChange): Promise<v1.IErrorDetail | null> {
   const { raft } = member;
   const status = raft.status();
@@ -181,7 +181,7 @@ function whenKnown(member: Member, index: Index): Promise<null> {
   });
 }
 
-// The next heartbeat tells a follower that what it has is committed; its answer shows that it knows.
+// The next heartbeat tells a follower that what it has is committed; its response shows that it knows.
 function spread(member: Member): void {
   const { waits, role, clock } = member;
   if (waits.spreading.length === 0) return;

@@ -37,7 +37,7 @@ export async function loadWhole(
   time.reset(machine.cluster().clusterTimeMs);
   const terms = new TermStarts();
   terms.reset(index, term);
-  // Who its members are is decided anew; what a change says of their names and addresses is in the state.
+  // Who its members are is decided again; what a change says of their names and addresses is in the state.
   const raft = { applyConfChange: () => confState };
   let applied = 0;
   for (const entry of entries) {

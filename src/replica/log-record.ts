@@ -5,7 +5,7 @@ import { v1 } from "../wire/index.js";
 export interface DecodedRecord {
   readonly clusterTimeMs: number;
   readonly origin: number;
-  /** Drawn anew by each process: numbers of an earlier life of the same member never match. */
+  /** Drawn again by each process: numbers of an earlier life of the same member never match. */
   readonly originBoot: number;
   readonly proposal: number;
   readonly command: Uint8Array;
@@ -109,7 +109,7 @@ export function commandKind(command: Uint8Array): number {
 }
 
 /**
- * Commands that make the state larger, by field number in `v1.Command`: refused while the leader's disk is nearly full.
+ * Commands that make the state larger, by field number in `v1.Command`: rejected while the leader's disk is nearly full.
  * Closing, renewing, expiring, taking over and finishing what was begun always go on.
  */
 const GROWTH = new Set([

@@ -71,7 +71,7 @@ export function peerAccepted({ met }: Member, peer: RaftId): void {
   met.refusals.accepted(peer);
 }
 
-/** A handshake was refused; with `here`, by this member. */
+/** A handshake was rejected; with `here`, by this member. */
 export function peerRejected(member: Member, peer: RaftId, rejection: HoldfastError, here: boolean): void {
   const { met, position, machine } = member;
   met.refusals.heard(peer, rejection, here);
@@ -81,7 +81,7 @@ export function peerRejected(member: Member, peer: RaftId, rejection: HoldfastEr
   if (verdict !== null) member.deps.onExpelled(verdict);
 }
 
-/** The newest level that all members can apply; 1 as long as another of them is not connected. */
+/** The newest version that all members can apply; 1 as long as another of them is not connected. */
 export function commonVersion({ met, config, position, connected }: Member): number {
   let common = config.newestLevel;
   for (const peer of membersOf(position.confState))
@@ -111,7 +111,7 @@ export function meetingProblems(member: Member): string[] {
   return [...(waits === "" ? [] : [waits]), ...member.met.refusals.texts(others(member))];
 }
 
-// ---- the founding of a cluster ---------------------------------------------------------------------------------------
+// ---- the bootstrap of a cluster ---------------------------------------------------------------------------------------
 
 /** True while the own log holds nothing. */
 function bootstrapPending({ met, raft }: Member): boolean {
@@ -120,7 +120,7 @@ function bootstrapPending({ met, raft }: Member): boolean {
 }
 
 /**
- * A cluster is founded by all of its founders at once, each with an empty log. An empty log may also be a data disk that is
+ * A cluster is bootstrapped by all of its initial members at once, each with an empty log. An empty log may also be a data disk that is
  * not mounted: if a majority of such disks were enough, it would found a second cluster beside the data of the first. So
  * no member with an empty log stands for election before all others are linked and have said that theirs are empty, too.
  */

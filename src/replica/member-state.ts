@@ -19,7 +19,7 @@ export class Passed {
   /** Passed on to this one, and not in its log yet. */
   incoming: Incoming[] = [];
   readonly filter = new ForwardFilter();
-  /** The leader has refused something: it is asked again from then on. */
+  /** The leader has rejected something: it is asked again from then on. */
   refusedUntilMs = -Infinity;
   /** The last entry that this leadership has appended. */
   lastIndex: Index = 0;
@@ -126,7 +126,7 @@ export interface Spreading {
   readonly done: Callback;
 }
 
-/** Operators' wishes that are under way: each ends as done, refused with a reason, or at its deadline. */
+/** Operators' requests that are in progress: each ends as done, rejected with a reason, or at its deadline. */
 export class Waits {
   handovers: Handover[] = [];
   /** Changes of members that are in the log and not applied. */
@@ -153,9 +153,9 @@ export class Met {
   readonly refusals = new Refusals();
   /** Whether a peer's log is empty. */
   readonly empty = new Map<RaftId, boolean>();
-  /** The own log holds something: the founding is over for this member. */
+  /** The own log holds something: the bootstrap is over for this member. */
   founded = false;
-  /** The level that was heard last in a peer's name; the speaker may be refused for another reason yet. */
+  /** The version that was heard last in a peer's name; the speaker may be rejected for another reason yet. */
   readonly heardLevel = new Map<RaftId, number>();
   /** What the peers' programs can apply, as they said when this one was last linked to them. */
   readonly level = new Map<RaftId, number>();
@@ -176,8 +176,8 @@ export class Comparison {
 }
 
 /**
- * A new leader compares what it knows to be committed with how far the others' logs reach when they first answer. Committed
- * means on the disks of a majority: where fewer have it, older copies of their folders were put back. They catch up from this
+ * A new leader compares what it knows to be committed with how far the others' logs reach when they first response. Committed
+ * means on the disks of a majority: where fewer have it, older copies of their directories were put back. They catch up from this
  * leader; what they alone had beyond its log is lost, and no other member will ever say so.
  */
 export class Forgotten {

@@ -61,7 +61,7 @@ export interface Driver {
 
 /**
  * One member: its core, its state, its disk, its links, and where it stands. What it does are functions over it, in the other
- * files of this folder, one question each; `turn` (turn.ts) shows in which order.
+ * files of this directory, one question each; `turn` (turn.ts) shows in which order.
  */
 export class Member {
   readonly config: ReplicaConfig;

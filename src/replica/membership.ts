@@ -88,8 +88,8 @@ export function toConfChange(change: MemberChange): ConfChange {
 }
 
 /**
- * Why a change must not be made now, or null. Refuses what would leave fewer living voters than a majority, a promotion
- * of a learner that still lacks much, and changes on top of a change under way. `status` is the leader's.
+ * Why a change must not be made now, or null. Rejects what would leave fewer living voters than a majority, a promotion
+ * of a learner that still lacks much, and changes on top of a change in progress. `status` is the leader's.
  */
 export function changeProblem(change: MemberChange, status: RaftStatus): v1.IErrorDetail | null {
   const id = change.member.raftId ?? 0;

@@ -8,7 +8,7 @@ export type ProposalDone = (result: v1.ICommandResult) => void;
 
 /** One command on its way. */
 export interface Proposal {
-  /** Its number in the log record; a new one for each new attempt, so that an old copy is never taken for the answer. */
+  /** Its number in the log record; a new one for each new attempt, so that an old copy is never taken for the response. */
   number: number;
   readonly command: Uint8Array;
   readonly deadlineMs: number;
@@ -21,14 +21,14 @@ export interface Proposal {
   repeated: boolean;
 }
 
-/** Commands that may wait for their answers, in bytes. */
+/** Commands that may wait for their responses, in bytes. */
 const BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * The proposals of this process that have no answer yet.
+ * The proposals of this process that have no response yet.
  *
  * A proposal is either waiting (in `queue`, certainly in no log) or sent (in `sent`, by number). It goes back from
- * sent to waiting only when its copy can certainly never be applied: it was refused, or an entry of a later term than it
+ * sent to waiting only when its copy can certainly never be applied: it was rejected, or an entry of a later term than it
  * was sent in has been applied. So it is applied at most once in the life of this process.
  */
 export class ProposalBook {
@@ -49,7 +49,7 @@ export class ProposalBook {
     return this.queue.length;
   }
 
-  /** False when too much is under way already: the caller answers OVERLOADED. */
+  /** False when too much is in progress already: the caller answers OVERLOADED. */
   add(command: Uint8Array, deadlineMs: number, done: ProposalDone): boolean {
     if (this.size >= this.countMax || this.bytes + command.length > BYTES_MAX) return false;
     this.bytes += command.length;
@@ -88,7 +88,7 @@ export class ProposalBook {
     if (term < this.oldestSentTerm) this.oldestSentTerm = term;
   }
 
-  /** Its entry was applied here: the caller gets the answer. */
+  /** Its entry was applied here: the caller gets the response. */
   settle(number: number, result: v1.ICommandResult): void {
     const proposal = this.sent.get(number);
     if (proposal === undefined) return;
@@ -97,8 +97,8 @@ export class ProposalBook {
   }
 
   /**
-   * A copy of it was refused: fails it, or, without an error, lets it wait for its next attempt. `thisCopy`: of other
-   * copies nothing is known. A leader that was restarted between two copies, or has stepped down, refuses the second
+   * A copy of it was rejected: fails it, or, without an error, lets it wait for its next attempt. `thisCopy`: of other
+   * copies nothing is known. A leader that was restarted between two copies, or has stepped down, rejects the second
    * one, and the first is in its log: then only a later term tells.
    */
   refused(number: number, error: v1.IErrorDetail | null, thisCopy: boolean): void {
@@ -128,7 +128,7 @@ export class ProposalBook {
     this.putBack(lost);
   }
 
-  /** Entries were skipped by a snapshot: what was sent may be among them, and its answer is gone. */
+  /** Entries were skipped by a snapshot: what was sent may be among them, and its response is gone. */
   skipped(error: v1.IErrorDetail): void {
     const unknown = this.sent.values();
     this.sent.clear();
@@ -136,7 +136,7 @@ export class ProposalBook {
     for (const proposal of unknown) this.finish(proposal, { error });
   }
 
-  /** Forwards in `term` that have had no answer since `beforeMs`; to be sent again under the same numbers. */
+  /** Forwards in `term` that have had no response since `beforeMs`; to be sent again under the same numbers. */
   unanswered(term: Term, beforeMs: number, countMax: number): Proposal[] {
     const found: Proposal[] = [];
     for (const proposal of this.sent.values()) {
@@ -197,7 +197,7 @@ export class ProposalBook {
   }
 }
 
-/** For a command that was handed to a leader and whose fate this member will not learn. */
+/** For a command that was handed to a leader and whose outcome this member will not learn. */
 export function outcomeUnknown(why: string): v1.IErrorDetail {
   return errorDetail(
     ErrorCode.OUTCOME_UNKNOWN,

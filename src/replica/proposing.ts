@@ -9,7 +9,7 @@ import type { Proposal, ProposalDone } from "./proposals.js";
 
 /** Commands appended by one call of the core, so that one turn stays short. */
 const PROPOSE_BATCH_MAX = 4_096;
-/** With more entries under way followers are not told of the leader's disk. */
+/** With more entries in progress followers are not told of the leader's disk. */
 const TOLD_ENTRIES_MAX = 16;
 
 /** Takes a command of this process, and gives its result, or why there is none. */
@@ -57,9 +57,9 @@ export function proposeWaiting(member: Member): void {
 }
 
 /**
- * Group commit: while a round is under way, commands gather until they are as many as it has. A round costs its disk
+ * Group commit: while a round is in progress, commands gather until they are as many as it has. A round costs its disk
  * writes, messages and wake-ups whatever it holds, so many small ones are what a busy cluster cannot afford; and with
- * little under way none waits. The end of a round moves on what has gathered.
+ * little in progress none waits. The end of a round moves on what has gathered.
  */
 function gathering({ book, passed, position }: Member): boolean {
   return book.waiting + passed.incoming.length < passed.lastIndex - position.index;

@@ -4,18 +4,18 @@ import { DISK_REJECTED, RIVAL_REJECTED } from "../transport/handshake.js";
 import type { HoldfastError } from "../wire/errors.js";
 
 /**
- * So many refusals for another process of this name cannot come from a leftover link of an earlier one: peers are dialled ten times a
+ * So many rejections for another process of this name cannot come from a leftover link of an earlier one: peers are dialled ten times a
  * second, and such a link is noticed within two.
  */
 const RIVAL_CERTAIN = 300;
 
-/** Handshakes that peers refused, or this member refused them, until a link to them is up. */
+/** Handshakes that peers rejected, or this member rejected them, until a link to them is up. */
 export class Refusals {
   private readonly byPeer = new Map<RaftId, { readonly refusal: HoldfastError; readonly here: boolean }>();
   private rivalRejections = 0;
   private rivalText = "";
 
-  /** `here`: this member refused. */
+  /** `here`: this member rejected. */
   heard(peer: RaftId, rejection: HoldfastError, here: boolean): void {
     this.byPeer.set(peer, { refusal: rejection, here });
     if (here || rejection.code !== RIVAL_REJECTED) return;

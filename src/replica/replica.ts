@@ -24,7 +24,7 @@ import { turn } from "./turn.js";
 import { TermStarts } from "./term-starts.js";
 import { flushState } from "./writing.js";
 
-/** How long a stopping member waits for answers to what it has taken. */
+/** How long a stopping member waits for responses to what it has taken. */
 const RESPONSE_TIMEOUT_MS = 500;
 /** Deadline of a read that names none. */
 const READ_TIMEOUT_MS = 5_000;

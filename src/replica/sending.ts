@@ -14,7 +14,7 @@ export const QUIET_COMMIT_HOLD_MS = 10;
 
 /**
  * Sends the core's messages, but for a commit index that would go alone: the next append has it anyway, and alone it costs
- * both sides a message, an answer and two wake-ups, half of all there are with one operation in flight. It waits for
+ * both sides a message, a response and two wake-ups, half of all there are with one operation in flight. It waits for
  * a few milliseconds at most, and not at all for a peer that waits for it: one whose own command is committed with it, unless it
  * knows of that by the leader's disk and its own, and one that is told in the same turn that a read may be answered.
  *

@@ -53,7 +53,7 @@ function carryOut(member: Member, effects: Effects): boolean {
   if (effects.role !== null) roleChanged(member, effects.role);
   const sent = sendMessages(member, effects.messages);
   member.queue.push(effects.committed);
-  // The own disk first: no answer leaves without it, and a peer that is woken on this host may take the core away.
+  // The own disk first: no response leaves without it, and a peer that is woken on this host may take the core away.
   if (effects.persist !== null) persist(member, effects.persist);
   if (sent && effects.persist?.mustSync) member.transport.flush();
   for (const { to, meta, message } of effects.snapshotTo) sendSnapshot(member, to, meta, message);

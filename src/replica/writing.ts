@@ -7,8 +7,8 @@ const WRITE_ENTRIES = 1_000;
 const CUT_BYTES = 64 * 1024 * 1024;
 
 /**
- * Carries what was applied to the disk if it is time to, off the way of the answers; called after each slice of applying and
- * at each tick. At most one batch is under way, and what changes meanwhile collects, so a record that changes often is
+ * Carries what was applied to the disk if it is time to, off the way of the responses; called after each slice of applying and
+ * at each tick. At most one batch is in progress, and what changes meanwhile collects, so a record that changes often is
  * written once for many changes. What is not written at a crash is applied again from the log, which is cut only behind what
  * is written.
  */

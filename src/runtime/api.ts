@@ -97,7 +97,7 @@ export interface KvIterator {
 export interface KvStore {
   /**
    * Calls back once the batch is readable and, with `sync`, durable: in the order of the calls, never inside the call.
-   * Never throws; several calls may be under way. An empty synced batch still makes all earlier ones durable.
+   * Never throws; several calls may be in progress. An empty synced batch still makes all earlier ones durable.
    */
   write(
     ops: readonly WriteOp[],

@@ -5,7 +5,7 @@ import { fileOfStream } from "../wire/paths.js";
 export interface AuditEntry {
   /** grpc, smb, webdav or console. */
   readonly protocol: string;
-  /** The principal; of a refused login, the name that the client gave. */
+  /** The principal; of a rejected login, the name that the client gave. */
   readonly user: string;
   /** The account's name, where the principal is a SID. */
   readonly userName?: string | undefined;

@@ -1,10 +1,10 @@
-/** Entries that are added before the map is made anew, beyond those that it holds. */
+/** Entries that are added before the map is made again, beyond those that it holds. */
 const RENEW_AFTER = 1_024;
 
 /**
- * A map for what comes and goes by the thousand, like calls under way. A plain Map that has once grown old leaves its outgrown tables in
+ * A map for what comes and goes by the thousand, like calls in progress. A plain Map that has once grown old leaves its outgrown tables in
  * the engine's old generation, where they keep every entry alive until the next full collection: all calls would be copied there, and the
- * pauses for that are what clients see as their slowest answers. This one stays young, because it is made anew now and then.
+ * pauses for that are what clients see as their slowest answers. This one stays young, because it is made again now and then.
  */
 export class BusyMap<K, V> {
   #map = new Map<K, V>();

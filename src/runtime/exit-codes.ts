@@ -9,15 +9,15 @@ export const NODE_EXIT = {
   failed: 1,
   /** Wrong flag or configuration. */
   usage: 2,
-  /** Data folder damaged, of another node or of a newer version. */
+  /** Data directory damaged, of another node or of a newer version. */
   dataDamaged: 66,
-  /** Another process uses the data folder. */
+  /** Another process uses the data directory. */
   dataInUse: 67,
   /** A port is taken or an address is not ours. */
   addressInUse: 69,
   /** A broken invariant or an exception that was not caught. */
   internal: 70,
-  /** The data folder cannot be made or written. */
+  /** The data directory cannot be made or written. */
   dataUnwritable: 73,
   /** The disk failed under a running node: the first failed sync ends it (lessons L10, L21). */
   diskFailed: 74,

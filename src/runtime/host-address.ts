@@ -53,7 +53,7 @@ export class HostAddress {
     return isIP(ip) === 6 ? `[${ip}]:${parts.port}` : `${ip}:${parts.port}`;
   }
 
-  /** No answer came from the address of the last dial, or one of another node: it is the next one's turn. */
+  /** No response came from the address of the last dial, or one of another node: it is the next one's turn. */
   failed(): void {
     this.#turn++;
   }

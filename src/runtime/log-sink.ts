@@ -14,13 +14,13 @@ const FLUSH_WITHIN_MS = 200;
  * Takes lines and writes them without ever blocking or growing without bound: when the pipe is not read, whole lines
  * are dropped and counted, because a coordinator that waits for its log's reader is a coordinator that is down.
  *
- * A pipe or terminal is opened anew without blocking (changing the shared descriptor would change it for all others that
+ * A pipe or terminal is opened again without blocking (changing the shared descriptor would change it for all others that
  * holds it); a socket, as journald gives, goes through a non-blocking Socket; a file is appended to.
  */
 export class LogSink {
   #fd: number;
   readonly #file: Exclude<LogTarget, number> | null;
-  /** Of a file that was opened anew while a write to it was under way. */
+  /** Of a file that was opened again while a write to it was in progress. */
   #formerFd: number | null = null;
   readonly #ownsFd: boolean;
   readonly #socket: Socket | null;

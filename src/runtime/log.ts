@@ -22,7 +22,7 @@ export interface ProcessLog extends Log {
   droppedLines(): number;
   /** Resolves when everything is out or after a short wait. */
   flush(): Promise<void>;
-  /** Opens the file of the log anew, which may have been moved away. Throws when it cannot. */
+  /** Opens the file of the log again, which may have been moved away. Throws when it cannot. */
   reopen(): void;
   close(): void;
 }

@@ -6,7 +6,7 @@ const DURATION_BUCKETS_MS = [0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32, 64, 128, 256, 5
 const DURATION_BUCKETS_S = DURATION_BUCKETS_MS.map((ms) => ms / 1_000);
 
 const PREFIX = "holdfast_";
-/** Observations go into their buckets together: one by one, each would delay the answer whose sync it measures. */
+/** Observations go into their buckets together: one by one, each would delay the response whose sync it measures. */
 const OBSERVED_MAX = 128;
 
 type Labels = Record<string, string>;

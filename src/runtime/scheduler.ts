@@ -26,7 +26,7 @@ export const realScheduler: Scheduler = {
 };
 
 /**
- * Waking up costs an idle process more than what it then does. So a routine runs at the next multiple of its delay, in tenths of a
+ * Waking up costs an idle process more than what it then does. So a periodic timer runs at the next multiple of its delay, in tenths of a
  * second: together with the others, and about when those of other nodes do, whose messages come in the same waking.
  */
 function atRoundTime(delayMs: number, run: () => void): Timer {

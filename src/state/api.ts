@@ -52,7 +52,7 @@ export interface StateMachine extends StateView {
   apply(command: Command, context: ApplyContext): Applied;
   /** The records changed since the last call, each once, encoded; for the same disk batch as the applied index. */
   takeDirty(): DirtyRecord[];
-  /** Builds the state from records as they lie on disk. Refuses a format newer than this program knows. */
+  /** Builds the state from records as they lie on disk. Rejects a format newer than this program knows. */
   load(records: Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): void;
   /**
    * After `load`: derives indexes, checks cross references. With a bound it does at most so many short steps, so that a

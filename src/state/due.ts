@@ -48,7 +48,7 @@ function collect(store: Store, row: TimedRow, nowMs: number, limit: number, comm
 }
 
 /**
- * The next doomed handles. Goes on where the last call stopped, and round again until a whole round finds none: a proposal
+ * The next handles with a pending close. Goes on where the last call stopped, and round again until a whole round finds none: a proposal
  * may be lost. False when there is nothing more to look for.
  */
 function collectPendingCloses(

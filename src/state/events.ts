@@ -44,11 +44,11 @@ export const EventKind = {
   handleExpired: "handle-expired",
   /** Its file was renamed: [owner], which reaches the file by its path. */
   handleRenamed: "handle-renamed",
-  /** A folder goes with its last handle: for those who have it open only to watch it. */
+  /** A directory goes with its last handle: for those who have it open only to watch it. */
   folderGoes: "folder-goes",
   /** A handle left its session to move alone: [the session's owner]; the record names the session that it is in now. */
   handleMoved: "handle-moved",
-  /** A parked call has its answer: [owner of the session]. */
+  /** A parked call has its response: [owner of the session]. */
   pendingDone: "pending-done",
   /** A lease holder must be told: [owner of its session]. */
   leaseBreak: "lease-break",

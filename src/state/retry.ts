@@ -47,7 +47,7 @@ function attempt(tx: Tx, session: SessionRow, pending: PendingRow): v1.ICommandR
   const handle = tx.store.handles.byId.get(idOf(pending.r.handleId)) ?? null;
   if (command.openHandle) {
     const open = command.openHandle;
-    // What was under way when it came may have become an open of the old instance.
+    // What was in progress when it came may have become an open of the old instance.
     const takeover = takeOverApplication(tx, session, open);
     if (takeover !== null && "refuse" in takeover) return takeover.refuse;
     return attemptOpen(tx, { session, command: open, digest, parked: pending, takeover });

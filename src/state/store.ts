@@ -19,7 +19,7 @@ import {
 import { KeyTable, type KeyRow } from "./tables/resume-keys.js";
 import { SessionRow, SessionTable } from "./tables/sessions.js";
 
-/** Version of the record format that a cluster is founded with; it rises with the cluster's level. */
+/** Version of the record format that a cluster is bootstrapped with; it rises with the cluster's version. */
 export const FORMAT_VERSION = 1;
 
 /** What may become due. */

@@ -105,12 +105,12 @@ export class Tx {
 // The token is the client's secret: events go to operators and other nodes.
 const NO_TOKEN = new Uint8Array(0);
 
-/** A refusal. */
+/** A rejection. */
 export function fail(code: ErrorCode, message: string, extras?: ErrorExtras): v1.ICommandResult {
   return { error: errorDetail(code, message, extras) };
 }
 
-/** A refusal from a detail. */
+/** A rejection from a detail. */
 export function failed(error: v1.IErrorDetail): v1.ICommandResult {
   return { error };
 }

@@ -4,7 +4,7 @@ import { limits } from "../wire/limits.js";
 import { utf8Length } from "./ids.js";
 import { fail } from "./tx.js";
 
-/** A refusal, or null when the value may pass. */
+/** A rejection, or null when the value may pass. */
 export type Problem = v1.ICommandResult | null;
 
 /** The first problem of several. */

@@ -52,7 +52,7 @@ export class View {
     for (const row of this.store.nodes.values()) yield row.r;
   }
 
-  /** With the hashes: for logins, never for an answer. */
+  /** With the hashes: for logins, never for a response. */
   user(key: string): UserRecord | undefined {
     return this.store.users.get(key)?.r;
   }
@@ -128,7 +128,7 @@ export class View {
     for (const row of rows) yield row.toRecord();
   }
 
-  /** Of everything in a folder, at any depth. */
+  /** Of everything in a directory, at any depth. */
   *handlesBelow(share: string, path: string): Iterable<HandleRecord> {
     for (const row of this.store.handles.paths.below(share, path)) yield row.toRecord();
   }

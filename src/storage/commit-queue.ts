@@ -17,7 +17,7 @@ const KEPT_LATENCIES = 512;
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Group commit: one batch is under way, what comes meanwhile is merged into the next. The disk sets the pace: a slow
+ * Group commit: one batch is in progress, what comes meanwhile is merged into the next. The disk sets the pace: a slow
  * one gets larger batches. Writes reach the store and are acknowledged in the order of the calls (lesson L28).
  */
 export class CommitQueue {
@@ -76,7 +76,7 @@ export class CommitQueue {
   }
 
   /**
-   * How long the batch under way has been at it, in ms; 0 when there is none. An unsynced one counts too: what has to be
+   * How long the batch in progress has been at it, in ms; 0 when there is none. An unsynced one counts too: what has to be
    * synced waits behind it, and a disk may hang in either.
    */
   oldestPendingSyncMs(): number {

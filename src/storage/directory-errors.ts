@@ -11,7 +11,7 @@ interface Reason {
   readonly next: (directory: string) => string;
 }
 
-/** What the system refuses, and what to do about it. None of it says anything against the data. */
+/** What the system rejects, and what to do about it. None of it says anything against the data. */
 const REASONS: readonly Reason[] = [
   {
     codes: ["EACCES", "EPERM"],
@@ -87,7 +87,7 @@ const REASONS: readonly Reason[] = [
 ];
 
 /**
- * What RocksDB or the system says about a data folder, as a sentence that names the folder, the reason and the next step.
+ * What RocksDB or the system says about a data directory, as a sentence that names the directory, the reason and the next step.
  * Paths are never searched for words: they may hold any.
  */
 export function openError(directory: string, error: Error): StorageError {
@@ -122,7 +122,7 @@ export function isOutOfSpace(error: Error): boolean {
   return isFull(error) && !/^IO error: (No space left on device: )?While f(data)?sync/i.test(message);
 }
 
-/** Two processes on one data folder would destroy it. */
+/** Two processes on one data directory would destroy it. */
 export function inUse(directory: string, cause?: Error): StorageError {
   return new StorageError(
     "inUse",

@@ -6,7 +6,7 @@ import { isFull } from "./journal/files.js";
 const FILE = "reserve";
 const BLOCK = 1024 * 1024;
 
-/** The disk that a folder lies on; the reserve is a file of that size in the folder. */
+/** The disk that a directory lies on; the reserve is a file of that size in the directory. */
 export function directorySpace(directory: string): DiskSpace {
   const file = join(directory, FILE);
   return {

@@ -4,7 +4,7 @@ import type { Log, Meter, Scheduler, Timer } from "../runtime/api.js";
 export interface DiskSpace {
   /** Bytes that this process may still write. */
   freeBytes(): Promise<number>;
-  /** Makes sure that `bytes` are set aside; false when there is no room for them: then as many stay so as were before. */
+  /** Makes sure that `bytes` are set aside; false when there is no space for them: then as many stay so as were before. */
   reserve(bytes: number): Promise<boolean>;
   /** Gives back `bytes` of what is set aside, or all of it if that is less; answers how many. */
   release(bytes: number): Promise<number>;
@@ -12,11 +12,11 @@ export interface DiskSpace {
 
 /** Marks of the guard, in bytes of free space. */
 export interface DiskGuardOptions {
-  /** Set aside while there is room, given back in parts when there is none: what closing, renewing and compacting live on. */
+  /** Set aside while there is space, given back in parts when there is none: what closing, renewing and compacting live on. */
   readonly reserveBytes: number;
   /** Below this much free space the disk counts as full, until there is more than twice as much besides the reserve. */
   readonly fullBytes: number;
-  /** Between two looks while there is room but could be none soon. */
+  /** Between two looks while there is space but could be none soon. */
   readonly intervalMs?: number;
 }
 
@@ -29,7 +29,7 @@ const LOOK_MS = 250;
  */
 const RESERVE_PARTS = 4;
 
-/** No disk of a node is filled faster than this, so one with much room is looked at less often. */
+/** No disk of a node is filled faster than this, so one with much space is looked at less often. */
 const FILLED_BYTES_PER_MS = 4 * 1024 * 1024;
 const LOOK_MS_MAX = 2_000;
 
@@ -38,7 +38,7 @@ export type DiskFullListener = (full: boolean) => void;
 
 /**
  * Watches the free space and declares the disk full *before* a write fails: RocksDB does not go on after a failed
- * write, the database has to be opened anew. While it is full the owner refuses what adds data, so that what is left is
+ * write, the database has to be opened again. While it is full the owner rejects what adds data, so that what is left is
  * for closing, renewing and compacting. When that is used up as well, or others fill the disk faster than it looks,
  * `ranOut` tells it, and gives back a part of the reserve. When space returns the reserve is made whole again and
  * everything goes on without a human's help. The gap between the two thresholds keeps it from flapping.
@@ -82,7 +82,7 @@ export class DiskGuard {
     this.#listeners.push(listener);
   }
 
-  /** Takes a first look, sets the reserve aside if there is room, and goes on looking until `stop`. */
+  /** Takes a first look, sets the reserve aside if there is space, and goes on looking until `stop`. */
   async start(): Promise<void> {
     await this.look();
     this.#meter.gauge("disk_full", this.#full ? 1 : 0);

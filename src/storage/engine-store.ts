@@ -5,7 +5,7 @@ import { closedError, rejectionOf, storageFailed } from "./errors.js";
 import { isFull, isOutOfSpace } from "./directory-errors.js";
 import type { Witness } from "./sync-witness.js";
 
-/** Between two attempts to go on after the disk was full: time for an operator to make room. */
+/** Between two attempts to go on after the disk was full: time for an operator to release space. */
 const SPACE_RETRY_MS = 250;
 /** A database that is not closed by then will never be: the node ends, and is itself again at its next start. */
 const CLOSE_MAX_MS = 10_000;
@@ -34,7 +34,7 @@ export interface KvEngine {
 
 /** What an `EngineStore` needs around the database that it was given. */
 export interface EngineHost {
-  /** Opens the same database anew; rejects when it ends before synced batch `acknowledged`, see `lostWrites`. */
+  /** Opens the same database again; rejects when it ends before synced batch `acknowledged`, see `lostWrites`. */
   readonly reopen: (acknowledged: number) => Promise<KvEngine>;
   /**
    * Gives back a part of what was set aside for a full disk; answers whether there was any. Null: the first write without
@@ -55,14 +55,14 @@ interface Job {
 const EMPTY: KvIterator = { next: async () => [], close: async () => {} };
 
 /**
- * A KvStore on an engine. One write is under way at a time: the binding of RocksDB runs writes on a thread pool, where
+ * A KvStore on an engine. One write is in progress at a time: the binding of RocksDB runs writes on a thread pool, where
  * two of them could overtake each other. After the first failed write all later ones fail (lesson L21): what is in the
  * write-ahead log then is not known.
  *
- * A write that found no space is the exception, where the host says how to make room: RocksDB takes no further write,
+ * A write that found no space is the exception, where the host says how to release space: RocksDB takes no further write,
  * so the database is closed and opened again, which reads its log up to the torn end and makes durable what it finds.
  * Then the same batch is written again. Nothing was written after it, so whatever part of it is there already, the
- * result is the same. Until there is room the write just takes long, as on a disk that hangs.
+ * result is the same. Until there is space the write just takes long, as on a disk that hangs.
  */
 export class EngineStore implements KvStore {
   readonly #host: EngineHost;
@@ -193,7 +193,7 @@ export class EngineStore implements KvStore {
     return sleep(this.#host.scheduler, SPACE_RETRY_MS);
   }
 
-  /** Resolves once the database is open again, however long there is no room for that. */
+  /** Resolves once the database is open again, however long there is no space for that. */
   async #reopen(makeRoom: () => Promise<unknown>, why: Error): Promise<void> {
     for (;;) {
       await this.#afterMending();

@@ -2,9 +2,9 @@ import type { WriteOp } from "../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
 /**
- * What kind of failure it is. `damaged`: what is stored is not what was written. `inUse`: another process has the folder.
- * `unusable`: sound, but a person has to change something: rights, room, limits. `short`: the machine lacks something that
- * may come back by itself. `failed`: anything else that disk and system refuse.
+ * What kind of failure it is. `damaged`: what is stored is not what was written. `inUse`: another process has the directory.
+ * `unusable`: sound, but a person has to change something: rights, space, limits. `short`: the machine lacks something that
+ * may come back by itself. `failed`: anything else that disk and system reject.
  */
 export type StorageTrouble = "damaged" | "inUse" | "unusable" | "short" | "failed";
 
@@ -30,7 +30,7 @@ export const REBUILD_FROM_PEERS =
   "move the directory away, holdfast members remove NAME, then holdfast members add NAME --id NEW --grpc ADDRESS and start it with cluster.join: true; it is rebuilt from its peers";
 
 /**
- * Whether an error says that what is stored is not what was written: then the folder is of no use any more, and the node
+ * Whether an error says that what is stored is not what was written: then the directory is of no use any more, and the node
  * may not go on with it. A disk that is full, or whose writes fail, may be mended.
  */
 export function isDamage(error: unknown): boolean {

@@ -1,9 +1,9 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 
-/** The layout of the data folders that this program makes. It also reads those of format 1, which lie in RocksDB. */
+/** The layout of the data directories that this program makes. It also reads those of format 1, which lie in RocksDB. */
 export const FORMAT_VERSION = 2;
 
-/** Who this data folder belongs to. Written once, before anything else. */
+/** Who this data directory belongs to. Written once, before anything else. */
 export interface NodeIdentity {
   readonly formatVersion: number;
   readonly clusterId: string;
@@ -12,14 +12,14 @@ export interface NodeIdentity {
   readonly raftId: number;
   /** Rises when a member is added again after its disk was lost. */
   readonly incarnation: number;
-  /** Random, made with the folder: tells a wiped disk from the one that it replaced (hex, 32 characters). */
+  /** Random, made with the directory: tells a wiped disk from the one that it replaced (hex, 32 characters). */
   readonly diskId: string;
 }
 
 /** What the configuration says this node is. */
 export type ExpectedIdentity = Pick<NodeIdentity, "clusterId" | "name" | "raftId">;
 
-/** Refuses a folder of another cluster or another node; says which and what to do. */
+/** Rejects a directory of another cluster or another node; says which and what to do. */
 export function checkIdentity(found: NodeIdentity, expected: ExpectedIdentity): void {
   if (found.clusterId !== expected.clusterId)
     throw new HoldfastError(
@@ -45,7 +45,7 @@ export interface PeerDisk {
 }
 
 /**
- * Refuses a peer whose disk is not the one that it had: an older incarnation, or the same incarnation on another disk,
+ * Rejects a peer whose disk is not the one that it had: an older incarnation, or the same incarnation on another disk,
  * that is, a wiped one. Such a member has forgotten its votes and could vote twice. Null means welcome.
  */
 export function rejectPeerDisk(known: PeerDisk | undefined, said: PeerDisk): string | null {

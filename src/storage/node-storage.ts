@@ -23,7 +23,7 @@ import { batchesOf } from "./batches.js";
 export type StorageWorld = Pick<Runtime, "clock" | "scheduler" | "random" | "meter">;
 
 /**
- * Index and term at which the founders of a cluster begin: behind entry 1, which no log holds. So a member that joins
+ * Index and term at which the initial members of a cluster begin: behind entry 1, which no log holds. So a member that joins
  * later can get the configuration only by a snapshot. From a log that begins at 1 it would learn of the later members
  * alone, and elect among those.
  */
@@ -52,7 +52,7 @@ export class NodeStorage {
   #layout: Layout;
   #applied: AppliedPosition;
   #highestGeneration: number;
-  /** The generation that readers find; `#layout` runs ahead of it while the batch that installs a snapshot is under way. */
+  /** The generation that readers find; `#layout` runs ahead of it while the batch that installs a snapshot is in progress. */
   #readable: number;
   #receiver: SnapshotReceiver | null = null;
   #lastIndex = 0;
@@ -96,7 +96,7 @@ export class NodeStorage {
 
   /**
    * Makes an empty disk this node's: identity, and the configuration that the cluster begins with. Durable. `at` is
-   * BOOTSTRAP_INDEX for a founder, zero for a member that joins with an empty configuration.
+   * BOOTSTRAP_INDEX for an initial member, zero for a member that joins with an empty configuration.
    */
   async initialise(
     expected: ExpectedIdentity & { readonly incarnation: number },
@@ -149,8 +149,8 @@ export class NodeStorage {
   }
 
   /**
-   * Why a peer that says it has this disk is to be refused; null when it is welcome. It is then remembered. As long as the
-   * own log is empty no vote rests on it, and a founder may start again with another folder.
+   * Why a peer that says it has this disk is to be rejected; null when it is welcome. It is then remembered. As long as the
+   * own log is empty no vote rests on it, and an initial member may start again with another directory.
    */
   admitPeer(said: PeerDisk): string | null {
     return this.#peers.admit(said, this.#lastIndex <= BOOTSTRAP_INDEX);
@@ -274,7 +274,7 @@ export class NodeStorage {
   }
 
   /**
-   * Begins to receive a snapshot, or goes on with the one of the same transfer. Another transfer that was under way is
+   * Begins to receive a snapshot, or goes on with the one of the same transfer. Another transfer that was in progress is
    * dropped and swept away.
    */
   async receiveSnapshot(transferId: string, meta: SnapshotMeta): Promise<SnapshotReceiver> {
@@ -305,7 +305,7 @@ export class NodeStorage {
     this.#sweeper.sweep(stateRange(receiver.generation));
   }
 
-  /** How long the write under way has been at it: a stalled disk shows here before any error does. */
+  /** How long the write in progress has been at it: a stalled disk shows here before any error does. */
   oldestPendingSyncMs(): number {
     return this.#queue.oldestPendingSyncMs();
   }
@@ -320,7 +320,7 @@ export class NodeStorage {
     return this.#sweeper.idle();
   }
 
-  /** Waits for what is under way and closes the store. */
+  /** Waits for what is in progress and closes the store. */
   async close(): Promise<void> {
     await this.#sweeper.stop();
     await this.#queue.drain();
@@ -405,7 +405,7 @@ class PeerDisks {
     return [...this.known.keys()];
   }
 
-  /** Why a peer that says it has this disk is to be refused; null when it is welcome. It is then remembered. */
+  /** Why a peer that says it has this disk is to be rejected; null when it is welcome. It is then remembered. */
   admit(said: PeerDisk, unbound: boolean): string | null {
     const known = this.known.get(said.raftId);
     const rejection = unbound ? null : rejectPeerDisk(known, said);

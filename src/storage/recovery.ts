@@ -44,7 +44,7 @@ export interface Recovered {
 
 /**
  * Reads the single records of a store and checks that they fit together. An empty store gives a null identity; a
- * store with data but no identity, a record that fails its checksum or contradicts another one is refused with
+ * store with data but no identity, a record that fails its checksum or contradicts another one is rejected with
  * STORAGE_FAILED: guessing would mean voting twice or acknowledging what is lost.
  */
 export async function recover(kv: KvStore): Promise<Recovered> {

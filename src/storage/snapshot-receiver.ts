@@ -55,7 +55,7 @@ export class SnapshotReceiver {
 
   /**
    * Stores one chunk. A chunk that was stored already is passed over. Rejects with INVALID_ARGUMENT for a chunk of
-   * another transfer, out of order or not what was sent; the sender has to begin anew.
+   * another transfer, out of order or not what was sent; the sender has to start over.
    */
   async chunk(chunk: v1.ISnapshotChunk): Promise<void> {
     const sequence = chunk.sequence ?? 0;

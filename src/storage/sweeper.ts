@@ -44,7 +44,7 @@ export class Sweeper {
     while (this.#running !== null) await this.#running;
   }
 
-  /** Ends after the slice under way. */
+  /** Ends after the slice in progress. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#ranges.length = 0;

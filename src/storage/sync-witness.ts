@@ -62,7 +62,7 @@ export class SyncWitness implements Witness {
     return this.#syncing;
   }
 
-  /** Some file systems take new blocks for every write. A full disk must not end the node: the count lags until there is room. */
+  /** Some file systems take new blocks for every write. A full disk must not end the node: the count lags until there is space. */
   #failed(error: Error): void {
     if (!isFull(error)) this.#failure ??= error;
   }

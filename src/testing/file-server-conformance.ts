@@ -10,7 +10,7 @@ export type StopPoint = "announced" | "performed";
 /** A server that was started. */
 export interface RunningServer {
   /**
-   * Adds one to the counter under this request number. Answers the counter's value, or null when the server refused, is
+   * Adds one to the counter under this request number. Answers the counter's value, or null when the server rejected, is
    * gone, or did not answer within `waitMs`; not before some 100 ms then, so that it can be asked in a loop. Never rejects.
    */
   add(request: number, waitMs: number): Promise<number | null>;
@@ -50,7 +50,7 @@ const RESPONSE_TIMEOUT_MS = 1_500;
 
 /**
  * Longest wait for what a stopped owner says once it goes on, in milliseconds: longer than any takeover. A shorter one is
- * over before the owner goes on, and a late answer, which is the fault looked for, would not be heard.
+ * over before the owner goes on, and a late response, which is the fault looked for, would not be heard.
  */
 const LATE_RESPONSE_MS = 90_000;
 
@@ -66,9 +66,9 @@ async function untilAdded(server: RunningServer, request: number): Promise<numbe
 }
 
 /**
- * Asks a server that is to stop itself in a request, and again while it only refuses. One that lost its lease on the way
+ * Asks a server that is to stop itself in a request, and again while it only rejects. One that lost its lease on the way
  * resolves what it has announced and then answers without a stop: the next request is tried. Resolves with the request in
- * which it has stopped, whose answer is the counter's value too, and with what it will say once it goes on.
+ * which it has stopped, whose response is the counter's value too, and with what it will say once it goes on.
  */
 async function untilStopped(
   server: RunningServer,
@@ -151,7 +151,7 @@ export const fileServerConformance: readonly FileServerCase[] = [
       for (let request = 2; request <= 1 + STALLS_MAX; request++) {
         const stolen = await other.add(request, RESPONSE_TIMEOUT_MS);
         if (stolen === null) return assert.equal(await untilAdded(owner, request), request);
-        // Rightly so only when the owner has lost its lease meanwhile, as in a stall of the machine: then it refuses.
+        // Rightly so only when the owner has lost its lease meanwhile, as in a stall of the machine: then it rejects.
         assert.equal(
           await owner.add(request, RESPONSE_TIMEOUT_MS),
           null,

@@ -1,7 +1,7 @@
 import type { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 
-/** Who a member is on the wire. Frames of another cluster, another id or an older incarnation are refused. */
+/** Who a member is on the wire. Frames of another cluster, another id or an older incarnation are rejected. */
 export interface PeerIdentity {
   readonly clusterId: string;
   readonly raftId: number;
@@ -16,7 +16,7 @@ export type PeerWord = Pick<v1.IPeerHello, "level" | "build" | "clusterUid" | "e
 export interface Introductions {
   /** What this member says; asked at each handshake. */
   say(): PeerWord;
-  /** What a peer says, at either end of a link, before the link is up. Answers why it is refused, or null. */
+  /** What a peer says, at either end of a link, before the link is up. Answers why it is rejected, or null. */
   hear(peer: number, word: PeerWord): HoldfastError | null;
   /** This member leads: its word about a peer's disk counts for the cluster. */
   leads?(): boolean;
@@ -39,11 +39,11 @@ export interface PeerEvents {
   /** The link broke; the transport dials again by itself, backing off to well below an election timeout (lesson L8). */
   onDisconnected(peer: number, reason: string): void;
   /**
-   * The handshake of a link to the peer was refused, by the peer or, with `here`, by this member; the transport goes on
+   * The handshake of a link to the peer was rejected, by the peer or, with `here`, by this member; the transport goes on
    * dialling. With DISK_REJECTED the peer knows this member by another disk; with RIVAL_REJECTED another process has its place.
    */
   onRefused?(peer: number, rejection: HoldfastError, here?: boolean): void;
-  /** A snapshot begins to arrive: answers the sink that takes it, or null to refuse. */
+  /** A snapshot begins to arrive: answers the sink that takes it, or null to reject. */
   onSnapshot(from: number, first: v1.ISnapshotChunk): SnapshotSink | null;
 }
 

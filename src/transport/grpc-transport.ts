@@ -75,7 +75,7 @@ export class GrpcTransport implements Transport {
     } as unknown as UntypedServiceImplementation;
   }
 
-  /** Dials new members, hangs up on removed ones, and dials anew those that have moved. Skips this node itself. */
+  /** Dials new members, hangs up on removed ones, and dials again those that have moved. Skips this node itself. */
   setPeers(peers: readonly PeerTarget[]): void {
     if (this.#closed) return;
     const wanted = new Map(peers.map((peer) => [peer.raftId, peer]));
@@ -179,7 +179,7 @@ export class GrpcTransport implements Transport {
   }
 
   /**
-   * Two processes that run with copies of one data folder would take each other's links away, and vote twice. The one that
+   * Two processes that run with copies of one data directory would take each other's links away, and vote twice. The one that
    * answers at the member's address has its place; where none does, the one that was here first.
    */
   #rival(hello: v1.IPeerHello): HoldfastError | null {
@@ -216,7 +216,7 @@ export class GrpcTransport implements Transport {
     };
   }
 
-  /** A refused peer comes back ten times a second; a line is worth what is new. */
+  /** A rejected peer comes back ten times a second; a line is worth what is new. */
   #noteRejection(rejection: HoldfastError, name: string, peerAddress: string): void {
     this.#context.meter.count("peer_links_refused");
     if (rejection.message === this.#lastRejection) return;

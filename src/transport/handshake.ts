@@ -6,13 +6,13 @@ import { isMemberId } from "./raft-codec.js";
 
 /** This node, as it introduces itself. */
 export interface SelfIdentity extends PeerIdentity {
-  /** Random id of the data folder. */
+  /** Random id of the data directory. */
   readonly diskId: string;
   /** Absent: it says nothing more, and takes whatever others say. */
   readonly introductions?: Introductions;
 }
 
-/** What a peer said about its disk; the storage remembers it and answers why it is to be refused, or null. */
+/** What a peer said about its disk; the storage remembers it and answers why it is to be rejected, or null. */
 export type AdmitPeer = (said: {
   readonly raftId: number;
   readonly incarnation: number;
@@ -56,7 +56,7 @@ export function makeHello(self: SelfIdentity, to: number, toIncarnation: number)
 /** Why a peer may not call itself member `raftId` by this name; null when it may. */
 export type ProvePeer = (raftId: number, name: string) => string | null;
 
-/** Why a hello is refused; null when the peer is welcome. Says which of the things that must match does not. */
+/** Why a hello is rejected; null when the peer is welcome. Says which of the things that must match does not. */
 export function rejectHello(
   hello: v1.IPeerHello | null | undefined,
   self: SelfIdentity,
@@ -105,7 +105,7 @@ export function rejectHello(
   });
 }
 
-/** The answer to a hello. */
+/** The response to a hello. */
 export function makeWelcome(self: SelfIdentity): v1.IPeerWelcome {
   const { raftId, incarnation, diskId } = self;
   return { ...self.introductions?.say(), node: raftId, incarnation, disk: diskId };

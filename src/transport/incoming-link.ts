@@ -11,7 +11,7 @@ export type LinkCall = ServerDuplexStream<v1.IPeerFrame, v1.IPeerWelcome>;
 
 /** What an incoming link tells its owner. */
 export interface IncomingEvents {
-  /** Why a peer that would be welcome is refused: another process has its place. */
+  /** Why a peer that would be welcome is rejected: another process has its place. */
   rival(hello: v1.IPeerHello): HoldfastError | null;
   /** The handshake is through. */
   onHello(link: IncomingLink, from: number): void;

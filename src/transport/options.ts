@@ -1,7 +1,7 @@
 import type { ChannelOptions } from "@grpc/grpc-js";
 import { limits } from "../wire/limits.js";
 
-/** Version of the frames and their meaning. Peers with another one are refused. */
+/** Version of the frames and their meaning. Peers with another one are rejected. */
 export const PROTOCOL_VERSION = 1;
 
 /** Entries that one append may carry, as raft counts them: the rest of a message is for what is around each of them. */
@@ -16,12 +16,12 @@ export interface TransportOptions {
   /** Pause before the next dial: doubles from the first to the second. Far below an election timeout (lesson L8). */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
-  /** A peer that does not answer the handshake within this time is dialled anew. */
+  /** A peer that does not answer the handshake within this time is dialled again. */
   readonly handshakeTimeoutMs: number;
   /** A silent connection is probed after the first and given up after the second. */
   readonly keepaliveMs: number;
   readonly keepaliveTimeoutMs: number;
-  /** Chunks of a snapshot that may be under way without an acknowledgement. */
+  /** Chunks of a snapshot that may be in progress without an acknowledgement. */
   readonly snapshotWindow: number;
   /** A snapshot that makes no progress for this long is given up. */
   readonly snapshotStallMs: number;

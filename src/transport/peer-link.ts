@@ -43,7 +43,7 @@ export interface LinkEvents {
 
 const LINK = services.Peer["Link"] as MethodDefinition<v1.IPeerFrame, v1.IPeerWelcome>;
 
-/** What a handshake is refused with. */
+/** What a handshake is rejected with. */
 const REJECTIONS = new Set<ErrorCode>([
   ErrorCode.INVALID_ARGUMENT,
   ErrorCode.UNSUPPORTED_VERSION,

@@ -15,7 +15,7 @@ type ChunkStream = ClientDuplexStream<v1.ISnapshotChunk, v1.ISnapshotProgress>;
 
 const INSTALL = services.Peer["InstallSnapshot"] as MethodDefinition<v1.ISnapshotChunk, v1.ISnapshotProgress>;
 
-/** Errors after which the same chunks are worth sending again: the connection broke, and the peer did not refuse. */
+/** Errors after which the same chunks are worth sending again: the connection broke, and the peer did not reject. */
 const TRY_AGAIN = new Set<ErrorCode>([
   ErrorCode.NOT_READY,
   ErrorCode.CANCELLED,
@@ -25,7 +25,7 @@ const TRY_AGAIN = new Set<ErrorCode>([
 
 /**
  * Sends one snapshot on a connection of its own, so that it does not stand in the way of appends. At most a window of
- * chunks is under way and kept until acknowledged: after a reset exactly those are sent again, and the receiver passes
+ * chunks is in progress and kept until acknowledged: after a reset exactly those are sent again, and the receiver passes
  * over what it has.
  */
 export class SnapshotSender {

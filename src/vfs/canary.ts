@@ -116,7 +116,7 @@ export class Canary {
       this.failure = "";
     } catch (thrown) {
       const { code, message } = HoldfastError.from(thrown);
-      // The share's keeper reports why it is absent.
+      // The share's monitor reports why it is absent.
       const isNews = code !== ErrorCode.SHARE_UNAVAILABLE && message !== this.failure;
       this.runtime.log[isNews ? "warn" : "debug"](
         { share: this.share, error: message },

@@ -4,14 +4,14 @@ import { realScheduler } from "../runtime/scheduler.js";
 import { every } from "../runtime/wait.js";
 import { watchdogSocket, endedFile, type NodeWord } from "./protocol.js";
 
-/** How often a node looks for a companion that is not there, and whether what it knows has changed. */
+/** How often a node looks for a watchdog that is not there, and whether what it knows has changed. */
 const LOOK_MS = 2_000;
-/** A companion that is started again is back by then. */
+/** A watchdog that is started again is back by then. */
 const MISSED_AFTER_MS = 3 * LOOK_MS;
 
 /**
- * The node's end of the connection with its companion. The kernel closes it when the last thread of this process is gone, however that
- * came, and so tells the companion. Nothing in the node waits for it.
+ * The node's end of the connection with its watchdog. The kernel closes it when the last thread of this process is gone, however that
+ * came, and so tells the watchdog. Nothing in the node waits for it.
  */
 export class WatchdogLink {
   private readonly path: string;
@@ -33,7 +33,7 @@ export class WatchdogLink {
     this.look();
   }
 
-  /** What an operator should know; empty when nothing is wrong. A companion that never was there is not missed. */
+  /** What an operator should know; empty when nothing is wrong. A watchdog that never was there is not missed. */
   problem(): string {
     if (this.marked !== "") return `keepalived may consider this node down: ${this.marked}`;
     if (this.seenMs === null || this.said !== "" || performance.now() - this.seenMs < MISSED_AFTER_MS)
@@ -41,7 +41,7 @@ export class WatchdogLink {
     return "its watchdog has exited: if this node dies, failover waits for its lease to expire (start holdfast-companion)";
   }
 
-  /** Looks for the companion, and tells it what has changed. */
+  /** Looks for the watchdog, and tells it what has changed. */
   look(): void {
     if (this.marked !== "") this.unmark();
     if (this.socket !== null) return this.say();

@@ -1,6 +1,6 @@
 import { startWatchdog } from "./watchdog.js";
 
-// `holdfast-companion FOLDER`, FOLDER being the data folder of a node of this host. It runs beside the node, not below it: what ends the
+// `holdfast-companion FOLDER`, FOLDER being the data directory of a node of this host. It runs beside the node, not below it: what ends the
 // node must not end it.
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
 // Its log may lie on a full disk, or have lost its reader.

@@ -1,7 +1,7 @@
 import { openSync } from "node:fs";
 import { join } from "node:path";
 
-/** What a node tells its companion: all that it takes to report the node's end without the node. */
+/** What a node tells its watchdog: all that it takes to report the node's end without the node. */
 export interface NodeWord {
   readonly node: string;
   /** Drawn by the process at its start, in hexadecimal digits. */
@@ -20,7 +20,7 @@ const SOCKET_PATH_MAX = 100;
 /** There with a 1 from the end of a node to its next start: keepalived watches it (deploy/keepalived.conf). */
 export const endedFile = (directory: string): string => join(directory, "ended");
 
-/** Where the companion of the node with this data folder listens. */
+/** Where the watchdog of the node with this data directory listens. */
 export function watchdogSocket(directory: string): string {
   const path = join(directory, "companion.sock");
   if (process.platform === "win32") return `\\\\?\\pipe\\${path}`;

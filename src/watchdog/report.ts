@@ -44,7 +44,7 @@ function makeDurable(share: string): Promise<void> {
 }
 
 /**
- * One gRPC call by the runtime's own HTTP/2: the libraries that a node has for it take as much memory as all the rest of its companion.
+ * One gRPC call by the runtime's own HTTP/2: the libraries that a node has for it take as much memory as all the rest of its watchdog.
  * Resolves with whether the coordinator has answered without an error.
  */
 function call(address: string, word: NodeWord, path: string, frame: Buffer): Promise<boolean> {
@@ -71,7 +71,7 @@ function call(address: string, word: NodeWord, path: string, frame: Buffer): Pro
       te: "trailers",
     });
     let status: unknown;
-    // A refusal comes with the headers, an answer with the trailers.
+    // A rejection comes with the headers, a response with the trailers.
     request.on("response", (headers) => (status ??= headers["grpc-status"]));
     request.on("trailers", (trailers) => (status ??= trailers["grpc-status"]));
     request.once("error", () => end(false));

@@ -7,7 +7,7 @@ import { watchdogSocket, endedFile, type NodeWord } from "./protocol.js";
 const WORD_BYTES_MAX = 64 * 1024;
 
 /**
- * Waits beside a node for the end of its process, and tells the coordinators: they need not wait for the node's lease then. A companion that is not there, or
+ * Waits beside a node for the end of its process, and tells the coordinators: they need not wait for the node's lease then. A watchdog that is not there, or
  * hangs, costs no more than that time.
  */
 export async function startWatchdog(directory: string, say: (line: string) => void): Promise<Server> {

@@ -13,7 +13,7 @@ import { parseAddress } from "./address.js";
 import { limits } from "./limits.js";
 
 /**
- * What a channel shows, and what it wants to see. A function makes it for each channel anew: so certificates may change, and
+ * What a channel shows, and what it wants to see. A function makes it for each channel again: so certificates may change, and
  * `verify` can judge the certificate of the node that answers. `context` is the same for the raw TCP transport, null without TLS; where it is
  * absent, all calls go by gRPC.
  */
@@ -81,7 +81,7 @@ export function openChannel(...args: Parameters<typeof channelTo>): Client {
   return new Client(...channelTo(...args));
 }
 
-/** Resolves once the connection stands; throws NOT_READY when it is refused, DEADLINE_EXCEEDED at `deadlineMs` (Unix time). */
+/** Resolves once the connection stands; throws NOT_READY when it is rejected, DEADLINE_EXCEEDED at `deadlineMs` (Unix time). */
 export function whenConnected(client: Client, deadlineMs: number): Promise<void> {
   const channel = client.getChannel();
   return new Promise((resolve, reject) => {

@@ -2,8 +2,8 @@
 const HEARTBEATS_KEPT = 64;
 
 /**
- * Until when a node holds its lease, from the answers of coordinators. A lease runs from the moment at which a heartbeat
- * was sent, never from its answer: the promise may have been given right after the sending (guarantees.md).
+ * Until when a node holds its lease, from the responses of coordinators. A lease runs from the moment at which a heartbeat
+ * was sent, never from its response: the promise may have been given right after the sending (guarantees.md).
  */
 export class LeaseTerm {
   private members: readonly string[] = [];
@@ -33,7 +33,7 @@ export class LeaseTerm {
   }
 
   /**
-   * How many vote, as a coordinator says in an answer: the list here may be behind. What the members of the list said last
+   * How many vote, as a coordinator says in a response: the list here may be behind. What the members of the list said last
    * counts, so that a larger group is noticed at once, and a smaller one when each of them knows of it; what was said by
    * those that have gone does not, or a node would ask for a majority of a group that is no more, for ever.
    */
@@ -60,8 +60,8 @@ export class LeaseTerm {
   }
 
   /**
-   * This coordinator gives this incarnation no lease any more. Answers how many refuse by now. "by a majority": the others
-   * are too few for a lease. "by nobody": the answer was to an earlier incarnation, or from no member.
+   * This coordinator gives this incarnation no lease any more. Answers how many reject by now. "by a majority": the others
+   * are too few for a lease. "by nobody": the response was to an earlier incarnation, or from no member.
    */
   refusedBy(coordinator: string, sequence: number): "by nobody" | "by some" | "by a majority" {
     if (!this.sentMs.has(sequence)) return "by nobody";

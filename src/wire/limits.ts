@@ -3,7 +3,7 @@
  * allocated for the value; tested at the edge.
  */
 export const limits = {
-  /** One gRPC message, either direction. Peers split below it; a larger one is refused before it is decoded. */
+  /** One gRPC message, either direction. Peers split below it; a larger one is rejected before it is decoded. */
   messageBytesMax: 4 * 1024 * 1024,
   /** Fields in a client's message, at all depths: a page of staged files has 7,000. */
   messageFieldsMax: 50_000,
@@ -34,7 +34,7 @@ export const limits = {
   labelBytesMax: 256,
   /** A client's guid, a create guid, a lease key, a handle id: always exactly this many bytes. */
   guidBytes: 16,
-  /** Calls of one session that may be under way with a reply kept (semantics.md B6). */
+  /** Calls of one session that may be in progress with a reply kept (semantics.md B6). */
   slotsPerSession: 64,
   /** A stored reply. */
   replyBytesMax: 16 * 1024,
@@ -48,7 +48,7 @@ export const limits = {
   handlesPerSessionMax: 200_000,
   /** Handles of one session that close in the entry that ends its connection, its server or itself; more close in batches. */
   closesPerEntryMax: 1_000,
-  /** The same for their byte-range locks, from cluster level 7 on: each is a record to delete. */
+  /** The same for their byte-range locks, from cluster version 7 on: each is a record to delete. */
   lockReleasesPerEntryMax: 25_000,
   handlesMax: 2_000_000,
   /** Open files in the outcome of an EFFECT_HOLD. */
@@ -59,13 +59,13 @@ export const limits = {
   delegationNumbers: 16_384,
   /** Handles in one UseDelegation. */
   reclaimsPerCommandMax: 128,
-  /** Below cluster level 7. */
+  /** Below cluster version 7. */
   locksPerHandleMax: 10_000,
-  /** At cluster levels 4 to 6, where each change of a file's locks lists all of them. */
+  /** At cluster versions 4 to 6, where each change of a file's locks lists all of them. */
   locksPerFileMax: 10_000,
-  /** From cluster level 7 on. A close releases all locks of its handle in one entry, and a reconnect lists them. */
+  /** From cluster version 7 on. A close releases all locks of its handle in one entry, and a reconnect lists them. */
   lockRecordsPerFileMax: 25_000,
-  /** From cluster level 4 on. Each unlock tries them all again. */
+  /** From cluster version 4 on. Each unlock tries them all again. */
   waitingLocksPerFileMax: 512,
   lockElementsMax: 64,
   keysMax: 5_000_000,
@@ -94,7 +94,7 @@ export const limits = {
   breakAckMs: 35_000,
   /** The same for a lease with persistent handles: its holder may be in the middle of a failover. */
   breakAckPersistentMs: 60_000,
-  /** Recent name changes kept to refuse outdated observations. */
+  /** Recent name changes kept to reject outdated observations. */
   nameChangesKeptMax: 4_096,
   /** Tombstones kept per session before the oldest go. */
   tombstonesPerSessionMax: 1_024,
@@ -121,15 +121,15 @@ export const limits = {
   smbTreesMax: 1_024,
   /** SMB: a connection without a logon by then ends. */
   smbLogonWithinMs: 30_000,
-  /** SMB: requests that a client may have under way, in units of 64 KiB each. */
+  /** SMB: requests that a client may have in progress, in units of 64 KiB each. */
   smbCreditsMax: 8_192,
-  /** SMB: bytes of a connection's requests under way before its next ones wait, and the same of its answers. */
+  /** SMB: bytes of a connection's requests in progress before its next ones wait, and the same of its responses. */
   smbBytesUnderWayMax: 16 * 1024 * 1024,
-  /** SMB: requests that may wait for changes of one open folder. */
+  /** SMB: requests that may wait for changes of one open directory. */
   smbNotifiesMax: 64,
   /** Of one FSCTL_FILE_LEVEL_TRIM. */
   smbTrimRangesMax: 4_096,
-  /** SMB: what is kept of changes of an open folder until its client asks; beyond, it is told to look again. */
+  /** SMB: what is kept of changes of an open directory until its client asks; beyond, it is told to look again. */
   smbNotifyBytesMax: 64 * 1024,
   /** Entries in one page of a listing. */
   pageMax: 1_000,

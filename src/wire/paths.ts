@@ -1,4 +1,4 @@
-/** The folder that holds `path`; the empty path for a name directly below the share's root. */
+/** The directory that holds `path`; the empty path for a name directly below the share's root. */
 export function parentOf(path: string): string {
   const cut = path.lastIndexOf("/");
   return cut < 0 ? "" : path.slice(0, cut);

@@ -41,7 +41,7 @@ describe("a node without TLS", function () {
   };
 
   describe("writes to its audit log", () => {
-    /** The lines that `work` adds. The log is in order, so a refused login marks their end. */
+    /** The lines that `work` adds. The log is in order, so a rejected login marks their end. */
     async function linesOf(work: () => Promise<void>, protocol: string): Promise<string[]> {
       const mark = async () => {
         const before = at.audited().length;

@@ -188,7 +188,7 @@ describe("checks of a chaos run", () => {
   });
 
   it("counts a late write instead, where no fence keeps it out and a stop of its owner explains it", async () => {
-    // Client 1's increment to 1 was under way at n1 when that was stopped, and landed over client 2's to 2.
+    // Client 1's increment to 1 was in progress at n1 when that was stopped, and landed over client 2's to 2.
     const held: OpRecord = { ...op(1, "increment", "counter-0", 0, 50, 0), from: "n1" };
     const history = [
       held,
@@ -215,7 +215,7 @@ describe("checks of a chaos run", () => {
     ];
     for (const [why, fencing] of cases)
       assert.match((await run(fencing)).violations.join("; "), /^acknowledged write lost/, why);
-    // Nothing that it had under way gives this value.
+    // Nothing that it had in progress gives this value.
     const other = history.with(2, op(3, "increment", "counter-0", 90, 95, 0));
     assert.match((await run({ fence: "none", stops: [stop] }, other)).violations.join("; "), /write lost/);
   });

@@ -61,7 +61,7 @@ interface Hold {
 interface Pair {
   readonly take: OpRecord["op"];
   readonly give: OpRecord["op"];
-  /** The refusal that says that somebody has it; any other says nothing about it. */
+  /** The rejection that says that somebody has it; any other says nothing about it. */
   readonly taken: string;
   readonly noun: string;
 }
@@ -71,7 +71,7 @@ const PAIRS: readonly Pair[] = [
   { take: "open", give: "close", taken: "SHARING_VIOLATION", noun: "open" },
 ];
 
-/** Two clients never hold one: surely held from the answer to the taking to the call of the giving back. */
+/** Two clients never hold one: surely held from the response to the taking to the call of the giving back. */
 function checkHolds(history: readonly OpRecord[], pair: Pair, verdict: Verdict): void {
   const byTarget = new Map<string, Hold[]>();
   const open = new Map<string, OpRecord>();
@@ -104,7 +104,7 @@ function checkHolds(history: readonly OpRecord[], pair: Pair, verdict: Verdict):
 
 /**
  * The lock operations of each file are linearizable, and so are its opens. Each taking is a holder of its own: whose giving
- * back has no known outcome may be refused by what he has himself.
+ * back has no known outcome may be rejected by what he has himself.
  */
 function checkLinear(history: readonly OpRecord[], pair: Pair, verdict: Verdict): void {
   const operations: (Operation<LockInput, LockOutput> & { readonly target: string })[] = [];
@@ -211,7 +211,7 @@ async function checkPublished(
   for (const record of history) {
     if (record.op !== "publish") continue;
     const draft = record.target.replace("published", "draft");
-    // Refused for lack of room half way: the draft was made, and whoever made it was told that it is not published.
+    // Rejected for lack of room half way: the draft was made, and whoever made it was told that it is not published.
     if (record.outcome !== "done") unknown.add(draft).add(record.target);
     if (record.outcome !== "done") continue;
     const content = (await bytesOf(directory, record.target)).toString();

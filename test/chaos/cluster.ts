@@ -108,7 +108,7 @@ export class ChaosCluster {
     node.process = child;
   }
 
-  /** Ends the companion of a node: nobody reports the node's end then, until it is started again. */
+  /** Ends the watchdog of a node: nobody reports the node's end then, until it is started again. */
   endWatchdog(node: ChaosNode): Promise<void> {
     return end(node.inLab.watchdog, "SIGKILL");
   }

@@ -16,7 +16,7 @@ export class LateWrites {
   constructor(private readonly fencing: Fencing) {}
 
   /**
-   * True when `write` explains what was seen in `target` by `seenUs`: it was under way at a node while that was stopped,
+   * True when `write` explains what was seen in `target` by `seenUs`: it was in progress at a node while that was stopped,
    * and the node had gone on by then.
    */
   explains(write: OpRecord, target: string, seenUs: number, what: string): boolean {

@@ -173,7 +173,7 @@ class Actor {
     });
   }
 
-  /** Runs and records one operation; null when it was certainly refused. */
+  /** Runs and records one operation; null when it was certainly rejected. */
   async #op(op: Op, run: () => Promise<Result | null>): Promise<Result | null> {
     const callUs = nowUs();
     const from = this.#session.owner;

@@ -9,7 +9,7 @@ type Step = readonly [client: number, input: FileInput, output: FileOutput, from
 
 /**
  * A round in which each call ran from one time to another; they are begun in the order given. A loss of power tears a write
- * while those in `torn` are under way.
+ * while those in `torn` are in progress.
  */
 async function round(
   steps: readonly Step[],

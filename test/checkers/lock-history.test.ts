@@ -23,7 +23,7 @@ class Script {
   readonly history = new LockHistory();
   nowUs = 0;
 
-  /** Begins a call; the function that is answered ends it. Those that are never ended are under way for good. */
+  /** Begins a call; the function that is answered ends it. Those that are never ended are in progress for good. */
   begin(client: number, input: RangeLockInput, atUs: number): (atUs: number, done: boolean) => Promise<void> {
     let respond: (done: boolean) => void = () => {};
     this.nowUs = atUs;
@@ -140,7 +140,7 @@ interface Certain {
 
 /**
  * Locks and unlocks that take effect one after the other, in a table kept here, where many are never answered: the client
- * waits for the answer until the end of the run.
+ * waits for the response until the end of the run.
  */
 async function generated(prng: Prng, length: number): Promise<{ script: Script; certain: Certain[] }> {
   const script = new Script();
@@ -150,7 +150,7 @@ async function generated(prng: Prng, length: number): Promise<{ script: Script; 
     const there = lockers.filter(({ gone }) => !gone);
     if (there.length === 0) break;
     const locker = prng.pick(there);
-    // Two of them always hear an answer, so that something is known to the end.
+    // Two of them always hear a response, so that something is known to the end.
     const silent = locker.id >= 2 && prng.chance(0.15);
     locker.gone = silent;
     const holder = `${locker.id}.${locker.opens}`;

@@ -56,7 +56,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("does each mutating call once when the answer is lost with the node", async () => {
     const { world, cluster, handle } = await opened();
-    // n1 does the work and dies before its answers leave.
+    // n1 does the work and dies before its responses leave.
     cluster.link("n1").reachability = "mute";
     const appends = Promise.all([1, 2, 3].map((n) => handle.append(text(`part${n}`))));
     await world.until(() => cluster.effects.filter((effect) => effect.startsWith("append")).length === 3);
@@ -308,7 +308,7 @@ describe(`client: failover (SEED=${SEED})`, () => {
 
   it("repeats under another id what was refused for its handle: the refusal may be stored", async () => {
     const { world, cluster, handle } = await opened();
-    // The fake stores every answer, refusals included.
+    // The fake stores every answer, rejections included.
     for (const fake of cluster.handles.values()) fake.volatile += 100;
     assert.equal(await world.settle(handle.append(text("x"))), 0);
     for (const fake of cluster.handles.values()) fake.volatile += 100;

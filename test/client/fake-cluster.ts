@@ -19,7 +19,7 @@ interface FakeHandle {
   connectedTo: FakeStream | null;
 }
 
-/** An answer to give instead of the usual one; null lets the call through. */
+/** A response to give instead of the usual one; null lets the call through. */
 export type Interfere = (request: v1.FileRequest, node: string) => v1.IFileResponse | null | "silence";
 
 /**
@@ -70,7 +70,7 @@ export class FakeCluster {
     return node;
   }
 
-  /** The process dies: streams reset, connections refused. */
+  /** The process dies: streams reset, connections rejected. */
   kill(name: string): void {
     this.link(name).reachability = "refuse";
     this.network.cut(address(name));

@@ -5,7 +5,7 @@ import type { World } from "./world.js";
 
 /**
  * How a node's address behaves: `refuse`: connections fail at once; `blackhole`: nothing comes through in either
- * direction, not even a refusal; `mute`: what the client sends arrives, what the node answers does not.
+ * direction, not even a rejection; `mute`: what the client sends arrives, what the node answers does not.
  */
 export type Reachability = "up" | "refuse" | "blackhole" | "mute";
 

@@ -99,7 +99,7 @@ describe("client: gRPC network", () => {
     assert.equal(await codeOf(rejected), ErrorCode.NOT_READY);
     const server = await serve(echo, undefined, Number(address.split(":")[1]));
     cleanUp.push(() => server.kill());
-    // A connection that is kept after a failure pauses first, and refuses whoever asks meanwhile.
+    // A connection that is kept after a failure pauses first, and rejects whoever asks meanwhile.
     await network.openFileStream(address, 60_000, new Received());
   });
 

@@ -119,7 +119,7 @@ describe(`client: resume keys (SEED=${SEED})`, () => {
     return { world, network, coordinator, keys, link };
   }
 
-  /** n1 carries out what it gets and its answers are lost; then it dies. */
+  /** n1 carries out what it gets and its responses are lost; then it dies. */
   async function loseResponse<T>(started: ReturnType<typeof start>, call: () => Promise<T>): Promise<T> {
     const { world, network, coordinator, link } = started;
     const before = coordinator.applied.length;

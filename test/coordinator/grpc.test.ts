@@ -73,7 +73,7 @@ type Stub = Client & {
   ): void;
 };
 
-/** Commands of one stream, each with its answer. */
+/** Commands of one stream, each with its response. */
 class Calls {
   readonly #stream: Stream;
   readonly #waiting = new Map<number, (response: v1.ICoordinatorResponse) => void>();

@@ -8,7 +8,7 @@ const node = (name: string, incarnation: number): v1.ICommand => ({
   registerNode: { node: { name, incarnation, grpcAddress: `${name}:1`, shares: ["demo"] } },
 });
 
-/** Two nodes, and a session that the first one owns with an effect under way. */
+/** Two nodes, and a session that the first one owns with an effect in progress. */
 function begun() {
   const machine = createStateMachine();
   let index = 0;

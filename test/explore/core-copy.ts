@@ -106,7 +106,7 @@ function metaText(meta: SnapshotMeta): string {
   return `S${meta.index}.${meta.term}.${meta.confIndex ?? 0}${JSON.stringify(meta.confState)}`;
 }
 
-/** Only a leader's progress matters: becoming one makes it anew. */
+/** Only a leader's progress matters: becoming one makes it again. */
 function progressText(core: Core): string {
   return core.tracker.ids
     .map((id, i) => {

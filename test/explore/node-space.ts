@@ -52,7 +52,7 @@ export interface Outcome {
   readonly sent: readonly Flight[];
 }
 
-/** First index after the founding state. */
+/** First index after the bootstrap state. */
 export const BOOTSTRAP = 1;
 
 /** Numbers below this name messages, so that a pair of numbers fits a safe integer. */

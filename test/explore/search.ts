@@ -25,9 +25,9 @@ import { type Budget, remember, type World, withSent, withinCapacity, worldKey }
 export interface Scope {
   readonly name: string;
   readonly nodes: number;
-  /** Voters of the founding configuration; the others exist and wait. */
+  /** Voters of the bootstrap configuration; the others exist and wait. */
   readonly voters: readonly RaftId[];
-  /** Elections may reach this term; the group is founded in term 1. */
+  /** Elections may reach this term; the group is bootstrapped in term 1. */
   readonly termMax: number;
   /** Election timeouts of all members together, where the term alone does not bound them. */
   readonly timeouts: number;
@@ -45,7 +45,7 @@ export interface Scope {
   readonly smallAppends: boolean;
   /** Members 2 and 3 may change places without making another world; not where `change` names one of them. */
   readonly mirrored: boolean;
-  /** Messages under way from one member to another; beyond it the oldest kind of message on that link is lost. */
+  /** Messages in progress from one member to another; beyond it the oldest kind of message on that link is lost. */
   readonly linkCapacity: number;
   /** Whatever is proposed is awaited by clients of all other members. */
   readonly awaited: boolean;
@@ -316,7 +316,7 @@ function isRelevant(node: NodeState, message: Message): boolean {
   // Pre-votes are answered whatever their term, and what leaders send below the own term is answered too.
   if (core.options.preVote) return true;
   if (message.kind === MessageKind.Append || message.kind === MessageKind.Heartbeat) return true;
-  // A refusal tells what is committed, whenever it arrives.
+  // A rejection tells what is committed, whenever it arrives.
   if (message.reject && message.commit > disk.hardState.commit) return true;
   if (message.term < disk.hardState.term) return false;
   if (disk.hardState.term < message.term || core.term < message.term) return true;

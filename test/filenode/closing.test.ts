@@ -30,7 +30,7 @@ class Gate {
   }
 }
 
-/** Resolved with its answer, or null as long as there is none. */
+/** Resolved with its response, or null as long as there is none. */
 function watched(result: Promise<v1.IFileResponse>): { response: v1.IFileResponse | null } {
   const seen: { response: v1.IFileResponse | null } = { response: null };
   void result.then((response) => (seen.response = response));

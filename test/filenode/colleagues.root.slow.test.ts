@@ -73,7 +73,7 @@ describe("a share whose files belong to other users, served by an unprivileged n
     return give(path, mode, uid);
   }
 
-  /** Whatever the answer is, nothing stays pending. */
+  /** Whatever the response is, nothing stays pending. */
   async function ask(question: Question): Promise<v1.FileResponse> {
     node.send(question);
     const [{ response, pending }] = (await once(node, "message")) as [Response];

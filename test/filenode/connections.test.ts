@@ -126,7 +126,7 @@ describe("connections of a file node", () => {
     server.forceShutdown();
     for (let failed = 0; failed < FAILURES; failed++) await assert.rejects(ask());
     server = await serve(port);
-    // Not refused once: a call finds out for itself that the owner is back.
+    // Not rejected once: a call finds out for itself that the owner is back.
     await ask();
     forwarder.close();
   });

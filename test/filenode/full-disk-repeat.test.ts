@@ -138,7 +138,7 @@ describe("a call whose answer was lost, repeated while the leader's disk is full
     assert.deepEqual(again.open?.handle, first.open?.handle);
   });
 
-  // Cluster seed 11090007: it was answered as done, with nothing in the answer.
+  // Cluster seed 11090007: it was answered as done, with nothing in the response.
   it("that was set back to run again stays open, too", async () => {
     const request = alice.requestId();
     const options = alice.openRequest("second");

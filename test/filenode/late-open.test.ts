@@ -98,7 +98,7 @@ describe("an answer to an open that comes late", () => {
     });
   }
 
-  /** Closes what the node has of the file, while the answer to another open of it is still on its way. */
+  /** Closes what the node has of the file, while the response to another open of it is still on its way. */
   async function closeAll(): Promise<void> {
     for (const open of [mine, other])
       await alice.must({ close: { handle: open.handle ?? null } }, { request: alice.requestId() });

@@ -33,7 +33,7 @@ export class LocalCoordinator {
     return this.index;
   }
 
-  /** Executes a command at once. `take` gets the answer, then the events go out. */
+  /** Executes a command at once. `take` gets the response, then the events go out. */
   apply(command: v1.ICommand, take?: Take): v1.ICommandResult {
     const bytes = v1.Command.encode(command).finish();
     const record = v1.LogRecord.encode({ clusterTimeMs: this.clusterTimeMs, command: bytes }).finish();
@@ -59,7 +59,7 @@ export class LocalCoordinator {
         .every(({ error }) => error);
   }
 
-  /** Tells all watchers to load anew, as a member does that caught up by a snapshot. */
+  /** Tells all watchers to load again, as a member does that caught up by a snapshot. */
   resync(): void {
     for (const { events } of this.watches) events.onResync(this.index);
   }

@@ -4,7 +4,7 @@ import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
 import { TestClient, World } from "./world.js";
 
-/** Counts how often a folder is read. */
+/** Counts how often a directory is read. */
 class Counting extends MemoryVfs {
   reads = 0;
   stats = 0;

@@ -6,7 +6,7 @@ import { ErrorCode, HoldfastError } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { quiet, TestClient, type TestNode, World } from "./world.js";
 
-/** A share that takes half of each write and then refuses the rest, or the sync behind it, while `code` is set. */
+/** A share that takes half of each write and then rejects the rest, or the sync behind it, while `code` is set. */
 class Tight extends MemoryVfs {
   code: ErrorCode | null = null;
   at: "write" | "sync" = "write";

@@ -13,7 +13,7 @@ describe("a create whose session leaves the node before the answer", () => {
     const n2 = await world.start("n2");
     const alice = await TestClient.make(1).open(n1);
     const request = alice.openRequest("new", { disposition: 3 });
-    // Everything is on record; only the answer is missing.
+    // Everything is on record; only the response is missing.
     setCrashHook((point) => {
       if (point !== "effect.cleaned") return;
       setCrashHook(null);

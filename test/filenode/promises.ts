@@ -142,7 +142,7 @@ export const promises: Record<keyof typeof FILENODE_BUGS, () => Promise<void>> =
     await quiet();
     letGo();
     await Promise.all([cut, write]);
-    // It was announced after the cut, which is under way: it stands behind it.
+    // It was announced after the cut, which is in progress: it stands behind it.
     assert.equal(await alice.read(open), "con\0\0late");
   },
   async takenBackForgotten() {

@@ -14,7 +14,7 @@ function along(open: v1.IOpenReply, path: string, writing = true): v1.IReconnect
   return { handleId, createGuid: guidOf(path), persistent: true, path, writing };
 }
 
-/** A coordinator whose answer to the next connect is kept back, while the answers to later ones are given. */
+/** A coordinator whose response to the next connect is kept back, while the responses to later ones are given. */
 function heldConnects(coordinator: CoordinatorClient) {
   let armed = false;
   let arrived: () => void = () => {};

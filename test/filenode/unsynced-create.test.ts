@@ -3,7 +3,7 @@ import { Prng } from "../../src/testing/sim/prng.js";
 import { v1 } from "../../src/wire/index.js";
 import { TestClient, type TestNode, World } from "./world.js";
 
-/** A plain handle ends with its node, so its new file is not synced before the answer; whoever syncs content syncs the name. */
+/** A plain handle ends with its node, so its new file is not synced before the response; whoever syncs content syncs the name. */
 describe("a file that was made through a plain handle", () => {
   const plain = { kind: v1.HandleKind.PLAIN, createGuid: null };
   const ROUNDS = 20;

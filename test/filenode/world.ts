@@ -104,7 +104,7 @@ export class World {
     assert.equal(raised.error ?? null, null);
   }
 
-  /** Starts a node, or starts it anew under its next incarnation. */
+  /** Starts a node, or starts it again under its next incarnation. */
   async start(
     name: string,
     options: {
@@ -209,7 +209,7 @@ export class TestClient {
     return this;
   }
 
-  /** The same, in place of another session of this client, and whatever the answer is. */
+  /** The same, in place of another session of this client, and whatever the response is. */
   async askForSession(node: TestNode, previousSessionId = 0): Promise<v1.IFileResponse> {
     this.dial(node);
     const open = { clientGuid: this.guid, clientName: "test", timeoutMs: 60_000, protocolVersion: 1 };

@@ -9,7 +9,7 @@ export interface CertificateFiles {
   readonly key: string;
 }
 
-/** A certificate authority of a test, made with openssl in a folder of its own. */
+/** A certificate authority of a test, made with openssl in a directory of its own. */
 export class TestAuthority {
   readonly ca: string;
   private readonly caKey: string;

@@ -354,7 +354,7 @@ describe("the command line against a cluster", function () {
     });
   });
 
-  /** Moves the session by a plan, and is refused in every way in which it can be. */
+  /** Moves the session by a plan, and is rejected in every way in which it can be. */
   async function planned() {
     const from = String((await ownRow())["owner"]);
     const to = cluster.nodes.find((node) => node.name !== from)?.name ?? "";

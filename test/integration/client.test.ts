@@ -109,7 +109,7 @@ describe("client library on a real cluster", function () {
       assert.equal(await other.tryLock({ offset: 0, length: 10 }), true);
       await other.close();
     } finally {
-      // It finds itself declared down, and ends or registers anew.
+      // It finds itself declared down, and ends or registers again.
       cluster.signal(victim, "SIGCONT");
       await cluster.kill(victim);
       cluster.startNode(victim);

@@ -21,7 +21,7 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** Longest wait of a command for an answer: a mere bound, far beyond what a machine that is short of everything takes. */
+/** Longest wait of a command for a response: a mere bound, far beyond what a machine that is short of everything takes. */
 const TIMEOUT_FLAGS = ["--timeout", "100s"];
 const STATE_WITHIN_MS = 60_000;
 const UNDISTURBED_TRIES_MAX = 5;
@@ -83,7 +83,7 @@ interface Proc {
 export class TestCluster {
   private readonly running = new Map<string, Proc>();
   private isDestroyed = false;
-  /** Nodes that run another program than this one, and its folder. */
+  /** Nodes that run another program than this one, and its directory. */
   readonly programs = new Map<string, string>();
   /** What a node's process is told besides, from its next start on. */
   readonly environment = new Map<string, NodeJS.ProcessEnv>();
@@ -94,7 +94,7 @@ export class TestCluster {
     private readonly options: Readonly<Record<string, number>>,
   ) {}
 
-  /** Makes folder and configuration; starts nothing. */
+  /** Makes directory and configuration; starts nothing. */
   static async create(count = 3, options: Readonly<Record<string, number>> = {}): Promise<TestCluster> {
     const directory = serviceDirectory("holdfast-it-");
     const ports = await freePorts(2 * count);
@@ -283,7 +283,7 @@ export class TestCluster {
     return readFileSync(join(this.node(name).data, "log"), "utf8");
   }
 
-  /** Stops what runs, in order, and removes the folder. */
+  /** Stops what runs, in order, and removes the directory. */
   async destroy(): Promise<void> {
     this.isDestroyed = true;
     for (const [name, proc] of this.running) {

@@ -66,7 +66,7 @@ const LIVE_ELSEWHERE = `new Promise((resolve) => {
   }).observe(status, { childList: true });
 })`;
 
-/** PICTURES=folder keeps what was seen, for people to look at. */
+/** PICTURES=directory keeps what was seen, for people to look at. */
 async function keepPicture(page: Page, name: string): Promise<void> {
   const directory = process.env["PICTURES"];
   if (directory !== undefined)

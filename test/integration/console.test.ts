@@ -145,7 +145,7 @@ describe("the console", function () {
 
       await page.getByRole("link", { name: "Cluster" }).click();
       await page.getByRole("heading", { name: `${owner} is down.` }).waitFor();
-      // In one look: the row is drawn anew when a client comes back.
+      // In one look: the row is drawn again when a client comes back.
       const move = page.locator(".move", { hasText: `${owner} failed.` }).first();
       await move.locator("li").first().waitFor();
       const [whole = "", ...phases] = await move.locator("strong, li b").allTextContents();

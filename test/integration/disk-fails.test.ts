@@ -27,7 +27,7 @@ describe("a disk that fails under a running node", function () {
   const disks: TestDisk[] = [];
   const mounts: string[] = [];
 
-  /** Mounts at a node's folder; skips where nothing can be mounted. */
+  /** Mounts at a node's directory; skips where nothing can be mounted. */
   async function mounted(context: Mocha.Context, name: string, mount: () => Promise<void>): Promise<void> {
     const { config } = cluster.node(name);
     const text = readFileSync(config);

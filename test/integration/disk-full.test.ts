@@ -23,7 +23,7 @@ describe("a full disk", function () {
     return disk;
   }
 
-  /** A cluster with small disks at the folders that are named; skips where none can be mounted. */
+  /** A cluster with small disks at the directories that are named; skips where none can be mounted. */
   async function started(context: Mocha.Context, directories: readonly string[]): Promise<void> {
     cluster = await TestCluster.create();
     for (const node of cluster.nodes) copyFileSync(node.config, join(scratch, `${node.name}.yaml`));

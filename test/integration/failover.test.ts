@@ -121,7 +121,7 @@ describe("put and get of 200 MB while nodes die", function () {
     assert.equal(pending.length, 0, "every disturbance took place");
   }
 
-  /** The node that owns the session of the transfer under way. */
+  /** The node that owns the session of the transfer in progress. */
   async function owner(): Promise<string> {
     return until("the transfer has a connected session", 60_000, async () => {
       const sessions = await cluster.items<{ owner: string; client: string; state: string }>("sessions");

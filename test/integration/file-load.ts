@@ -5,7 +5,7 @@ import { connect, ErrorCode, HoldfastError, type Session } from "../../src/clien
 import { type TestCluster, until } from "./cluster.js";
 
 const WITHIN_MS = 120_000;
-/** What a call may end with that was under way, or whose handle, or whose file's name, the recovered member has not heard of. */
+/** What a call may end with that was in progress, or whose handle, or whose file's name, the recovered member has not heard of. */
 const MISSED: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OUTCOME_UNKNOWN,
   ErrorCode.OBJECT_NAME_COLLISION,
@@ -13,7 +13,7 @@ const MISSED: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.OBJECT_NAME_NOT_FOUND,
 ]);
 
-/** One kind of change, numbered from 1, in a folder of its own. */
+/** One kind of change, numbered from 1, in a directory of its own. */
 interface Work {
   begin(session: Session, directory: string): Promise<(n: number) => Promise<unknown>>;
   /** Checks that the files are whole, and answers the number of the last change in them. */
@@ -99,7 +99,7 @@ export async function fileLoad(cluster: TestCluster) {
         clients.every(({ answered }, i) => answered() >= (wanted[i] ?? 0)),
       );
     },
-    /** Waits for the calls under way. What was answered has to be in the files, and each file has to take a new content. */
+    /** Waits for the calls in progress. What was answered has to be in the files, and each file has to take a new content. */
     async check(): Promise<void> {
       stopped = true;
       for (const { folder, work, session, failure, answered } of clients) {

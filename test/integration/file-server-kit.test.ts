@@ -135,7 +135,7 @@ class Instance implements RunningServer {
       });
       if (response.ok) return ((await response.json()) as { value: number }).value;
     } catch {
-      // Gone or silent: no answer is what this interface calls null.
+      // Gone or silent: no response is what this interface calls null.
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
     return null;

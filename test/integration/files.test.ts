@@ -296,7 +296,7 @@ describe("the command line's files", function () {
     const DIRECTORY =
       /^folder: (it is a directory|already exists)$|^folder is a directory|^demo:folder exists/;
     type Verb = readonly [verb: string, run: (path: string) => Promise<unknown>, other: string | null];
-    /** `other`: a folder where the verb wants a file, or a file where it wants a folder. */
+    /** `other`: a directory where the verb wants a file, or a file where it wants a directory. */
     const finding: readonly Verb[] = [
       ["cat", (path) => names.cat(context(), path), "folder"],
       ["get", (path) => get(context(), path, join(directory, "got")), "folder"],

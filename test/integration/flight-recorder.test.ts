@@ -27,7 +27,7 @@ interface Row {
 
 const MOVES = repeats(2, 5);
 /**
- * A client's own figure comes a moment after its first answer, or is left out: of a machine that is busy with other things it may
+ * A client's own figure comes a moment after its first response, or is left out: of a machine that is busy with other things it may
  * come too late. What never agrees fails.
  */
 const TRIES_MAX = 4;
@@ -36,7 +36,7 @@ const ROUNDED_MS = 0.01;
 
 /** A client that writes without a pause, and what it can have waited around the latest change of its owner. */
 class Busy {
-  /** From its last answer seen here to its return, and from the question before that answer to the next answer. */
+  /** From its last response seen here to its return, and from the question before that answer to the next answer. */
   leastMs = 0;
   mostMs = 0;
   answers = 0;

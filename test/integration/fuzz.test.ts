@@ -28,7 +28,7 @@ const seed = seedOr(1);
 const RANDOM_PER_METHOD = 12;
 /** Of a call that may end by its deadline: a stream that is taken, and says nothing. */
 const CALL_MS = 1_500;
-/** Of a call whose answer is what is looked at: a mere bound. */
+/** Of a call whose response is what is looked at: a mere bound. */
 const RESPONSE_TIMEOUT_MS = 60_000;
 
 /** Every method of every service, the peer port's included. */
@@ -101,7 +101,7 @@ describe(`garbage at every RPC (SEED=${seed})`, function () {
     });
   }
 
-  /** Whatever a node refuses, it says so in our own words too; a deadline that passes here is grpc-js's to tell. */
+  /** Whatever a node rejects, it says so in our own words too; a deadline that passes here is grpc-js's to tell. */
   const isTyped = (path: string, result: ServiceError | "answered") => {
     if (result === "answered" || /^Deadline exceeded after/.test(result.details)) return;
     const detail = result.metadata?.get(ERROR_DETAIL_TRAILER)[0];

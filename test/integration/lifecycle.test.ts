@@ -42,7 +42,7 @@ interface Versions {
   readonly newer: Pair;
 }
 
-/** The cluster's record and the folder's identity, as they are and as the next version might write them. */
+/** The cluster's record and the directory's identity, as they are and as the next version might write them. */
 async function makeNewer(db: string): Promise<{ readonly state: Versions; readonly identity: Versions }> {
   const kv = await openStore(db);
   const all = await kv.iterate(Buffer.from([0x10]), Buffer.from([0x40])).next(100_000, 1e9);

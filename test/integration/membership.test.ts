@@ -127,7 +127,7 @@ describe("membership of real processes", function () {
   });
 
   it("one of the founders can be missing", async () => {
-    // With n4 as one of three voters, one of the founders can be missing.
+    // With n4 as one of three voters, one of the initial members can be missing.
     await cluster.kill("n1");
     await cluster.untilReady(["n2", "n4"]);
   });

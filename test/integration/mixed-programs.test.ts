@@ -23,10 +23,10 @@ describe("a cluster of two programs", function () {
     cluster = await TestCluster.create();
     for (const { name, config } of cluster.nodes) {
       cluster.programs.set(name, program);
-      // The first program refuses what it does not know.
+      // The first program rejects what it does not know.
       writeFileSync(config, readFileSync(config, "utf8").replace(/^ +adopt: always\n/m, ""));
     }
-    // Founded by the first program: a node can go back to it only with a folder that it has made.
+    // Bootstrapped by the first program: a node can go back to it only with a directory that it has made.
     cluster.startAll();
     await cluster.untilReady();
     for (const name of ["n2", "n3"]) {

@@ -112,7 +112,7 @@ async function pausedOnce(
   const network = new GrpcClientNetwork(realClock);
   try {
     const owner = cluster.nodes[0] ?? assert.fail();
-    // A stall of the machine costs the owner its lease, and this client begins anew.
+    // A stall of the machine costs the owner its lease, and this client starts over.
     const queued = await until("the first write is acknowledged", 60_000, () =>
       queueWrites(network, owner.grpc, name),
     );
@@ -124,7 +124,7 @@ async function pausedOnce(
       await until("the fence killed the owner", 60_000, () => !cluster.isRunning(owner.name));
     else {
       cluster.signal(owner.name, "SIGCONT");
-      // It notices that it was taken for dead, lets go of everything and registers anew.
+      // It notices that it was taken for dead, lets go of everything and registers again.
       await cluster.untilReady([owner.name]);
     }
     const content = await readFile(join(cluster.share, name));

@@ -256,7 +256,7 @@ describe("a cluster with TLS", function () {
     );
     const request = { context: session, share: "demo", path: "tls" };
     const elsewhere = byName(cluster.node("n2").grpc);
-    // A node that has stalled past its lease refuses until it holds the next.
+    // A node that has stalled past its lease rejects until it holds the next.
     await until("a call is passed on", 60_000, async () => {
       const stat = await fileCall<v1.IStatReply>(elsewhere, alice, "Stat", request);
       return stat.info?.size === 16;

@@ -52,7 +52,7 @@ describe("WebDAV of a cluster", function () {
   const once = (method: string, node: string, path: string, more: Ask = {}) =>
     ask(method, url(node, path), { ...login, ...more });
 
-  /** As clients do: where a connection ends without an answer they come again, and what is answered is final. */
+  /** As clients do: where a connection ends without a response they come again, and what is answered is final. */
   async function withRetries(...args: Parameters<typeof once>): Promise<Response> {
     return until(`${args[0]} ${args[2]} is answered`, WITHIN_MS, () => once(...args));
   }
@@ -119,7 +119,7 @@ describe("WebDAV of a cluster", function () {
     assert.deepEqual(new Set(await Promise.all(refreshed)), new Set([200]));
     const { code, stderr } = await drained;
     assert.equal(code, 0, stderr);
-    // One whose session has left is broken off without an answer, and then its client sends it again.
+    // One whose session has left is broken off without a response, and then its client sends it again.
     const again = (path: string) => status("PUT", "n3", path, { body: Buffer.alloc(SIZE, path) });
     const stored = await Promise.all(uploads.map(({ end }, i) => end().catch(() => again(`upload-${i}`))));
     assert.deepEqual(new Set(stored), new Set([201]));

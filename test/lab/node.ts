@@ -20,7 +20,7 @@ interface NodeSetup {
   readonly hasKeepalived: boolean;
 }
 
-/** A host with its mount, its Holdfast node and the node's companion, and what can happen to them. */
+/** A host with its mount, its Holdfast node and the node's watchdog, and what can happen to them. */
 export class LabNode {
   readonly name: string;
   readonly address: string;
@@ -60,7 +60,7 @@ export class LabNode {
     return isAlive(this.process) && !this.isDead;
   }
 
-  /** Starts the node and its companion, unless they run. Nothing restarts them by itself. */
+  /** Starts the node and its watchdog, unless they run. Nothing restarts them by itself. */
   start(): ChildProcess {
     const { node, checkout } = this.network;
     if (!isAlive(this.watchdog)) {
@@ -85,7 +85,7 @@ export class LabNode {
     return end(this.process, "SIGTERM");
   }
 
-  /** `kill -9` of the node alone: its companion and its mount live on. */
+  /** `kill -9` of the node alone: its watchdog and its mount live on. */
   kill(): Promise<void> {
     return end(this.process, "SIGKILL");
   }

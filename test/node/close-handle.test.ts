@@ -6,7 +6,7 @@ import type { v1 } from "../../src/wire/index.js";
 
 const TIMEOUT_MS = 5_000;
 
-/** A log that gives these refusals in turn, the last one for ever; null: it worked. */
+/** A log that gives these rejections in turn, the last one for ever; null: it worked. */
 function rig(...responses: readonly (ErrorCode | null)[]) {
   const world = { nowMs: 0, asked: [] as v1.ICommand[], pauses: [] as number[] };
   const record = { closeReason: "closed by ops" };

@@ -23,7 +23,7 @@ function message(bytes: Uint8Array, compressed = false): Buffer {
   return Buffer.concat([head, bytes]);
 }
 
-/** The head of a message that never comes: refused by its length alone. */
+/** The head of a message that never comes: rejected by its length alone. */
 function announced(length: number): Buffer {
   const head = Buffer.alloc(5);
   head.writeUInt32BE(length, 1);

@@ -31,7 +31,7 @@ describe("a gRPC server that stops", () => {
     response = [];
     ended = [];
     const member = { name: "n1", raftId: 1, grpc: "localhost:0", http: "127.0.0.1:0" };
-    // Nobody is given up for an answer that comes late.
+    // Nobody is given up for a response that comes late.
     const options = { connectionSilenceMsMax: 60_000 };
     server = new GrpcServer(
       checkConfig({ name: "n1", cluster: { id: "c", members: [member] }, data: "d", options }, "/"),
@@ -119,7 +119,7 @@ describe("a gRPC server that stops", () => {
     };
     const calls = [days(20), days(30), days(49), days(60), days(3_650)];
     await running(calls.length);
-    // A deadline in the past would have ended them before the answer of a later call.
+    // A deadline in the past would have ended them before the response of a later call.
     const last = execute();
     await running(calls.length + 1);
     for (const each of response.toReversed()) each();

@@ -33,7 +33,7 @@ describe("settings of shares", () => {
   beforeEach(() => {
     machine = createStateMachine();
     coordinator = new LocalCoordinator(machine);
-    // As the first program founded clusters.
+    // As the first program bootstrapped clusters.
     const shares = [{ name: "demo", continuouslyAvailable: true, scaleOut: true, leaseMask: 7 }];
     coordinator.apply({ initCluster: { clusterId: "c", shares } });
   });

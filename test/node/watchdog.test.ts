@@ -26,10 +26,10 @@ import { until } from "../until.js";
 
 const LINK = new URL("../../src/watchdog/link.js", import.meta.url).href;
 const WITHIN_MS = 60_000;
-/** Longer than from one look of a node at its companion to the next. */
+/** Longer than from one look of a node at its watchdog to the next. */
 const REST_MS = 2_500;
 
-/** A coordinator that only hears reports. The first `deaf` of them it refuses. */
+/** A coordinator that only hears reports. The first `deaf` of them it rejects. */
 async function coordinator(deaf = 0) {
   const heard: { node: string; secret: string }[] = [];
   const server = new Server();
@@ -148,7 +148,7 @@ describe("the companion of a node", function () {
     return { heard, word: { node: "n1", secret: "00", coordinators: [address], writesBack } };
   }
 
-  /** Puts a process in the companion's place, with the command of its unit. Programs in `directory` come first for it. */
+  /** Puts a process in the watchdog's place, with the command of its unit. Programs in `directory` come first for it. */
   async function deployed(log: "pipe" | number = "pipe"): Promise<ChildProcess> {
     await new Promise((resolve) => watchdog.close(resolve));
     const unit = readFileSync("deploy/holdfast-companion.service", "utf8");

@@ -1,6 +1,6 @@
 /** A case whose output differs from etcd's on purpose. An entry that has come to agree, or names no case, is an error. */
 export interface Divergence {
-  /** Folder and file, such as `interaction/campaign.txt`. */
+  /** Directory and file, such as `interaction/campaign.txt`. */
   readonly file: string;
   /** Line of the directive. */
   readonly line: number;

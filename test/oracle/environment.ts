@@ -28,7 +28,7 @@ import {
   withResponses,
 } from "./print.js";
 
-/** Something on its way to a member: a message, or the answer of one of its own storage threads. */
+/** Something on its way to a member: a message, or the response of one of its own storage threads. */
 export interface Envelope {
   readonly to: number;
   /** etcd's name of the kind, for delivery by kind. */
@@ -129,7 +129,7 @@ export class OracleNode {
     return text;
   }
 
-  /** etcd delivers each answer of the storage threads by itself, so the driver takes the batch apart. */
+  /** etcd delivers each response of the storage threads by itself, so the driver takes the batch apart. */
   private readyAsync(effects: Effects, batch: OutstandingBatch | null, send: (e: Envelope) => void): string {
     const texts = effects.messages.map((message) => describeMessage(message));
     for (const message of effects.messages) send(peerEnvelope(message));

@@ -1,4 +1,4 @@
-// Runs the real core against a folder of etcd's raft test files: DIR=folder, JSON=file for the figures.
+// Runs the real core against a directory of etcd's raft test files: DIR=directory, JSON=file for the figures.
 import { existsSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { describeDifference, type OracleReport, runOracle } from "./oracle.js";

@@ -16,7 +16,7 @@ export interface Failure {
 
 /** What running one file has shown. */
 export interface FileReport {
-  /** Folder and file. */
+  /** Directory and file. */
   readonly file: string;
   readonly passed: number;
   /** Differences that are listed with a reason. */
@@ -24,7 +24,7 @@ export interface FileReport {
   readonly failures: readonly Failure[];
 }
 
-/** What running a folder of test files has shown. */
+/** What running a directory of test files has shown. */
 export interface OracleReport {
   readonly files: readonly FileReport[];
   readonly passed: number;
@@ -36,7 +36,7 @@ export interface OracleReport {
 
 type RunCase = (test: TestCase) => string;
 
-/** The commands of each kind of file, by the folder that etcd keeps it in. */
+/** The commands of each kind of file, by the directory that etcd keeps it in. */
 const DRIVERS: Record<string, () => RunCase> = {
   interaction: () => {
     const driver = new InteractionDriver();
@@ -83,7 +83,7 @@ export function runFile(kind: string, text: string): { passed: TestCase[]; failu
   return { passed, failures };
 }
 
-/** Runs all files under `dir`, which holds the folders interaction, confchange and quorum, or some of them. */
+/** Runs all files under `dir`, which holds the directories interaction, confchange and quorum, or some of them. */
 export function runOracle(dir: string, divergences: readonly Divergence[] = DIVERGENCES): OracleReport {
   const files: FileReport[] = [];
   const seen = new Set<Divergence>();
@@ -113,7 +113,7 @@ export function runOracle(dir: string, divergences: readonly Divergence[] = DIVE
     passed: files.reduce((sum, f) => sum + f.passed, 0),
     diverged: files.reduce((sum, f) => sum + f.diverged, 0),
     failed: files.reduce((sum, f) => sum + f.failures.length, 0),
-    // Entries for files that are not there say nothing: another folder may be under test.
+    // Entries for files that are not there say nothing: another directory may be under test.
     stale: divergences.filter((d) => files.some((f) => f.file === d.file) && !seen.has(d)),
   };
 }

@@ -107,7 +107,7 @@ function namedIn(module: string, pattern: RegExp): string[] {
   return [...matches].map(([, to = ""]) => posix.join(posix.dirname(module), to));
 }
 
-/** The files and folders that a page links to. */
+/** The files and directories that a page links to. */
 function linksOf(page: string): string[] {
   // What looks like a link in a program is none.
   const text = readFileSync(join(root, page), "utf8").replaceAll(/^```.*?^```/gms, "");

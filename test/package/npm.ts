@@ -15,7 +15,7 @@ const environment = {
   PATH: `${dirname(process.execPath)}${delimiter}${process.env["PATH"]}`,
 };
 
-/** Runs a program in a folder to its end. */
+/** Runs a program in a directory to its end. */
 export function runIn(directory: string, command: string, ...args: string[]): Promise<Ended> {
   return ended(spawn(command, args, { cwd: directory, stdio: ["ignore", "pipe", "pipe"], env: environment }));
 }

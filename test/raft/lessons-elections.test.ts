@@ -10,7 +10,7 @@ import {
 } from "../../src/raft/index.js";
 import { bytes, Cluster, TestNode, testOptions, voters } from "./support/cluster.js";
 
-/** A member of a group of three whose log after the founding state has these terms. */
+/** A member of a group of three whose log after the bootstrap state has these terms. */
 function memberWith(term: number, ...terms: number[]): TestNode {
   const bootstrap = foundingState(voters(1, 2, 3));
   const entries = terms.map((t, i) => new Entry(t, 2 + i, EntryKind.Normal, new Uint8Array(0)));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Message, MessageKind, parseChanges, type RaftOptions } from "../../src/raft/index.js";
 import { bytes, Cluster } from "./support/cluster.js";
 
-/** With leases, members refuse votes for one election timeout after they start. */
+/** With leases, members reject votes for one election timeout after they start. */
 function afterGrace(cluster: Cluster): Cluster {
   for (const node of cluster.nodes.values()) node.core.graceTicks = 0;
   return cluster;
@@ -143,7 +143,7 @@ describe("raft lessons: reads", () => {
     leader.member.transferLeader(2);
     cluster.settle();
     assert.equal(late.length, 1);
-    // Rounds of heartbeats are answered while the order is under way, and the transfer is given up.
+    // Rounds of heartbeats are answered while the order is in progress, and the transfer is given up.
     for (let i = 0; i < 10; i++) {
       now += 5;
       cluster.tick(1, [1]);

@@ -6,7 +6,7 @@ import { createStateMachine, clusterVersionOf, NEWEST_LEVEL } from "../../src/st
 import { bareMember } from "./bare-member.js";
 import { conf, memberRecord, TestCluster } from "./cluster.js";
 
-/** Founders 1 to 3 with the product's own state machine, some of them of an older program. */
+/** Initial members 1 to 3 with the product's own state machine, some of them of an older program. */
 async function clusterWith(...older: number[]): Promise<TestCluster> {
   const cluster = new TestCluster(7, {}, createStateMachine);
   for (const id of older) cluster.older.add(id);

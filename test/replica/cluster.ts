@@ -38,7 +38,7 @@ export class TestCluster {
     this.network = new MemoryNetwork(this.world);
   }
 
-  /** A running cluster of founders with a ready leader. */
+  /** A running cluster of initial members with a ready leader. */
   static async of(
     size: number,
     seed = 1,

@@ -43,7 +43,7 @@ async function clusterOf(size: number): Promise<TestCluster> {
 
 describe("replica, a voter goes", () => {
   // Found by the simulator, cluster seeds 218 and 308143543: the other one of two did not know yet that it was alone, and
-  // asked for the vote of a process that had been stopped after the answer, for ever.
+  // asked for the vote of a process that had been stopped after the response, for ever.
   for (const action of ["remove", "demote"] as const)
     it(`the leader of two: once it is answered (${action}), it may be stopped for good`, async () => {
       const cluster = await clusterOf(2);

@@ -97,7 +97,7 @@ export class MemoryKv implements KvStore {
     }
   }
 
-  /** The power goes: what was not synced is lost, callbacks under way never come. */
+  /** The power goes: what was not synced is lost, callbacks in progress never come. */
   crash(): void {
     this.life++;
     this.waiting = [];

@@ -81,7 +81,7 @@ export class MemoryNetwork {
     return this.endpoints.has(a) && this.endpoints.has(b) && !this.cuts.has(key(a, b));
   }
 
-  /** The handshake of one link; who is refused hears why, as often as it tries. */
+  /** The handshake of one link; who is rejected hears why, as often as it tries. */
   private welcome(from: Endpoint, to: Endpoint): boolean {
     const rejection = to.introductions?.hear(from.id, from.introductions?.say() ?? {}) ?? null;
     if (rejection !== null) {

@@ -52,7 +52,7 @@ class Origin {
     proposeWaiting(this.member);
   }
 
-  /** So late that forwards without an answer are repeated, and a pause after a refusal is over. */
+  /** So late that forwards without a response are repeated, and a pause after a rejection is over. */
   later(): void {
     this.nowMs += FORWARD_RETRY_MS;
     repeatUnanswered(this.member);
@@ -109,7 +109,7 @@ describe("proposing: rounds of a leader", () => {
   });
 });
 
-/** What the first has sent last arrives at the second, and its answers come back. */
+/** What the first has sent last arrives at the second, and its responses come back. */
 function carry(from: Origin, to: Origin): void {
   const { forward } = from.sent[from.sent.length - 1] as v1.IPeerFrame;
   forwardReceived(to.member, from.member.raftId, forward as v1.IForward);

@@ -54,7 +54,7 @@ async function untilDefaultExpiry({ operator }: Deployment): Promise<void> {
   );
 }
 
-/** `install` refuses a host that is not ready for GlusterFS, before it has changed anything. */
+/** `install` rejects a host that is not ready for GlusterFS, before it has changed anything. */
 async function setUpGlusterAfterMistakes(site: Deployment): Promise<void> {
   const [n1] = site.hosts as [Host];
   const rejected = async (why: RegExp) => {

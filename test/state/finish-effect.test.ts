@@ -4,7 +4,7 @@ import { v1 } from "../../src/wire/index.js";
 import { guid, World } from "./harness.js";
 
 describe("the outcome of an effect", () => {
-  // It comes through the public door and is in the log before anybody looks at it: a member that stopped at it would stop again
+  // It comes through the public interface and is in the log before anybody looks at it: a member that stopped at it would stop again
   // at each start, and so would all others.
   it("with a create action that does not exist is refused, and the effect stays open for the right one", () => {
     const world = new World();

@@ -127,7 +127,7 @@ export class World {
   run(command: v1.ICommand): v1.ICommandResult {
     this.index++;
     const at = { index: this.index, clusterTimeMs: this.nowMs };
-    // Every other command searches the index of crowded files, so that each test covers both ways.
+    // Every other command searches the index by traits, so that each test covers both ways.
     const apply = () => this.machine.apply(wholeCommand(command), at);
     const { result, events } = this.index % 2 === 0 ? asIndexed(apply) : apply();
     this.events = [...events];
@@ -158,7 +158,7 @@ export class World {
     return result;
   }
 
-  /** Applies a command that has to be refused in this way. */
+  /** Applies a command that has to be rejected in this way. */
   refused(command: v1.ICommand, code: v1.ErrorCode): v1.ICommandResult {
     const result = this.run(command);
     assertCode(result, code);
@@ -273,7 +273,7 @@ export class World {
     return { openHandle: open };
   }
 
-  /** Opens and performs whatever effect that takes; the answer is the final one, or that of a parked call. */
+  /** Opens and performs whatever effect that takes; the response is the final one, or that of a parked call. */
   open(client: Client, spec: OpenSpec = {}): v1.ICommandResult {
     return this.perform(this.run(this.openCommand(client, spec)));
   }
@@ -287,7 +287,7 @@ export class World {
     return result.open.handle;
   }
 
-  /** Performs the effect of an answer on the fake files and records its outcome. */
+  /** Performs the effect of a response on the fake files and records its outcome. */
   perform(result: v1.ICommandResult, error?: v1.IErrorDetail): v1.ICommandResult {
     const effect = effectOf(result);
     return effect ? this.finish(effect, error) : result;
@@ -488,7 +488,7 @@ export class World {
   }
 }
 
-/** The effect that an answer asks to perform. */
+/** The effect that a response asks to perform. */
 export function effectOf(result: v1.ICommandResult): v1.IEffectRecord | null {
   if (result.open?.status === v1.OpenResult.Status.PERFORM) return result.open.effect ?? null;
   if (result.effect?.status === v1.EffectResult.Status.PERFORM) return result.effect.effect ?? null;
@@ -496,7 +496,7 @@ export function effectOf(result: v1.ICommandResult): v1.IEffectRecord | null {
   return null;
 }
 
-/** Asserts the code of a refusal by its name. */
+/** Asserts the code of a rejection by its name. */
 export function assertCode(result: v1.ICommandResult, code: v1.ErrorCode): void {
   assert.equal(
     v1.ErrorCode[result.error?.code ?? 0],

@@ -7,7 +7,7 @@ import { conflicts } from "./model/rules.js";
 
 /**
  * A sequential model of directory delegations, which nodes of earlier versions ask for: plain lists of who has which file open, on record or known to the holder's
- * node alone. Random programs hold a folder, make files in it, open them from elsewhere and give it back, with lost connections, dead
+ * node alone. Random programs hold a directory, make files in it, open them from elsewhere and give it back, with lost connections, dead
  * nodes and restarts in between.
  */
 interface ModelHandle {
@@ -26,7 +26,7 @@ interface ModelHold {
 }
 
 const DIRECTORY = "d";
-/** In the folder, and one beside it. */
+/** In the directory, and one beside it. */
 const PATHS = ["d/a", "d/b", "d/c", "b"];
 const CLIENTS = 3;
 const NODES = ["n1", "n2"];
@@ -73,7 +73,7 @@ class Runner {
   private readonly clients: Client[];
   private handles: ModelHandle[] = [];
   private hold: ModelHold | null = null;
-  /** Numbers of the opens that wait for the folder, in their order. */
+  /** Numbers of the opens that wait for the directory, in their order. */
   private waiters: number[] = [];
   private opens = 0;
 
@@ -201,7 +201,7 @@ class Runner {
     this.waiters = [];
   }
 
-  /** Its node gives the folder back first, and the files that were open there end like all others of the connection. */
+  /** Its node gives the directory back first, and the files that were open there end like all others of the connection. */
   private reconnect(number: number): void {
     if (this.waiters.length > 0) return;
     if (this.hold?.client === number) this.giveBack();
@@ -210,7 +210,7 @@ class Runner {
     this.handles = this.handles.filter(({ client }) => client !== number);
   }
 
-  /** Files that were open at the node are free, and so is the folder when its next owner has seen to it. */
+  /** Files that were open at the node are free, and so is the directory when its next owner has seen to it. */
   private kill(node: string): void {
     if (this.waiters.length > 0) return;
     const owned = this.clients.map((one) => this.world.session(one).owner === node);

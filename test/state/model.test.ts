@@ -280,7 +280,7 @@ class Runner {
     if (one.repeat) assert.equal(this.world.run(command).repeated, true);
   }
 
-  /** The other nodes enforce what was announced; then the answer is that of the event. */
+  /** The other nodes enforce what was announced; then the response is that of the event. */
   prepared(result: v1.ICommandResult): v1.ICommandResult {
     if (!isParked(result)) return result;
     for (const event of this.world.eventsOf("lock-prepare")) {

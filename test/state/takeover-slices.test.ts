@@ -171,7 +171,7 @@ describe("a takeover in several entries", () => {
     const { world, clients } = killed((before, [, , , , last]) => {
       before.run(before.openCommand(last as Client, { path: "new" }));
     });
-    // Refused at the node that the rule does not give it to: that one has something to resolve first.
+    // Rejected at the node that the rule does not give it to: that one has something to resolve first.
     const first = comesTo(world, clients[4] as Client, "n2");
     const second = comesTo(world, clients[4] as Client, "n3");
     assert.equal([first, second].filter(({ error }) => !error).length, 1);

@@ -35,7 +35,7 @@ const OF_THE_WITNESS: Harms = {
   removed: (file) => rmSync(file),
 };
 
-/** A folder as an earlier release leaves it when it is killed at once: with a witness that is still empty. */
+/** A directory as an earlier release leaves it when it is killed at once: with a witness that is still empty. */
 const EARLIER: Record<StoreKind, (directory: string) => Promise<void>> = {
   async journal(directory) {
     await (await openStore(directory)).close();

@@ -35,7 +35,7 @@ describe("a disk that becomes full at once, on a small file system", function ()
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Writes until `until` writes are under way or done; answers when the last has been answered. */
+  /** Writes until `until` writes are in progress or done; answers when the last has been answered. */
   function write(count: number): Promise<void> {
     const jobs = Array.from({ length: count }, () => {
       const n = written.length;

@@ -27,7 +27,7 @@ export interface Held {
   reply: v1.IOpenReply;
   /** Whether a failover leaves it; by default what its kind promises. */
   survives?: boolean;
-  /** What is done anew with a handle that a failover in between took and that was opened again. */
+  /** What is done again with a handle that a failover in between took and that was opened again. */
   again?: () => Promise<void>;
 }
 
@@ -131,7 +131,7 @@ export class TortureClient {
 
   /**
    * One more connection of the same session, bound to it at `address`, by default where the session is. What binding
-   * says may be changed; a refusal is thrown as its code's name.
+   * says may be changed; a rejection is thrown as its code's name.
    */
   async bind(more: Partial<v1.ICallContext> = {}, choices: Binding = {}): Promise<TortureClient> {
     const { addresses, principal } = this;
@@ -240,7 +240,7 @@ export class TortureClient {
     return response;
   }
 
-  /** Sends a request that has to be refused with this code. */
+  /** Sends a request that has to be rejected with this code. */
   async refused(code: ErrorCode, body: v1.IFileRequest, extras: Extras = {}): Promise<v1.IErrorDetail> {
     const { error } = await this.ask(body, extras);
     assert.equal(ErrorCode[error?.code ?? 0], ErrorCode[code], error?.message ?? `${this.name}: no error`);

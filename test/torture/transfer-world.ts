@@ -13,7 +13,7 @@ export class TransferWorld extends TortureWorld {
     for (const { name } of this.nodes) this.driveBy(name);
   }
 
-  /** A process that was started anew drives operations again. */
+  /** A process that was started again drives operations again. */
   driveBy(name: string): void {
     const node = this.node(name);
     assert(node?.process && node.replica);

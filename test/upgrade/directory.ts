@@ -34,7 +34,7 @@ export const quietRuntime = {
 /** Records of a state as they lie on disk, by key; both in hexadecimal digits. */
 export type Records = ReadonlyMap<string, string>;
 
-/** What a node has left in its data folder. */
+/** What a node has left in its data directory. */
 export interface Left {
   readonly entries: readonly Entry[];
   /** The last entry that is in `state`. */
@@ -43,7 +43,7 @@ export interface Left {
   readonly state: Records;
 }
 
-/** Reads the data folder of a node that does not run, with the storage code of this program or of a release. */
+/** Reads the data directory of a node that does not run, with the storage code of this program or of a release. */
 export async function readDirectory(
   data: string,
   { openStore, NodeStorage } = presentStorage,
@@ -104,7 +104,7 @@ const ALONE: Transport = {
   close: () => Promise.resolve(),
 };
 
-/** Opens a folder as a node does, without any peer, and applies what was committed. */
+/** Opens a directory as a node does, without any peer, and applies what was committed. */
 export async function opened(db: string, raftId: number): Promise<Replica> {
   const name = `n${raftId}`;
   const who = { clusterId: "local", name, raftId };

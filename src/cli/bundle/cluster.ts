@@ -16,7 +16,7 @@ export interface Part {
 const FETCH_MS = 3_000;
 const LISTS = ["ListNodes", "ListMembers", "ListFailovers", "ListOperations", "ListSessions"] as const;
 
-/** What the cluster says of itself; a question without an answer becomes the error that it got. */
+/** What the cluster says of itself; a question without a response becomes the error that it got. */
 export async function clusterParts(context: CliContext): Promise<Part[]> {
   const status = await collectStatus(context);
   const reachable = status.filter(({ error }) => error === null);

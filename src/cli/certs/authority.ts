@@ -6,7 +6,7 @@ import { usageError } from "../usage-error.js";
 import { quoted } from "../../wire/shell.js";
 import { caCertificate, leafCertificate } from "./x509.js";
 
-/** A certificate of the folder. */
+/** A certificate of the directory. */
 export interface Issued {
   readonly name: string;
   readonly file: string;
@@ -19,11 +19,11 @@ const CA = "ca";
 
 const newKey = () => generateKeyPairSync("ec", { namedCurve: "prime256v1" }).privateKey;
 
-/** An authority of one's own in a folder, with the certificates that it has signed: NAME.crt and NAME.key. */
+/** An authority of one's own in a directory, with the certificates that it has signed: NAME.crt and NAME.key. */
 export class Authority {
   constructor(private readonly directory: string) {}
 
-  /** Makes it; refuses where there is one, whose certificates would be good for nothing then. */
+  /** Makes it; rejects where there is one, whose certificates would be good for nothing then. */
   create(days: number): Issued {
     if (existsSync(this.file(CA, "key")))
       throw new HoldfastError(ErrorCode.NO_CHANGE, `${this.directory} already has a CA`, {

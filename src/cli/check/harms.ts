@@ -122,7 +122,7 @@ async function leaderName(context: CliContext): Promise<string> {
   throw new HoldfastError(ErrorCode.NO_QUORUM, "there is no leader", { next: "holdfast status" });
 }
 
-/** The pid of a node of this host. Refuses one that runs something else: the file may be older than its process. */
+/** The pid of a node of this host. Rejects one that runs something else: the file may be older than its process. */
 export function nodePid(data: string, node: string): number {
   const file = join(data, node, "pid");
   const next =

@@ -23,7 +23,7 @@ const UNDISTURBED_WITHIN_MS = 10_000;
 /**
  * A client that does what clients do, without a pause: lock, read, unlock on a file of its own. Locks need the leader and a
  * majority, reads need the owner, all need the session where it is: whatever stalls shows between two answers. Further
- * calls in flight are writes. Their answers do not count: they go on without a leader, and would hide its absence.
+ * calls in flight are writes. Their responses do not count: they go on without a leader, and would hide its absence.
  */
 export class Probe {
   private constructor(
@@ -52,7 +52,7 @@ export class Probe {
 
   /**
    * Probes for `leadMs`, while `harm` runs, and until one more round is answered that began after it. Where a round takes longer than the
-   * budget already before, nothing is harmed: that is the answer. Rejects with what `harm` rejects with, and with an answer
+   * budget already before, nothing is harmed: that is the response. Rejects with what `harm` rejects with, and with a response
    * that is wrong.
    */
   async during(harm: () => Promise<void>, budgetMs: number, leadMs: number): Promise<Measured> {
@@ -109,7 +109,7 @@ export class Probe {
         await this.round(budgetMs, responded);
       } catch (thrown) {
         const error = HoldfastError.from(thrown);
-        // A call that was refused until its deadline has the code of the refusal, and the deadline as its cause.
+        // A call that was rejected until its deadline has the code of the rejection, and the deadline as its cause.
         const { code } = HoldfastError.from(error.cause ?? error);
         if (code === ErrorCode.DEADLINE_EXCEEDED || code === ErrorCode.OUTCOME_UNKNOWN) return true;
         throw error;

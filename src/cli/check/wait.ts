@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
-/** Asks until there is an answer other than undefined; errors count as none. Rejects with DEADLINE_EXCEEDED. */
+/** Asks until there is a response other than undefined; errors count as none. Rejects with DEADLINE_EXCEEDED. */
 export async function pollUntil<T>(
   what: string,
   withinMs: number,

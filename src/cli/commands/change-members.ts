@@ -72,7 +72,7 @@ export async function demoteMember(context: CliContext, name: string): Promise<n
   return said(reached, name, "is now a learner", "");
 }
 
-/** `holdfast members remove`: refused when those who remain would have no majority alive. */
+/** `holdfast members remove`: rejected when those who remain would have no majority alive. */
 export async function removeMember(context: CliContext, name: string): Promise<number> {
   const reached = await reach(context);
   await change(reached.context, "remove", await byName(reached.context, name));

@@ -17,7 +17,7 @@ export async function checkHost(context: CliContext, options: { readonly config:
   const config = await nodeConfig(options.config);
   const host = await import("../../node/preflight/host.js");
   const owner = await host.otherOwner(config.data);
-  // What root makes in the folders the node could not use afterwards, and what root may do it may not.
+  // What root makes in the directories the node could not use afterwards, and what root may do it may not.
   if (owner !== null)
     throw usageError(
       `${config.data} belongs to ${owner}, but this command runs as root`,

@@ -95,7 +95,7 @@ async function acquire(
 /** What a call ends with that has waited for too long; what may have come of it goes with the session. */
 const IN_VAIN: ReadonlySet<ErrorCode> = new Set([ErrorCode.DEADLINE_EXCEEDED, ErrorCode.OUTCOME_UNKNOWN]);
 
-/** For ever, unless it is said otherwise. Not to wait at all is to wait for as long as an answer takes. */
+/** For ever, unless it is said otherwise. Not to wait at all is to wait for as long as a response takes. */
 function deadlineOf(wait: string | undefined): number {
   if (wait === undefined) return Infinity;
   return wait === "0" ? TELL_MS : parseDuration(wait, "--wait");

@@ -19,7 +19,7 @@ const MEMBER_COLUMNS: readonly Column<MemberRow>[] = [
   { title: "INCARNATION", right: true, wide: true, show: (row) => row.incarnation },
 ];
 
-/** Longest wait for the leader's own view beside the answer that is there already. */
+/** Longest wait for the leader's own view beside the response that is there already. */
 const PROGRESS_WAIT_MS = 1_000;
 
 /** Progress is known to the leader alone: when another has answered, it is asked for the rest. Without it there are dashes. */

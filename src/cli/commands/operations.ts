@@ -91,7 +91,7 @@ export function itemRow(item: Decoded<v1.IOperationItem>) {
   };
 }
 
-/** Whether anybody has said how long the client waited: its new owner, after its first answer there, or itself. */
+/** Whether anybody has said how long the client waited: its new owner, after its first response there, or itself. */
 function isMeasured(item: Decoded<v1.IOperationItem>): boolean {
   return item.state === "moved" && (item.reclaimUs > 0 || item.clientGapUs > 0);
 }
@@ -133,7 +133,7 @@ export function showOperation(context: CliContext, record: Decoded<v1.IOperation
   return state === "done" ? EXIT.ok : EXIT.failure;
 }
 
-/** Of an operation that ended before its end: a drain goes on with the same command, which plans anew. */
+/** Of an operation that ended before its end: a drain goes on with the same command, which plans again. */
 function whatIsLeft(record: Decoded<v1.IOperationRecord>, left: number, count: number): string {
   const from = [...new Set(record.items.map((item) => item.from))].join(", ");
   const next =

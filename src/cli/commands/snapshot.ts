@@ -84,7 +84,7 @@ export interface RestoreOptions {
   readonly yes?: boolean;
 }
 
-/** `holdfast snapshot restore`: a data folder for a member of a new cluster. */
+/** `holdfast snapshot restore`: a data directory for a member of a new cluster. */
 export async function restoreSnapshot(
   context: CliContext,
   file: string,

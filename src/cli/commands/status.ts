@@ -147,7 +147,7 @@ function withoutNowhere(rows: readonly StatusRow[]): [rows: StatusRow[], nowhere
   return [rows.filter((row) => !isNowhere(row)), rows.filter(isNowhere).map(({ address }) => address)];
 }
 
-/** What an operator should know while programs of several levels run together; null when they do not. */
+/** What an operator should know while programs of several versions run together; null when they do not. */
 function upgradeInProgress(rows: readonly StatusRow[], version: number): string | null {
   const newest = Math.max(...rows.map((row) => row.level ?? 0));
   const older = rows.filter((row) => row.level !== null && row.level < newest).map((row) => row.node);
@@ -155,7 +155,7 @@ function upgradeInProgress(rows: readonly StatusRow[], version: number): string 
   return `a rolling upgrade is in progress: the cluster version stays at ${version} until ${older.join(", ")} can run a newer one. Next: upgrade ${older.join(", ")}`;
 }
 
-/** Says so when a person may log in, or use a share, at one node and be refused at the next, as after a failover; null when not. */
+/** Says so when a person may log in, or use a share, at one node and be rejected at the next, as after a failover; null when not. */
 export function usersDiffer(rows: readonly StatusRow[]): string | null {
   const files = groupsBy(rows, "usersDigest");
   if (files !== null)

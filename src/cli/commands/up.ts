@@ -69,7 +69,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
   process.on("SIGTERM", onSignal);
   process.on("SIGHUP", onSignal);
   context.say(`starting ${nodes.map((node) => node.name).join(", ")}, data in ${shown(data)}`);
-  // This process is the companion of its nodes: it learns of their end from the kernel.
+  // This process is the watchdog of its nodes: it learns of their end from the kernel.
   const watchdogs = await Promise.all(nodes.map((node) => attachWatchdog(context, node)));
   for (const node of nodes) started.push(start(context, node));
   try {

@@ -85,7 +85,7 @@ function create(fresh: string, file: string): number {
   }
 }
 
-/** The node reads it as its own user or through its group, whichever user gives a password. It refuses a file that is open to others. */
+/** The node reads it as its own user or through its group, whichever user gives a password. It rejects a file that is open to others. */
 function keepOwnerAndMode(from: string, descriptor: number): void {
   const { uid, gid, mode } = statSync(from);
   const mine = fstatSync(descriptor);

@@ -8,7 +8,7 @@ import { isFree } from "../free-port.js";
 import { requireNodeParts } from "../node-parts.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 
-/** Three nodes of its own, in a temporary folder, on ports that were free. */
+/** Three nodes of its own, in a temporary directory, on ports that were free. */
 export class DemoCluster {
   private readonly processes = new Map<string, NodeProcess>();
   /** As under `holdfast up`, this process learns of its nodes' end from the kernel. */
@@ -55,7 +55,7 @@ export class DemoCluster {
     await this.untilReady(name);
   }
 
-  /** Stops what runs and removes the folder. */
+  /** Stops what runs and removes the directory. */
   async destroy(): Promise<void> {
     for (const process of this.processes.values()) if (process.alive) await process.stop();
     for (const watchdog of this.watchdogs) watchdog.close();

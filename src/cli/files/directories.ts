@@ -15,7 +15,7 @@ interface Change {
   readonly modifiedMs?: number;
 }
 
-/** The folders at the target of a tree, by their paths in it. */
+/** The directories at the target of a tree, by their paths in it. */
 export interface TargetDirectories {
   name(path: string): string;
   look(path: string): Promise<Entry>;
@@ -47,7 +47,7 @@ export function localDirectories(top: string): TargetDirectories {
   };
 }
 
-/** What folders can only get once they are full: each new name moves the time, and a read-only folder takes none. */
+/** What directories can only get once they are full: each new name moves the time, and a read-only directory takes none. */
 export class DirectoryFinish {
   /** Writable only for this transfer. */
   private readonly unlocked = new Set<Entry>();
@@ -59,7 +59,7 @@ export class DirectoryFinish {
     private readonly directories: readonly Entry[],
   ) {}
 
-  /** Opens the copies of read-only folders for what is to come. A folder that is read-only at the target alone is meant to refuse. */
+  /** Opens the copies of read-only directories for what is to come. A directory that is read-only at the target alone is meant to reject. */
   async unlock(there: ReadonlyMap<string, Entry>, coming: readonly Entry[]): Promise<void> {
     const filled = new Set(coming.map(directoryOf));
     await sideBySide(this.directories.filter(isReadOnly), async (directory) => {
@@ -95,7 +95,7 @@ export class DirectoryFinish {
     });
   }
 
-  /** One may fill the folder of another owner, but not change it. That fails no transfer. */
+  /** One may fill the directory of another owner, but not change it. That fails no transfer. */
   private async change(path: string, change: Change, what: string): Promise<void> {
     try {
       await this.target.change(path, change);

@@ -7,7 +7,7 @@ import { type CliContext, usageError } from "../context.js";
 import { errnoOf } from "../../wire/errno.js";
 import { num, printable } from "../../wire/format.js";
 
-/** A file or folder of a tree, whose top has the empty path; folders come before what they hold. */
+/** A file or directory of a tree, whose top has the empty path; directories come before what they hold. */
 export interface Entry {
   readonly path: string;
   readonly folder: boolean;
@@ -42,7 +42,7 @@ export function remoteEntry(path: string, info: v1.IFileInfo): Entry {
   };
 }
 
-/** The path of the folder that holds it. */
+/** The path of the directory that holds it. */
 export function directoryOf({ path }: Entry): string {
   return path.slice(0, Math.max(0, path.lastIndexOf("/")));
 }
@@ -62,7 +62,7 @@ async function unlessGone(found: Entry[], visit: () => Promise<void>): Promise<v
   });
 }
 
-/** A local folder and what it holds, at any depth. */
+/** A local directory and what it holds, at any depth. */
 export async function localEntries(context: CliContext, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
   const visit = async (directory: string): Promise<void> => {
@@ -89,7 +89,7 @@ export async function localEntries(context: CliContext, top: string): Promise<En
   return [localEntry(top, ""), ...found];
 }
 
-/** A folder of a share and what it holds, at any depth. */
+/** A directory of a share and what it holds, at any depth. */
 export async function remoteEntries(session: Session, top: string): Promise<Entry[]> {
   const found: Entry[] = [];
   const visit = async (directory: string): Promise<void> => {

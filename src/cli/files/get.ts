@@ -12,7 +12,7 @@ import { type OnInterrupt, READER_AWAY_MS, remote, withSession } from "./session
 import { Meter, progressOf, report } from "./transfer.js";
 import { errnoOf } from "../../wire/errno.js";
 
-/** A file that is written anew again and again is given up after so many looks. */
+/** A file that is rewritten again and again is given up after so many looks. */
 const TRIES_MAX = 5;
 
 /** `holdfast files get share:/path [LOCAL]`: the file appears under its name only when it is whole. */
@@ -48,7 +48,7 @@ export interface Fetch {
   readonly to: string;
 }
 
-/** Sees what arrives; after `begin` it counts anew. */
+/** Sees what arrives; after `begin` it counts again. */
 export interface Watcher {
   begin(): void;
   take(piece: Uint8Array): void;

@@ -30,7 +30,7 @@ export interface LocalFile {
   add(piece: Uint8Array): Promise<void>;
   /** True if these bytes stand at this place; a device does not know. */
   readonly holds?: (offset: number, piece: Uint8Array) => Promise<boolean>;
-  /** True when it may begin anew, with nothing of what was added. */
+  /** True when it may start over, with nothing of what was added. */
   restart(): Promise<boolean>;
   /** Everything is there: it takes its place. */
   finish(attributes: { readonly mode: number; readonly modifiedMs: number }): Promise<void>;
@@ -60,7 +60,7 @@ const SMALL = 64 * 1024;
 const CACHED = 64 * 1024 * 1024;
 
 /**
- * A file that grows under another name. The calls that only touch names and attributes are made at once: for a folder of small
+ * A file that grows under another name. The calls that only touch names and attributes are made at once: for a directory of small
  * files that costs a fifth.
  */
 class PartFile implements LocalFile {

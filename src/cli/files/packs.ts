@@ -5,7 +5,7 @@ import { type Entry, directoryOf } from "./entries.js";
 /** Files up to this size go together, and are read in one go. */
 export const SMALL = 64 * 1024;
 
-/** The small ones, by the path of their folder. */
+/** The small ones, by the path of their directory. */
 export function smallByDirectory(files: readonly Entry[]): Map<string, Entry[]> {
   const directories = new Map<string, Entry[]>();
   for (const file of files) {
@@ -18,7 +18,7 @@ export function smallByDirectory(files: readonly Entry[]): Map<string, Entry[]> 
   return directories;
 }
 
-/** Small files of one folder that go together. */
+/** Small files of one directory that go together. */
 export interface Pack {
   readonly path: string;
   readonly files: readonly Entry[];
@@ -39,7 +39,7 @@ export function packs(directories: ReadonlyMap<string, readonly Entry[]>): Pack[
   );
 }
 
-/** Within its folder. */
+/** Within its directory. */
 export function nameOf({ path }: Entry): string {
   return basename(path);
 }

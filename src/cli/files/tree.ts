@@ -29,9 +29,9 @@ interface Journey {
   /** What stands at the target already. */
   readonly there: readonly Entry[];
   readonly folders: TargetDirectories;
-  /** Makes a folder with its mode, but open to its owner. Answers the small files that came along; null: it was there. */
+  /** Makes a directory with its mode, but open to its owner. Answers the small files that came along; null: it was there. */
   makeDirectory(directory: Entry, small: readonly Entry[]): Promise<readonly Entry[] | null>;
-  /** Copies small files of one folder together; answers those that came. */
+  /** Copies small files of one directory together; answers those that came. */
   copyTogether?(directory: string, small: readonly Entry[]): Promise<readonly Entry[]>;
   /** `onBytes` hears how many bytes of the entry are through. */
   copy(entry: Entry, onBytes: (bytes: number) => void): Promise<void>;
@@ -57,7 +57,7 @@ export async function putTree(context: CliContext, local: string, target: string
       folders: directories,
       there: await thereAlready(session, to),
       makeDirectory: async ({ path, mode, modifiedMs }, small) => {
-        // Where they cannot come with the folder they go side by side, after it.
+        // Where they cannot come with the directory they go side by side, after it.
         const along: Entry[] = [];
         const options = {
           files: contents(local, session.putsWhole ? small : [], along),
@@ -245,7 +245,7 @@ async function travel(context: CliContext, onInterrupt: OnInterrupt, journey: Jo
   return links.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
-/** A folder needs the one above it. */
+/** A directory needs the one above it. */
 function byDepth(directories: readonly Entry[]): Entry[][] {
   const levels: Entry[][] = [];
   for (const directory of directories)

@@ -5,7 +5,7 @@ import { usageError } from "../usage-error.js";
 const MARK = "holdfast snapshot ";
 
 /**
- * Where a snapshot goes. A folder gets one file a snapshot, named by its moment, so that they sort by age. `several` are for a folder
+ * Where a snapshot goes. A directory gets one file a snapshot, named by its moment, so that they sort by age. `several` are for a directory
  * alone, which is made where it is not there yet.
  */
 export function targetOf(
@@ -24,7 +24,7 @@ export function targetOf(
   return { file: resolve(path, `holdfast-${moment}.snapshot`), folder: resolve(path) };
 }
 
-/** Leaves the latest `keep` of those that were made in this folder; answers what went. */
+/** Leaves the latest `keep` of those that were made in this directory; answers what went. */
 export function dropOldest(directory: string, keep: number): string[] {
   const made = readdirSync(directory).filter((name) =>
     /^holdfast-\d{4}-\d\d-\d\dT\d{6}Z\.snapshot$/.test(name),

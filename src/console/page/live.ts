@@ -60,7 +60,7 @@ export function nextWord(): Promise<void> {
   return new Promise((resolve) => void waiting.push(resolve));
 }
 
-/** For a request that is sent now: the function tells, if it has no answer, whether its node was lost, and waits for another. */
+/** For a request that is sent now: the function tells, if it has no response, whether its node was lost, and waits for another. */
 export function watchNode(): () => Promise<boolean> {
   const before = losses;
   return async () => {

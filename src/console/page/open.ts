@@ -45,7 +45,7 @@ export function openPage(): {
     asked = Date.now();
     const query = wanted();
     const response = await fetch(urlOf(`/open-files?${query}`)).catch(() => null);
-    // The user has typed or turned the page meanwhile: that has an answer of its own.
+    // The user has typed or turned the page meanwhile: that has a response of its own.
     if (!response?.ok || query !== wanted()) return;
     const page = (await response.json()) as OpenFilesPage;
     from = page.from;

@@ -3,7 +3,7 @@ import { button, el, pathText } from "./dom.js";
 import { urlOf } from "./live.js";
 import { visible } from "./words.js";
 
-/** Sends something that changes the cluster or its files; throws what the answer says is wrong. */
+/** Sends something that changes the cluster or its files; throws what the response says is wrong. */
 export async function ask<Answer>(method: string, url: string, body?: unknown): Promise<Answer> {
   const response = await fetch(urlOf(url), {
     method,
@@ -203,7 +203,7 @@ function show(title: string, content: Element): void {
   if (dialog().open) return;
   const asked = document.activeElement;
   const key = asked?.closest("[data-key]")?.getAttribute("data-key");
-  // The row may have been drawn anew meanwhile: then the browser does not find the button to go back to.
+  // The row may have been drawn again meanwhile: then the browser does not find the button to go back to.
   const back = () => {
     if (asked?.isConnected) return;
     const row = [...document.querySelectorAll("[data-key]")].find(

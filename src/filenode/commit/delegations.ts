@@ -229,7 +229,7 @@ export class Delegations {
     const take = ({ delegation }: v1.ICommandResult) => {
       const granted = { ...unused(delegation?.id ?? 0, key), isHeld: true };
       delegate.held.set(key, granted);
-      // The grant may be an earlier one, whose return is under way.
+      // The grant may be an earlier one, whose return is in progress.
       const isFresh = delegation?.generation === session.generation && !this.returning.has(granted.id);
       if (!isFresh || delegation?.nextNumber !== granted.id || core.stopping)
         void this.giveBack(session, granted);
@@ -251,7 +251,7 @@ export class Delegations {
       const running = [...(delegate?.work ?? [])].filter(({ under }) => under === delegation);
       if (running.length > 0) await Promise.allSettled(running.map(({ done }) => done));
       const command = { returnDelegation: { fence: session.fence(), id } };
-      // It is refused only if the session has left, which ends the delegation too.
+      // It is rejected only if the session has left, which ends the delegation too.
       void core.deferred.defer(session.id, command).then(() => this.returning.delete(id));
     }
     if (isAwaited) await core.deferred.committed(session.id);

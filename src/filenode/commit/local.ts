@@ -152,7 +152,7 @@ function grant(
   return { open: result };
 }
 
-/** If the state refuses it, `handle` is closed. */
+/** If the state rejects it, `handle` is closed. */
 function record(
   core: NodeCore,
   session: OwnedSession,

@@ -35,7 +35,7 @@ interface ShareParts {
   located?(share: Share): Promise<string>;
 }
 
-/** Makes the keepers of a node's shares; each checks its share once it is started. */
+/** Makes the monitors of a node's shares; each checks its share once it is started. */
 export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonitor {
   const { config, runtime, replica } = parts;
   const waitForFormerNodes = () => sleep(runtime.scheduler, LET_GO_MS);

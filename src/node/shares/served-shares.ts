@@ -52,7 +52,7 @@ export class ServedShares {
     return this.monitors("served").map(({ share }) => share);
   }
 
-  /** The keepers of all shares that are in force. */
+  /** The monitors of all shares that are in force. */
   get all(): ShareMonitor[] {
     return [...this.monitors("served"), ...this.monitors("new")];
   }
@@ -69,7 +69,7 @@ export class ServedShares {
     return [...ofNew, ...this.monitors("served").flatMap(({ doubts }) => doubts)];
   }
 
-  /** Call it once the node has caught up with the cluster. Returns the keepers, which the caller starts. */
+  /** Call it once the node has caught up with the cluster. Returns the monitors, which the caller starts. */
   begin(): ShareMonitor[] {
     this.follow();
     if (this.phase === "starting") this.phase = "running";

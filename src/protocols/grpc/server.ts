@@ -63,7 +63,7 @@ export function fileServiceHandlers(parts: FileServiceParts): {
     return { principal, address: String(from), ingress, protocol: "grpc" };
   };
 
-  /** A call inside a session: `wrap` makes the stream's form of the request, `pick` takes the reply out of the answer. */
+  /** A call inside a session: `wrap` makes the stream's form of the request, `pick` takes the reply out of the response. */
   const inSession =
     (
       method: string,

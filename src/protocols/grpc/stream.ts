@@ -6,15 +6,15 @@ import { doneWith } from "../../wire/piece.js";
 import type { FileNode, PeerInfo } from "../../filenode/api.js";
 import { Turns } from "../turns.js";
 
-/** Calls of one stream that may be under way before no more is read from it, and what they may carry both ways. */
+/** Calls of one stream that may be in progress before no more is read from it, and what they may carry both ways. */
 const IN_FLIGHT_MAX = 256;
 const BYTES_IN_FLIGHT_MAX = 32 * 1024 * 1024;
 /** Answers that may wait for a slow reader before no more is read from it. */
 const UNSENT_MAX = 64;
 
 /**
- * One FileService.Session stream as a channel of the file node. A client that does not read its answers is not read
- * from either: what it can make this node hold is bounded by its calls under way.
+ * One FileService.Session stream as a channel of the file node. A client that does not read its responses is not read
+ * from either: what it can make this node hold is bounded by its calls in progress.
  */
 export function serveStream(
   node: FileNode,

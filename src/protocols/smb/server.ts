@@ -131,14 +131,14 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
 export const ADDRESS_LEAVES_WITHIN_MS = 2_500;
 
 interface Steps {
-  /** Refuses new connections, and closes the others gracefully. */
+  /** Rejects new connections, and closes the others gracefully. */
   shut(): Promise<void>;
   open(): Promise<void>;
 }
 
 /**
  * A client that a drained node has disconnected comes back at once, to the same address. Were it served, it would lose its
- * requests in flight a moment later, when the virtual IP leaves. So connections are refused until then, and accepted again
+ * requests in flight a moment later, when the virtual IP leaves. So connections are rejected until then, and accepted again
  * afterwards, for clients that know no other address.
  */
 class ListenPause {

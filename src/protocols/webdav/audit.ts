@@ -6,7 +6,7 @@ import type { Place } from "./places.js";
 
 type Done = Pick<AuditEntry, "action" | "result">;
 
-/** Other methods are noted only when they are refused. */
+/** Other methods are noted only when they are rejected. */
 const ACTIONS: Readonly<Record<string, string>> = {
   GET: "open-read",
   PUT: "write",
@@ -31,7 +31,7 @@ export function auditRequest(exchange: Exchange): void {
     const { destination } = request.headers;
     if (typeof destination === "string" && /^(COPY|MOVE)$/.test(method)) to = urls.placeOf(destination);
   } catch {
-    // No URL: the request was refused.
+    // No URL: the request was rejected.
   }
   auditFile(exchange, { action, result }, place, to);
 }

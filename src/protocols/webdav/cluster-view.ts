@@ -6,7 +6,7 @@ export interface ClusterView {
   readonly node: string;
   /** Open handles at a path of a share; the empty path is the share itself. */
   handlesAt(share: string, path: string): Iterable<v1.IHandleRecord>;
-  /** Open handles of everything in a folder, at any depth. */
+  /** Open handles of everything in a directory, at any depth. */
   handlesBelow(share: string, path: string): Iterable<v1.IHandleRecord>;
   handlesOfSession(id: number): Iterable<v1.IHandleRecord>;
   session(id: number): v1.ISessionRecord | undefined;

@@ -8,7 +8,7 @@ export interface LockRoot {
   readonly directory: boolean;
 }
 
-/** An answer that is no success. `reason`: the element of RFC 4918 section 16 that names the condition, and what is in it. */
+/** A response that is no success. `reason`: the element of RFC 4918 section 16 that names the condition, and what is in it. */
 export class DavError extends Error {
   override readonly name = "DavError";
 
@@ -38,7 +38,7 @@ export function givenUp({ code, message }: HoldfastError): NoResponse {
   return waited ? new Unavailable(message) : new NoResponse(message);
 }
 
-/** Refusals that pass by themselves, or with the session that a request had here. */
+/** Rejections that pass by themselves, or with the session that a request had here. */
 export const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   ...ASK_AGAIN,
   ...SESSION_GONE,
@@ -79,7 +79,7 @@ const STATUS = new Map<ErrorCode, number>([
   [ErrorCode.DISK_FULL, 507],
 ]);
 
-/** What a refusal of the file node is in HTTP. */
+/** What a rejection of the file node is in HTTP. */
 export function statusOf(error: HoldfastError): number {
   // The rules tell a file that is in use from one that may not be touched by their words alone.
   if (error.code === ErrorCode.ACCESS_DENIED)

@@ -34,7 +34,7 @@ export interface Server {
   readonly sharesOf: (user: Login, ingress: Ingress) => readonly string[];
 }
 
-/** One request of a user who has logged in, and its answer. */
+/** One request of a user who has logged in, and its response. */
 export class Exchange {
   readonly ifLists: readonly ConditionList[];
   /** Handed in, wherever they stand in the header. */

@@ -14,7 +14,7 @@ import type { Client, DavSession, Sessions } from "./sessions.js";
 /** What stands at a place. */
 export type Info = v1.IFileInfo;
 
-/** How long a request waits for an answer. */
+/** How long a request waits for a response. */
 const RETRY_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 50;
 
@@ -110,7 +110,7 @@ export class Files {
     }
   }
 
-  /** Throws 409 where the folder that a new name goes into is not there. */
+  /** Throws 409 where the directory that a new name goes into is not there. */
   async checkParent(place: Place): Promise<void> {
     const parent = await this.stat(parentOf(place));
     if (!parent?.directory) throw new DavError(409, "the parent directory does not exist");
@@ -143,7 +143,7 @@ export class Files {
     });
   }
 
-  /** What is in a folder, page by page, in the order of names. */
+  /** What is in a directory, page by page, in the order of names. */
   async *list({ share, path }: Place): AsyncGenerator<readonly Info[]> {
     const page = (after: string, listing: number) =>
       this.read({ list: { share, path, after, listing, limit: limits.pageMax } });

@@ -23,7 +23,7 @@ const IDLE_MS = 5 * 60_000;
 
 /** Sees to the locks that live in sessions of this node: takes up those of dead nodes, and ends those that ran out. */
 export class LockKeeper {
-  /** By handle; on the monotonic clock. A lock that came from another node begins anew: never sooner than was promised. */
+  /** By handle; on the monotonic clock. A lock that came from another node starts over: never sooner than was promised. */
   private readonly deadlines = new Map<string, number>();
   private endLooks = (): void => {};
   private endArrivals = (): void => {};

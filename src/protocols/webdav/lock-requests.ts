@@ -53,7 +53,7 @@ export async function lock(exchange: Exchange): Promise<void> {
   });
 }
 
-/** Of two users who lock a folder and something in it at the same time, the log lets both: each looks again, and gives way. */
+/** Of two users who lock a directory and something in it at the same time, the log lets both: each looks again, and gives way. */
 async function undoUnlessAlone(exchange: Exchange, taken: Lock, made: boolean): Promise<void> {
   const { files, server } = exchange;
   try {
@@ -130,7 +130,7 @@ function lockInfoOf(root: Element): { exclusive: boolean; owner: string } {
   return { exclusive: scope === "exclusive", owner: text };
 }
 
-/** The first wish that can be read, within what is granted. */
+/** The first value that can be read, within what is granted. */
 function secondsOf(header: string | undefined): number {
   for (const requested of (header ?? "").split(",")) {
     const seconds = /^\s*Second-(\d+)\s*$/i.exec(requested)?.[1];

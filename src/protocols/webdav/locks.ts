@@ -16,7 +16,7 @@ export interface LockNote {
   /** What the client says of its owner: XML. Often the same text for all clients of a kind, so it does not tell them apart. */
   readonly owner: string;
   readonly exclusive: boolean;
-  /** It covers everything below a folder too. */
+  /** It covers everything below a directory too. */
   readonly deep: boolean;
   readonly seconds: number;
 }
@@ -92,7 +92,7 @@ export function parseNote(blob: Buffer): LockNote | null {
       return null;
     if (typeof owner !== "string" || Buffer.byteLength(owner) > limits.davOwnerBytesMax) return null;
     if (owner === "") return { token, owner, exclusive, deep, seconds };
-    // It goes into other users' responses: written anew, it is one well-formed element.
+    // It goes into other users' responses: written again, it is one well-formed element.
     const element = parseXml(Buffer.from(owner));
     if (element.space !== DAV || element.name !== "owner") return null;
     return { token, owner: writeXml(element), exclusive, deep, seconds };
@@ -110,7 +110,7 @@ export function locksAt(view: ClusterView, { share, path }: Place): Lock[] {
   return share === "" ? [] : locksOf(view, view.handlesAt(share, path));
 }
 
-/** The locks that cover a place: its own, and those on folders above that reach down to it. */
+/** The locks that cover a place: its own, and those on directories above that reach down to it. */
 export function locksCovering(view: ClusterView, place: Place): Lock[] {
   const locks = locksAt(view, place);
   for (let each = place; each.path !== ""; ) {
@@ -127,7 +127,7 @@ export function locksBelow(view: ClusterView, { share, path }: Place): Lock[] {
 /** What a request changes, as far as locks are concerned (RFC 4918, section 7). */
 export interface Change {
   readonly place: Place;
-  /** A name comes or goes: the folder's own lock counts too. */
+  /** A name comes or goes: the directory's own lock counts too. */
   readonly name?: boolean;
   /** Everything below changes with it. */
   readonly below?: boolean;

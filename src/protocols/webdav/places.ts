@@ -47,12 +47,12 @@ export function samePlace(a: Place, b: Place): boolean {
   return a.share === b.share && a.path === b.path;
 }
 
-/** True for what lies in the folder, at any depth. */
+/** True for what lies in the directory, at any depth. */
 export function isBelow(place: Place, directory: Place): boolean {
   return place.share === directory.share && paths.isBelow(place.path, directory.path);
 }
 
-/** The folder that holds it; a share's root is in no folder that can be changed. */
+/** The directory that holds it; a share's root is in no directory that can be changed. */
 export function parentOf({ share, path }: Place): Place {
   return { share, path: paths.parentOf(path) };
 }

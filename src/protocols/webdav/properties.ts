@@ -10,7 +10,7 @@ import type { DeadProperty } from "./property-store.js";
 import { typeOf } from "./read.js";
 import { DAV, escaped, fitsXml } from "./xml.js";
 
-/** A file or folder whose properties are asked for. */
+/** A file or directory whose properties are asked for. */
 export interface Item {
   readonly place: Place;
   readonly info: Info;
@@ -107,7 +107,7 @@ export function needsSpace({ space, name }: PropertyName): boolean {
   return space === DAV && Object.hasOwn(SPECIAL, name);
 }
 
-/** A whole property as it stands in an answer, or null where the thing does not have it. What a client has set comes first. */
+/** A whole property as it stands in a response, or null where the thing does not have it. What a client has set comes first. */
 export function propertyXml(name: PropertyName, item: Item, exchange: Exchange): string | null {
   const dead = item.dead.find((each) => each.space === name.space && each.name === name.name);
   if (dead !== undefined) return dead.xml;
@@ -115,7 +115,7 @@ export function propertyXml(name: PropertyName, item: Item, exchange: Exchange):
   return value === null ? null : element(name, value);
 }
 
-/** An element with a property's name; what is of WebDAV takes the prefix that the answer declares once. */
+/** An element with a property's name; what is of WebDAV takes the prefix that the response declares once. */
 export function element({ space, name }: PropertyName, inner = ""): string {
   const [tag, declared] = space === DAV ? [`D:${name}`, ""] : [name, ` xmlns="${escaped(space)}"`];
   return inner === "" ? `<${tag}${declared}/>` : `<${tag}${declared}>${inner}</${tag}>`;

@@ -18,7 +18,7 @@ export interface LapsedLock extends LockNote {
   readonly wallMs: number;
 }
 
-/** What is kept of a file or folder besides itself. */
+/** What is kept of a file or directory besides itself. */
 export interface Kept {
   readonly properties: readonly DeadProperty[];
   readonly lapsed?: LapsedLock | undefined;

@@ -32,7 +32,7 @@ interface Question {
   readonly namesOnly: boolean;
 }
 
-/** PROPFIND: the properties of a thing, or also of what is in a folder. */
+/** PROPFIND: the properties of a thing, or also of what is in a directory. */
 export async function propfind(exchange: Exchange): Promise<void> {
   const question = questionOf(exchange, await exchange.body());
   const root = exchange.place.share === "";
@@ -100,7 +100,7 @@ async function* members(
       .map((share) => shareResponse(exchange, question, { share, path: "" }));
     return yield (await Promise.all(shares)).join("");
   }
-  // Most folders have nothing kept beside their files: then it is not looked for file by file.
+  // Most directories have nothing kept beside their files: then it is not looked for file by file.
   const kept = await server.properties.namesIn(place);
   const { clock, scheduler } = server.runtime;
   for await (const page of files.list(place)) {

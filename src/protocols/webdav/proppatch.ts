@@ -21,7 +21,7 @@ const MODIFIED = new Set([
   `${DAV} getlastmodified`,
   `${WINDOWS} Win32LastModifiedTime`,
 ]);
-/** What Explorer sets after each copy, and no share keeps: refused, it would call the copy a failure. */
+/** What Explorer sets after each copy, and no share keeps: rejected, it would call the copy a failure. */
 const TAKEN_FOR_GRANTED = new Set(["Win32CreationTime", "Win32LastAccessTime", "Win32FileAttributes"]);
 
 /** PROPPATCH: sets and removes properties, all of them or none. */

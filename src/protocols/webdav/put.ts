@@ -53,7 +53,7 @@ export async function put(exchange: Exchange): Promise<void> {
   );
 }
 
-/** Where the size is known it is refused before it is sent. */
+/** Where the size is known it is rejected before it is sent. */
 async function checkSpace(exchange: Exchange, { share }: Place): Promise<void> {
   const length = Number(
     exchange.header("content-length") ?? exchange.header("x-expected-entity-length") ?? 0,
@@ -78,7 +78,7 @@ async function stored(
 }
 
 /**
- * A client whose answer was lost with a node comes again with the conditions of before, and gives its file up at 412. Where the
+ * A client whose response was lost with a node comes again with the conditions of before, and gives its file up at 412. Where the
  * very content that it brings stands there already, what it asks for has happened (RFC 9110, 13.1.1).
  */
 async function repeated(exchange: Exchange, place: Place, info: Info, rejection: DavError): Promise<void> {
@@ -106,7 +106,7 @@ async function repeated(exchange: Exchange, place: Place, info: Info, rejection:
   exchange.answer(204, { etag: etagOf(info) });
 }
 
-/** A part is on stable storage before its answer: after a failure the length tells where to go on. */
+/** A part is on stable storage before its response: after a failure the length tells where to go on. */
 async function putPart(exchange: Exchange, place: Place, info: Info | null, range: string): Promise<void> {
   const match = /^bytes (\d+)-(\d+)\/(\d+|\*)$/.exec(range);
   const [from, last] = [Number(match?.[1]), Number(match?.[2])];

@@ -23,7 +23,7 @@ function harmless(type: string): Record<string, string> {
   };
 }
 
-/** GET and HEAD: a file or a part of it; a folder as a list for people. */
+/** GET and HEAD: a file or a part of it; a directory as a list for people. */
 export async function get(exchange: Exchange): Promise<void> {
   const { files, response } = exchange;
   if (exchange.place.share === "") return directoryPage(exchange, exchange.place);

@@ -72,7 +72,7 @@ const SILENCE_MS = 60_000;
 const KEPT_MS = 75_000;
 /** Running requests get so long at an ordered stop. */
 const DRAIN_MS = 5_000;
-/** What a refused client still sends is read for so long, or it would see a broken connection in place of the answer. */
+/** What a rejected client still sends is read for so long, or it would see a broken connection in place of the response. */
 const READ_ON_MS = 2_000;
 /** How often a forwarded request checks that its target is up. */
 const TARGET_LOOK_MS = 100;

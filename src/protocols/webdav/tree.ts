@@ -16,7 +16,7 @@ import type { DavSession } from "./sessions.js";
 /** Files of a directory that are worked on at a time. */
 const AT_ONCE = 16;
 
-/** MKCOL: one folder. */
+/** MKCOL: one directory. */
 export async function makeDirectory(exchange: Exchange): Promise<void> {
   const { files } = exchange;
   if ((await exchange.body()).length > 0) throw new DavError(415, "MKCOL takes no body");

@@ -5,7 +5,7 @@ const CHANGE_BYTES = 5;
 /** Changes in one membership change; far more than any group has members. */
 export const CONF_CHANGES_MAX = 255;
 
-/** The empty change: leaves a joint configuration. Its encoding is empty, so that no size limit can refuse it. */
+/** The empty change: leaves a joint configuration. Its encoding is empty, so that no size limit can reject it. */
 export const LEAVE_JOINT: ConfChange = Object.freeze({
   transition: ConfTransition.Auto,
   changes: [],

@@ -4,7 +4,7 @@ import type { ConfState, Index } from "../types.js";
 import { configError, newProgress, type ProgressSettings } from "./changer.js";
 import { allVoters, type Config, fromConfState } from "./config.js";
 
-/** The configuration and fresh progress for a stored state. A state that no sequence of changes can reach is refused. */
+/** The configuration and fresh progress for a stored state. A state that no sequence of changes can reach is rejected. */
 export function restoreConfig(
   state: ConfState,
   lastIndex: Index,

@@ -5,7 +5,7 @@ const INITIAL_SLOTS = 8;
 
 /**
  * Appends on their way to one peer: a ring of (last index, bytes), bounded in messages and in bytes (lesson L14). Made
- * anew, never reset, when the peer changes state, so that no quota can leak (lesson L16).
+ * again, never reset, when the peer changes state, so that no quota can leak (lesson L16).
  */
 export class Inflights {
   private start = 0;

@@ -79,7 +79,7 @@ function runCampaign(core: Core, campaign: Campaign): void {
 }
 
 /**
- * Whether a vote is refused because a leader is being heard: a member that was cut off must not depose a leader that the
+ * Whether a vote is rejected because a leader is being heard: a member that was cut off must not depose a leader that the
  * others are content with. Never against the remembered leader itself, which has lost its leadership and would be kept
  * out by its own shadow (lesson L4), and never against a transfer.
  */
@@ -115,7 +115,7 @@ export function handleVoteRequest(core: Core, message: Message): void {
 }
 
 /**
- * Refuses a vote, and says what is known to be committed. Configurations take effect when applied, so the asker may
+ * Rejects a vote, and says what is known to be committed. Configurations take effect when applied, so the asker may
  * count a member that has already left for a configuration without it, cannot vote for the asker's shorter log, and
  * will never campaign itself: without this hint the group would have no leader for ever (lesson L32).
  */
@@ -126,13 +126,13 @@ export function rejectVote(core: Core, kind: MessageKind, to: RaftId): void {
   core.send(rejection);
 }
 
-/** Lets a refusal say how far this member knows the log to be committed. */
+/** Lets a rejection say how far this member knows the log to be committed. */
 export function sayCommitted(core: Core, rejection: Message): void {
   rejection.commit = core.log.committed;
   rejection.logTerm = core.log.term(core.log.committed);
 }
 
-/** What a refusal says is committed is so for ever; where the own log agrees at that place, it is committed here. */
+/** What a rejection says is committed is so for ever; where the own log agrees at that place, it is committed here. */
 export function learnCommit(core: Core, message: Message): void {
   const { log } = core;
   // Of a higher term it may be news: this leader has been followed by another one.
@@ -149,13 +149,13 @@ export function handleVoteResponse(core: Core, message: Message): void {
     if (core.role !== "pre-candidate") {
       becomeLeader(core);
     } else if (core.log.hasUnappliedConfChange()) {
-      // A refused pre-vote has told that a change is committed meanwhile: apply it first, then ask again (lesson L32).
+      // A rejected pre-vote has told that a change is committed meanwhile: apply it first, then ask again (lesson L32).
       core.becomeFollower(core.term, NONE);
     } else {
       runCampaign(core, "election");
     }
   } else if (result === VoteResult.Lost) {
-    // A refused pre-vote carries a term of its own; the own term stays.
+    // A rejected pre-vote carries a term of its own; the own term stays.
     core.becomeFollower(core.term, NONE);
   }
 }

@@ -47,7 +47,7 @@ function hearLeader(core: Core, leader: RaftId): void {
   if (core.leader !== leader) core.setLeader(leader);
 }
 
-/** The sender took this member for the leader; a transfer goes on to the leader, a read is refused. */
+/** The sender took this member for the leader; a transfer goes on to the leader, a read is rejected. */
 function passOn(core: Core, message: Message): void {
   if (message.kind === MessageKind.ReadIndex) {
     core.rejectRead(message.from, message.readRequest, "not-leader");

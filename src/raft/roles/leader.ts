@@ -124,7 +124,7 @@ function handleAck(core: Core, lead: LeaderState, message: Message, progress: Pr
 function handleHeartbeatResponse(core: Core, lead: LeaderState, message: Message, progress: Progress): void {
   progress.heard();
   progress.paused = false;
-  // For a full window this is the empty append that may bring an answer; for a probe that is caught up it is what lets
+  // For a full window this is the empty append that may bring a response; for a probe that is caught up it is what lets
   // it go back to replicating.
   if (progress.match < core.log.last || progress.state === ProgressState.Probe) {
     sendAppend(core, message.from, progress, true);

@@ -39,7 +39,7 @@ export function propose(core: Core, data: readonly Uint8Array[]): ProposeResult 
   return proposeEntries(core, core.lead as LeaderState, entries);
 }
 
-/** Entries passed on by a follower: numbered anew, and checked like the leader's own. */
+/** Entries passed on by a follower: numbered again, and checked like the leader's own. */
 export function proposeForwarded(core: Core, drafts: readonly Entry[]): ProposeResult {
   const obstacle = proposalObstacle(core);
   if (obstacle !== null) return rejected(core, obstacle);
@@ -106,7 +106,7 @@ export function proposeConfChange(
   return result;
 }
 
-/** The entry of a membership change, an empty one in its place where etcd would append that, or null when refused. */
+/** The entry of a membership change, an empty one in its place where etcd would append that, or null when rejected. */
 function confChangeEntry(
   core: Core,
   lead: LeaderState,

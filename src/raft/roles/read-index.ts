@@ -89,7 +89,7 @@ export function handleReadIndexResponse(core: Core, message: Message): void {
   else core.reads.push({ request: message.readRequest, index: message.index });
 }
 
-/** Gives up forwarded reads that got no answer within an election timeout. */
+/** Gives up forwarded reads that got no response within an election timeout. */
 export function tickForwardedReads(core: Core): void {
   const reads = core.forwardedReads;
   if (reads.length === 0) return;

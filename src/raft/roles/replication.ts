@@ -18,7 +18,7 @@ export function sendAppend(core: Core, to: RaftId, progress: Progress, evenEmpty
   if (previousTerm === -1) return sendSnapshot(core, to, progress);
   let entries: readonly Entry[] = NO_ENTRIES;
   // With a full window only empty appends go out, paced by heartbeats: if all that filled it was lost, they are what
-  // brings an answer; entries would pile up without bound (lesson L15).
+  // brings a response; entries would pile up without bound (lesson L15).
   if (progress.state !== ProgressState.Replicate || !progress.inflights.full) {
     if (progress.next <= log.last) entries = log.slice(progress.next, log.last, core.options.appendBytesMax);
   }

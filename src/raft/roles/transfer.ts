@@ -6,7 +6,7 @@ import type { LeaderState } from "../state.js";
 import { NONE, type RaftId } from "../types.js";
 import { sendAppend } from "./replication.js";
 
-/** A transfer asked for at this member: started here, or passed on to the leader. Null when it is under way. */
+/** A transfer asked for at this member: started here, or passed on to the leader. Null when it is in progress. */
 export function transferLeader(core: Core, target: RaftId): DropReason | null {
   if (core.lead !== null) return handleTransferRequest(core, core.lead, target);
   if (core.leader === NONE) return "no-leader";

@@ -26,7 +26,7 @@ import { bytesProblem, reasonProblem } from "../validate.js";
 const FORCED_MAX = 3 * limits.labelBytesMax;
 
 /**
- * A client closes its handle. The answer says whether a file has to be deleted first. A close that comes again gets the
+ * A client closes its handle. The response says whether a file has to be deleted first. A close that comes again gets the
  * answer of the first one from the tombstone, with or without a request id (semantics.md B5).
  */
 export function closeHandleCommand(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResult {
@@ -97,7 +97,7 @@ function closeForced(tx: Tx, handle: HandleRow, text: string): v1.ICommandResult
   return { close: {} };
 }
 
-/** Closed by its client: the same answer again. Closed for another reason: the client has to learn of it. */
+/** Closed by its client: the same response again. Closed for another reason: the client has to learn of it. */
 function again(session: SessionRow, handle: HandleRow): v1.ICommandResult {
   const extras = handle.extras;
   if (extras?.closeReason) return failed(unknownHandle(session, handle.id));
@@ -111,7 +111,7 @@ function underWay(tx: Tx, handle: HandleRow): v1.ICommandResult {
 }
 
 /**
- * The first read or write on a handle proves that its client saw the answer of the create: from now on a replay of that
+ * The first read or write on a handle proves that its client saw the response of the create: from now on a replay of that
  * create is none (semantics.md A4). A newer channel sequence is remembered over a change of owner.
  */
 export function useHandle(tx: Tx, command: Decoded<v1.IUseHandle>): v1.ICommandResult {

@@ -93,7 +93,7 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
     scaleOut: settings.scaleOut ?? false,
     handleTimeoutMs: Math.min(settings.handleTimeoutMs ?? 0, limits.handleTimeoutMsMax),
     leaseMask: (settings.leaseMask ?? 0) & 7,
-    // Programs of level 1 write records without these fields.
+    // Programs of version 1 write records without these fields.
     ...(uid ? { uid } : {}),
     ...(fileIds ? { fileIds } : {}),
     ...(definition ? { definition } : {}),
@@ -110,7 +110,7 @@ export function defineShare(tx: Tx, command: Decoded<v1.IDefineShare>): v1.IComm
 /** The random id of a cluster. */
 export const isUid = (text: string): boolean => /^[0-9a-f]{32}$/.test(text);
 
-/** From here on the log holds what the new level allows. The first time, the cluster gets its random id. */
+/** From here on the log holds what the new version allows. The first time, the cluster gets its random id. */
 export function raiseLevel(tx: Tx, command: Decoded<v1.IRaiseLevel>): v1.ICommandResult {
   const { cluster } = tx.store;
   const version = clusterVersionOf(command);
@@ -122,7 +122,7 @@ export function raiseLevel(tx: Tx, command: Decoded<v1.IRaiseLevel>): v1.IComman
   if (!isUid(uid)) return fail(ErrorCode.INVALID_ARGUMENT, "the id of a cluster is 32 hexadecimal digits");
   cluster.r.uid = uid;
   cluster.r.level = version;
-  // Programs that know no levels look at this, and refuse to load what they would misread.
+  // Programs that know no versions look at this, and refuse to load what they would misread.
   cluster.r.formatVersion = version;
   tx.store.touch(cluster);
   tx.emit(EventKind.cluster, "", `cluster ${cluster.r.clusterId} raised to level ${version}`);

@@ -119,7 +119,7 @@ function noteChange(
   });
 }
 
-/** It is refused only if the share was removed, or a program outside Holdfast has moved the file. */
+/** It is rejected only if the share was removed, or a program outside Holdfast has moved the file. */
 function recordOpen(
   tx: Tx,
   session: SessionRow,

@@ -135,7 +135,7 @@ export function finishEffect(tx: Tx, command: Decoded<v1.IFinishEffect>): v1.ICo
   return finish(tx, effect, command);
 }
 
-/** A handle keeps it in a few bits: one that does not exist would stop every member at this entry, at each start anew. */
+/** A handle keeps it in a few bits: one that does not exist would stop every member at this entry, at each start again. */
 function actionProblem(action: v1.CreateAction): Problem {
   if (v1.CreateAction[action] !== undefined) return null;
   return fail(ErrorCode.INVALID_ARGUMENT, `create action ${action} is unknown`);

@@ -13,7 +13,7 @@ import { bytesProblem, keyProblem } from "../validate.js";
 
 /**
  * A file server takes a resume key: a new one, one whose owner is dead, or, naming its epoch, one that its owner gives up.
- * A key that exists keeps its state: the new owner reads it in the answer.
+ * A key that exists keeps its state: the new owner reads it in the response.
  */
 export function claimKey(tx: Tx, command: Decoded<v1.IClaimKey>): v1.ICommandResult {
   const node = command.node;
@@ -77,7 +77,7 @@ function take(tx: Tx, row: KeyRow, node: string, incarnation: number): v1.IComma
   return { key: row.toRecord() };
 }
 
-/** Replaces the state under a resume key. The hottest command: no event, and the answer does not carry the state back. */
+/** Replaces the state under a resume key. The hottest command: no event, and the response does not carry the state back. */
 export function storeKey(tx: Tx, command: Decoded<v1.IStoreKey>): v1.ICommandResult {
   const key = command.key;
   const found = keyFence(tx, key, command.node, command.nodeIncarnation, command.epoch);

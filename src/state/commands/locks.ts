@@ -66,7 +66,7 @@ export function lockPrepared(tx: Tx, command: Decoded<v1.ILockPrepared>): v1.ICo
 }
 
 /**
- * Cancels a parked call of this session: its answer is CANCELLED, for good. One whose caller has only gone may be asked for
+ * Cancels a parked call of this session: its response is CANCELLED, for good. One whose caller has only gone may be asked for
  * again under its request id. A call that is done already is not changed.
  */
 export function cancelPending(tx: Tx, command: Decoded<v1.ICancelPending>): v1.ICommandResult {

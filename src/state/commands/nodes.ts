@@ -22,7 +22,7 @@ import { countMove, handEffectsOver } from "./owners.js";
 
 /**
  * A file node's process has started. A higher incarnation of a known name takes over what the earlier one had, to itself:
- * the lock on its data folder proves that the old process is gone. Sessions that found no survivor when their node died
+ * the lock on its data directory proves that the old process is gone. Sessions that found no survivor when their node died
  * are adopted by the node that registers next.
  */
 export function registerNode(tx: Tx, command: Decoded<v1.IRegisterNode>): v1.ICommandResult {
@@ -161,7 +161,7 @@ function record(tx: Tx, from: NodeRow, moved: Moved, cause: string): void {
 
 /**
  * An incarnation of a file node is dead for good. What it owned gets new owners in this entry, of very many sessions the
- * first ones; its own commands are refused from here on, those that name a session that still waits included.
+ * first ones; its own commands are rejected from here on, those that name a session that still waits included.
  */
 export function nodeDown(tx: Tx, command: Decoded<v1.INodeDown>): v1.ICommandResult {
   const name = command.node;

@@ -53,8 +53,8 @@ export function openHandle(tx: Tx, command: Decoded<v1.IOpenHandle>): v1.IComman
 }
 
 /**
- * The answer of a create was lost with its connection, and the client asks for it on the next one: it could not resume a
- * handle whose id it never learned. So the handle is resumed with the answer, as for a replay by guid (semantics.md B2).
+ * The response of a create was lost with its connection, and the client asks for it on the next one: it could not resume a
+ * handle whose id it never learned. So the handle is resumed with the response, as for a replay by guid (semantics.md B2).
  */
 function resumeRepeated(tx: Tx, session: SessionRow, result: v1.ICommandResult): v1.ICommandResult {
   const open = result.open;
@@ -65,7 +65,7 @@ function resumeRepeated(tx: Tx, session: SessionRow, result: v1.ICommandResult):
     if (!handle.replayEligible || closeIfPending(tx, handle)) return result;
     resumeHandle(tx, session, handle, { keepReplayEligible: true });
   }
-  // What it says of the file is of now, and so must its revision be: news from between would take back the end of its tail.
+  // What it says of the file is of now, and so must its revision be: news from between would take back the end of its write barrier.
   return { ...result, revision: tx.revision, open: openResult(tx, handle, open.replayed ?? false) };
 }
 
@@ -143,7 +143,7 @@ function limitProblem(tx: Tx, session: SessionRow): Problem {
 
 /**
  * A client resumes a handle (semantics.md A6). What the handle was opened with stays: the request's access, share mode and
- * disposition do not count. A refusal changes nothing about the handle.
+ * disposition do not count. A rejection changes nothing about the handle.
  */
 export function reconnectHandle(tx: Tx, command: Decoded<v1.IReconnectHandle>): v1.ICommandResult {
   const session = enterSession(tx, command.fence);
@@ -159,7 +159,7 @@ export function reconnectHandle(tx: Tx, command: Decoded<v1.IReconnectHandle>): 
 }
 
 /**
- * The answer was lost with its connection, and the client asks for it on the next one: there the handle is not in its hand
+ * The response was lost with its connection, and the client asks for it on the next one: there the handle is not in its hand
  * yet, and of the break of its lease it may not have heard. So it is resumed again.
  */
 function resumedNow(
@@ -271,7 +271,7 @@ const NO_GUID = "\0".repeat(limits.guidBytes);
 
 /**
  * The client has not heard that it has the handle already: it was resumed in this session, on the present connection, and
- * the answer was lost or left that open. Refused, the repeat would cost the client a handle that is its own. A client that
+ * the response was lost or left that open. Rejected, the repeat would cost the client a handle that is its own. A client that
  * resumes what it has in hand names the present volatile id, and is told so.
  */
 function isRepeat(session: SessionRow, command: Decoded<v1.IReconnectHandle>, handle: HandleRow): boolean {
@@ -310,7 +310,7 @@ function invalidOf(tx: Tx, command: Decoded<v1.IReconnectHandle>, handle: Handle
   return null;
 }
 
-/** The name before a rename does too: the client may never have got the answer. */
+/** The name before a rename does too: the client may never have got the response. */
 function namesFile(tx: Tx, path: string, { r }: LeaseRow): boolean {
   return !path || path === r.path || tx.store.names.hasRename(r.share, path, r.path);
 }

@@ -119,7 +119,7 @@ function moveHandle(
   return { handle: handle.toRecord(), session: derived.r };
 }
 
-/** What a session has under way goes with it: its new owner resolves it. */
+/** What a session has in progress goes with it: its new owner resolves it. */
 export function handEffectsOver(tx: Tx, session: SessionRow, to: NodeRow): void {
   for (const effect of tx.store.effects.ofSession(session.r.id)) {
     tx.store.effects.setOwner(effect, to.r.name, to.r.incarnation);

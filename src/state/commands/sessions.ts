@@ -19,7 +19,7 @@ import { bytesProblem, firstProblem, guidProblem, labelProblem } from "../valida
 import { recallReclaims, reclaimsRecalled } from "../steps/delegation-rows.js";
 
 /**
- * A client opens a session at a node. The same guid and resume token again get the same session: the answer of the first
+ * A client opens a session at a node. The same guid and resume token again get the same session: the response of the first
  * was lost. Naming a previous session of the same client and principal replaces that one; its handles wait for the client
  * (semantics.md A5).
  */
@@ -272,7 +272,7 @@ export function disconnectSession(tx: Tx, command: Decoded<v1.IDisconnectSession
 }
 
 /**
- * The client is done: all its handles are closed. A repeat finds the session unknown, which is the answer that it wants:
+ * The client is done: all its handles are closed. A repeat finds the session unknown, which is the response that it wants:
  * nothing of the session is left, not even stored replies.
  */
 export function closeSession(tx: Tx, command: Decoded<v1.ICloseSession>): v1.ICommandResult {

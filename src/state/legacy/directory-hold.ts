@@ -15,7 +15,7 @@ import { openProblem } from "../commands/opens.js";
 import { type Id, idOf, shortHex } from "../ids.js";
 
 /**
- * Gives a node a folder in which nobody has anything open: it alone decides about new files there. A call that names the folder or
+ * Gives a node a directory in which nobody has anything open: it alone decides about new files there. A call that names the directory or
  * anything in it waits until the node has given it back. No node asks for that any more.
  */
 export function beginHold(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.ICommandResult {
@@ -40,7 +40,7 @@ export function beginHold(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.IComman
   return { effect: { status: v1.EffectResult.Status.PERFORM, effect: { ...effect.r } } };
 }
 
-/** The folder itself may be open, but not to go, and nobody may cache its listing. */
+/** The directory itself may be open, but not to go, and nobody may cache its listing. */
 function isInUse(tx: Tx, share: string, path: string): boolean {
   const { handles, effects, leases } = tx.store;
   return (
@@ -52,7 +52,7 @@ function isInUse(tx: Tx, share: string, path: string): boolean {
   );
 }
 
-/** Who looked at a name in the folder has to look again. What the session still has open there is on record from now on. */
+/** Who looked at a name in the directory has to look again. What the session still has open there is on record from now on. */
 export function endHold(tx: Tx, { r }: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   noteNameChange(tx, r.share, r.path, true);
   const session = tx.store.sessions.byId.get(r.sessionId);
@@ -71,7 +71,7 @@ export function endHold(tx: Tx, { r }: EffectRow, outcome: v1.IFinishEffect): v1
   return { effect: { status: v1.EffectResult.Status.DONE, effect: { ...r } } };
 }
 
-/** What a node says that it has open in a folder that it held: each must be an open that it could have been asked for. */
+/** What a node says that it has open in a directory that it held: each must be an open that it could have been asked for. */
 export function heldProblem(tx: Tx, effect: EffectRow, held: readonly Decoded<v1.IHeldFile>[]): Problem {
   const session = tx.store.sessions.byId.get(effect.r.sessionId);
   if (session === undefined) return null;

@@ -4,7 +4,7 @@ import type { FailoverRecord } from "../tables/records.js";
 import type { SessionRow } from "../tables/sessions.js";
 
 /**
- * How clusters of level 1 record a pause: what none of the processes has measured is added to the phase beside it. An
+ * How clusters of version 1 record a pause: what none of the processes has measured is added to the phase beside it. An
  * entry of such a log has to come to the same figures for ever, so nothing here may change.
  */
 
@@ -52,14 +52,14 @@ function fitted({ clientGapUs, reclaimUs }: Pause, beforeUs: number): number {
     : Math.max(Math.min(1, reclaimUs), reclaimUs - between(-missingUs));
 }
 
-/** The former owner's figure comes last: it divides anew what was told before. */
+/** The former owner's figure comes last: it divides again what was told before. */
 function releasedLate(item: v1.IOperationItem, releaseUs: number) {
   const togetherUs = (item.fenceUs ?? 0) + (item.reassignUs ?? 0);
   const reassignUs = Math.min(releaseUs, togetherUs);
   return { fenceUs: togetherUs - reassignUs, reassignUs, reclaimUs: item.reclaimUs ?? 0 };
 }
 
-/** The phases of a takeover: the client's last answer is a sign of life of its owner as well. */
+/** The phases of a takeover: the client's last response is a sign of life of its owner as well. */
 export function fitTakeover(record: FailoverRecord, session: SessionRow, pause: Pause): void {
   if (pause.leadUs > NO_LEAD_US) align(record, pause.leadUs);
   if (pause.reclaimUs === 0) return;

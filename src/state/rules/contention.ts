@@ -27,7 +27,7 @@ const BY_RULES: Record<Contender, ContentionOutcome> = {
 /** Holder's lease by contender (semantics.md C5): without H the file is closed to everybody until the holder is back. */
 const WITHOUT_LOCKS: Cells = { 0: REJECTED, 1: REJECTED, 3: BY_RULES, 5: REJECTED, 7: BY_RULES };
 
-/** With byte-range locks only RWH keeps the door open: others would have to be told of the locks by the holder. */
+/** With byte-range locks only RWH is not rejected: others would have to be told of the locks by the holder. */
 const WITH_LOCKS: Cells = { 0: REJECTED, 1: REJECTED, 3: REJECTED, 5: REJECTED, 7: BY_RULES };
 
 /** What a contender gets while a protected holder is disconnected. */

@@ -55,7 +55,7 @@ export function overwrites(disposition: v1.Disposition): boolean {
   );
 }
 
-/** Whether a create that asks for a folder may have this disposition. A missing one does not compile. */
+/** Whether a create that asks for a directory may have this disposition. A missing one does not compile. */
 const NAMES_DIRECTORY: Record<v1.Disposition, boolean> = {
   [v1.Disposition.DISPOSITION_UNSPECIFIED]: true,
   [v1.Disposition.SUPERSEDE]: false,
@@ -66,7 +66,7 @@ const NAMES_DIRECTORY: Record<v1.Disposition, boolean> = {
   [v1.Disposition.OVERWRITE_IF]: false,
 };
 
-/** False for the dispositions that replace content, of which a folder has none (MS-FSA 2.1.5.1, parameter validation). */
+/** False for the dispositions that replace content, of which a directory has none (MS-FSA 2.1.5.1, parameter validation). */
 export function mayNameDirectory(disposition: v1.Disposition): boolean {
   return NAMES_DIRECTORY[disposition] ?? true;
 }

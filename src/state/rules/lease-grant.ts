@@ -13,7 +13,7 @@ export interface GrantSituation {
   readonly mask: number;
   /** Another open than those of this lease, with data or delete rights. */
   readonly otherOpens: boolean;
-  /** States of the other leases on the file, as they will be after breaks under way. */
+  /** States of the other leases on the file, as they will be after breaks in progress. */
   readonly otherLeases: readonly LeaseState[];
   /** Byte-range locks of opens outside this lease. */
   readonly otherLocks: boolean;

@@ -1,5 +1,5 @@
 /**
- * The least lead: the client's last answer came when the new owner had applied the move already, so that it has not waited
+ * The least lead: the client's last response came when the new owner had applied the move already, so that it has not waited
  * for anything before. Zero: not known.
  */
 export const NO_LEAD_US = 1;
@@ -22,7 +22,7 @@ export function waitedUs({ clientGapUs, leadUs, reclaimUs }: Pause): number {
 }
 
 /**
- * The phases that a client has waited for, which are the last ones: what came before its last answer was no pause. What it
+ * The phases that a client has waited for, which are the last ones: what came before its last response was no pause. What it
  * has waited beyond them lies between processes, and none of them has measured it.
  */
 export function waitedFor(measured: Phases, us: number): Phases {

@@ -10,7 +10,7 @@ export type GuidState =
 
 /**
  * "execute": a new create. "answer": the stored reply. "resume": the stored reply, and the handle is resumed with it.
- * The others are refusals.
+ * The others are rejections.
  */
 export type ReplayOutcome = "execute" | "answer" | "resume" | "duplicate" | "not-available" | "closed";
 

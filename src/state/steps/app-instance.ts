@@ -16,7 +16,7 @@ import { finishPending } from "./parking.js";
 import { mayAppend } from "./write-barriers.js";
 
 /**
- * What a takeover comes to: a refusal, or what the open has to wait for; `nodes` have to say first that nothing of the
+ * What a takeover comes to: a rejection, or what the open has to wait for; `nodes` have to say first that nothing of the
  * handles that were closed can land any more. Null: nothing was taken over, or nothing has to be waited for.
  */
 export type Takeover =
@@ -27,7 +27,7 @@ export type Takeover =
 /**
  * Application takeover (semantics.md D3): a create with the application instance of another client's open of the same file
  * closes that one, wherever it lives, unless its version is not newer: then the caller is the old instance. The close is
- * an entry of its own before the open: what the old handle has under way at its node ends first, or a write of the old
+ * an entry of its own before the open: what the old handle has in progress at its node ends first, or a write of the old
  * instance could land in the file of the new one. Opens of the old instance that wait are over as well.
  */
 export function takeOverApplication(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): Takeover {
@@ -111,7 +111,7 @@ export function takeoverBefore(tx: Tx, share: string, fileId: string, parked: Pe
 /** For people: what such an open waits for, and those behind it. */
 export const TAKEN_FROM = "what the other instance has under way";
 
-/** Asks those nodes, as before a file is cut: each answers when no write is under way there (`LockPrepared`). */
+/** Asks those nodes, as before a file is cut: each answers when no write is in progress there (`LockPrepared`). */
 export function awaitEnd(tx: Tx, pending: PendingRow, nodes: v1.INodeIncarnation[]): void {
   const { r } = pending;
   r.ending = nodes;

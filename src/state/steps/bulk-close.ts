@@ -7,7 +7,7 @@ import type { SessionRow } from "../tables/sessions.js";
 import type { Tx } from "../tx.js";
 
 // Too many handles for one entry are not closed where their connection, server or session ends. The session notes that end,
-// which dooms them: none can be reclaimed, and the leader names them in batches (due.ts). So no member chooses among them.
+// which makes their close pending: none can be reclaimed, and the leader names them in batches (due.ts). So no member chooses among them.
 
 const { DISCONNECTED, LOST, CLOSED, EXPIRED } = v1.EndNote.Cause;
 
@@ -81,7 +81,7 @@ export function closesLater(tx: Tx, session: SessionRow, handles: number, bulkCl
   const { cause } = bulkClose;
   const earlier = r.ends.at(-1)?.cause === cause ? r.ends.slice(0, -1) : r.ends;
   r.ends = [...earlier, { connection: r.connection, cause }];
-  // The causes alternate. What the oldest notes doomed falls to a lost server, which dooms as much and deletes nothing.
+  // The causes alternate. What the oldest notes were to close falls to a lost server, which closes as much and deletes nothing.
   if (r.ends.length > NOTES_KEPT) r.ends = r.ends.slice(r.ends[1]?.cause === LOST ? 1 : 2);
   session.sweep = "wanted";
   tx.store.deadlines.schedule(session, tx.nowMs);

@@ -22,7 +22,7 @@ export function noteChangedBy(tx: Tx, effect: EffectRow, path: string): void {
   tx.changed.push({ share, path, client, parentKey: idOf(parentKey) });
 }
 
-/** The file goes with its last handle. A client that has a folder open only to hear of changes is told, and may close it. */
+/** The file goes with its last handle. A client that has a directory open only to hear of changes is told, and may close it. */
 export function markDeleted(tx: Tx, handle: HandleRow): void {
   handle.deleteSet = true;
   tx.touchHandle(handle);

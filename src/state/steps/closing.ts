@@ -53,7 +53,7 @@ export function closeHandle(
   unmodified = false,
 ): EffectRow | null {
   if (!handle.isInPlace) return null;
-  // Whatever closes a doomed handle, the reason is the end that it did not outlive.
+  // Whatever closes a handle whose close is pending, the reason is the end that it did not outlive.
   const { reason, text } = pendingCloseOf(tx.store, handle) ?? { reason: asked, text: askedText };
   if (handle.pendingId !== 0) {
     const pending = tx.store.pending.byId.get(handle.pendingId);
@@ -71,7 +71,7 @@ export function closeHandle(
   return effect;
 }
 
-/** Closes a handle ahead of its batch if it is doomed. True: it was. */
+/** Closes a handle ahead of its batch if its close is pending. True: it was. */
 export function closeIfPending(tx: Tx, handle: HandleRow): boolean {
   const bulkClose = pendingCloseOf(tx.store, handle);
   if (bulkClose !== null) closeHandle(tx, handle, bulkClose.reason, bulkClose.text);
@@ -85,7 +85,7 @@ export function closeAllPending(tx: Tx, handles: readonly HandleRow[]): void {
     closeIfPending(tx, handle);
 }
 
-// A client that writes has seen the answer of the create, so a handle that may be replayed was not written through. The first
+// A client that writes has seen the response of the create, so a handle that may be replayed was not written through. The first
 // use of a sole handle may not be committed yet.
 function mayHaveWritten(handle: HandleRow): boolean {
   const writes = (handle.grantedAccess & (Access.writeData | Access.appendData)) !== 0;

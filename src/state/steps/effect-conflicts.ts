@@ -42,7 +42,7 @@ export function effectBefore(tx: Tx, next: v1.IEffectRecord): EffectRow | null {
   return askedBack(tx, before(tx, next));
 }
 
-/** A folder that a node holds is in nobody's way for longer than it takes to give it back: its owner is asked to. */
+/** A directory that a node holds is in nobody's way for longer than it takes to give it back: its owner is asked to. */
 function askedBack(tx: Tx, effect: EffectRow | null): EffectRow | null {
   if (effect?.r.kind === v1.EffectKind.EFFECT_HOLD) tellOwner(tx, effect);
   return effect;

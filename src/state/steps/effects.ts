@@ -78,7 +78,7 @@ const RULES: Record<v1.EffectKind, Rule> = {
   [v1.EffectKind.EFFECT_FOREIGN]: unsupported,
 };
 
-/** Announces an effect: what conflicts is refused or waited for, then its owner may perform it. */
+/** Announces an effect: what conflicts is rejected or waited for, then its owner may perform it. */
 export function attemptEffect(tx: Tx, attempt: EffectAttempt): v1.ICommandResult {
   const { effect, handle } = attempt;
   const delegated = recallBeforeEffect(tx, attempt.command.fence, effect);
@@ -143,7 +143,7 @@ function observationProblem(
   const paths = [effect.path ?? "", effect.targetPath ?? ""].filter((path) => path !== "");
   const append = effect.kind === v1.EffectKind.EFFECT_APPEND;
   if (append) paths.push(appendMark(effect.fileId ?? ""), writeMark(effect.fileId ?? ""));
-  // What is undone after a refusal goes back to `sizeBefore`, so that has to include what a lease holder flushed.
+  // What is undone after a rejection goes back to `sizeBefore`, so that has to include what a lease holder flushed.
   const flushed = barrierFrom(effect) !== null && flushedSince(tx, share, effect.fileId ?? "", seen);
   const changed = flushed || paths.some((path) => changedSince(tx, share, path, seen));
   if (!changed && !(append && writerMovedSince(tx, share, effect.fileId ?? "", handle, seen))) return null;

@@ -18,7 +18,7 @@ export interface FenceOptions {
 /**
  * Lets a command through only from the present owner under the present epoch (semantics.md D4): the one check that keeps
  * a paused old owner from changing anything. A session that still waits for its new owner gets it first. Answers the
- * session or the refusal.
+ * session or the rejection.
  */
 export function enterSession(
   tx: Tx,
@@ -107,7 +107,7 @@ export function unknownHandle(session: SessionRow, id: Id): v1.IErrorDetail {
   });
 }
 
-/** Refuses commands of file nodes that are not registered, down, or an earlier process than the one known. */
+/** Rejects commands of file nodes that are not registered, down, or an earlier process than the one known. */
 export function checkNode(tx: Tx, name: string, incarnation: number): v1.IErrorDetail | null {
   const node = tx.store.nodes.get(name);
   if (node === undefined)

@@ -7,7 +7,7 @@ import { finishPending } from "./parking.js";
 /**
  * What the identity of files in a share is from now on. Numbers alone are for good: a host that is told birth times can leave
  * them out. Where identities with birth times are in use, no node may serve the share while they change: nodes keep what
- * they know of a file under its identity. So the wish is noted first, the nodes let their leases go, and it is asked again.
+ * they know of a file under its identity. So the request is noted first, the nodes let their leases go, and it is asked again.
  */
 export function chooseFileIds(tx: Tx, share: string, wanted: v1.FileIds): v1.FileIds {
   const present = tx.store.share(share)?.fileIds ?? v1.FileIds.FILE_IDS_UNSET;

@@ -39,7 +39,7 @@ const FINISHERS: Record<v1.EffectKind, Finisher> = {
   [v1.EffectKind.EFFECT_FOREIGN]: plainDone,
 };
 
-/** Records the outcome of an effect, and with it the answer of the call that began it, in one entry (semantics.md C4). */
+/** Records the outcome of an effect, and with it the response of the call that began it, in one entry (semantics.md C4). */
 export function finishEffect(tx: Tx, effect: EffectRow, reported: v1.IFinishEffect): v1.ICommandResult {
   const fileId = presentFileId(tx, effect.r.share, reported.fileId ?? "");
   const outcome = fileId === (reported.fileId ?? "") ? reported : { ...reported, fileId };

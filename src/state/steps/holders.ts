@@ -15,7 +15,7 @@ import { closeForgotten } from "./forgotten.js";
 import { disturbsLeases } from "./lease-grants.js";
 import { conflictsElsewhere } from "./streams.js";
 
-/** A step of a decision: a refusal, what has to be waited for, or null: go on. */
+/** A step of a decision: a rejection, what has to be waited for, or null: go on. */
 export type Step = { readonly refuse: v1.ICommandResult } | { readonly waitFor: string } | null;
 
 /** An open, or an effect, that wants at a file. */

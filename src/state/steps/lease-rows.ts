@@ -110,7 +110,7 @@ function countEpoch(lease: LeaseRow): void {
   lease.r.epoch = (lease.r.epoch + 1) & 0xffff;
 }
 
-/** State that a lease will have when the break under way is over; its present one without a break. */
+/** State that a lease will have when the break in progress is over; its present one without a break. */
 export function comingState(lease: LeaseTraits): number {
   return toLeaseState(lease.r.breaking ? lease.r.state & lease.r.breakToRequired : lease.r.state);
 }
@@ -140,7 +140,7 @@ export function followHandle(tx: Tx, handle: HandleRow, client: Id): void {
   if (moved.r.breakDeadlineMs !== 0) deadlines.schedule(moved, moved.r.breakDeadlineMs);
 }
 
-/** The last handle of a lease takes the lease with it: that answers a break under way with "none". */
+/** The last handle of a lease takes the lease with it: that answers a break in progress with "none". */
 export function leaveLease(tx: Tx, handle: HandleRow): void {
   const lease = tx.store.leases.of(handle);
   if (lease === undefined) return;

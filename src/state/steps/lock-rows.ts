@@ -37,7 +37,7 @@ export function removeAllLocks(tx: Tx, handle: HandleRow): void {
   tx.store.handles.clearLocks(handle);
 }
 
-/** Locks of an earlier level leave their handle's record at its next lock or unlock: raising the level rewrites nothing. */
+/** Locks of an earlier version leave their handle's record at its next lock or unlock: raising the version rewrites nothing. */
 function splitRecord(tx: Tx, handle: HandleRow): void {
   if (handle.held === null || handle.held.areRecords || !tx.has("lockRecords")) return;
   const locks = [...handle.locks];

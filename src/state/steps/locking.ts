@@ -27,7 +27,7 @@ export interface LockAttempt {
   readonly parked: PendingRow | null;
 }
 
-/** Refusals that need nothing but the request (semantics.md B3, F2). */
+/** Rejections that need nothing but the request (semantics.md B3, F2). */
 export function lockProblem(
   handle: HandleRow,
   elements: readonly v1.ILockElement[],
@@ -110,7 +110,7 @@ export function unlock(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): v
 }
 
 /**
- * Takes locks: all of them or none. Others' leases are broken first; a conflict is refused or waits; then every other node
+ * Takes locks: all of them or none. Others' leases are broken first; a conflict is rejected or waits; then every other node
  * that has the file open must enforce the ranges before they are granted.
  */
 export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
@@ -194,7 +194,7 @@ function isPrepared(tx: Tx, attempt: LockAttempt): boolean {
   return nodesToPrepare(tx, attempt.handle).length === 0;
 }
 
-/** Announces the ranges to the other nodes; the lock waits for their answers. */
+/** Announces the ranges to the other nodes; the lock waits for their responses. */
 function prepare(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   const { handle } = attempt;
   const interim = parkLock(tx, attempt, "other nodes, which have the file open");
@@ -261,7 +261,7 @@ export function lockResult(
 }
 
 /**
- * A node enforces a parked lock from now on, or runs nothing any more. Calls that have all their answers are tried again.
+ * A node enforces a parked lock from now on, or runs nothing any more. Calls that have all their responses are tried again.
  */
 export function nodePrepared(tx: Tx, pending: PendingRow, node: string, incarnation: number): void {
   for (const list of ["preparing", "ending"] as const) {

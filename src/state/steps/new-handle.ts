@@ -159,7 +159,7 @@ export function openAlone(
   };
 }
 
-/** Its client may have gone while the create was under way: its deadline would not be looked at then. */
+/** Its client may have gone while the create was in progress: its deadline would not be looked at then. */
 export function watchDeadline(tx: Tx, handle: HandleRow): void {
   const { session } = handle;
   session.handleTimeoutMinMs = Math.min(session.handleTimeoutMinMs, handle.timeoutMs);
@@ -182,7 +182,7 @@ function isReplayEligible(handle: HandleRow): boolean {
   return !handle.directory && accessGroups(handle.grantedAccess) !== 0;
 }
 
-/** The answer to a create or a resume. */
+/** The response to a create or a resume. */
 export function openResult(tx: Tx, handle: HandleRow, replayed: boolean): v1.IOpenResult {
   const result: v1.IOpenResult = {
     status: v1.OpenResult.Status.DONE,

@@ -21,7 +21,7 @@ import {
 } from "./write-barriers.js";
 
 /**
- * Executes a create: refuses it, parks it until a lease break or an effect is over, opens at once where nothing outside
+ * Executes a create: rejects it, parks it until a lease break or an effect is over, opens at once where nothing outside
  * has to change, or reserves the handle and announces the effect.
  */
 export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
@@ -56,7 +56,7 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
   });
 }
 
-/** What the handles that it closed have under way elsewhere ends first; null: nothing can land any more. */
+/** What the handles that it closed have in progress elsewhere ends first; null: nothing can land any more. */
 function untilEnded(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null): v1.ICommandResult | null {
   const { parked, takeover } = attempt;
   if (takeover === null) return parked?.r.ending.length ? parkedResult(parked, reserved) : null;

@@ -101,7 +101,7 @@ export function reownAll(tx: Tx, node: NodeRow, heir: NodeRow | null, why: strin
   return moved;
 }
 
-/** What of an incarnation is no session: keys, effects, and the answers that others wait for. */
+/** What of an incarnation is no session: keys, effects, and the responses that others wait for. */
 export function reownRest(tx: Tx, node: NodeRow, heir: NodeRow | null, moved: Moved): void {
   moved.keys = reownKeys(tx, node, heir, moved.to);
   reownEffects(tx, node, heir);

@@ -20,7 +20,7 @@ export interface Parked {
   readonly waitsFor: string;
 }
 
-/** Parks a call. It survives a change of owner; its answer is an event to the owner of its session then. */
+/** Parks a call. It survives a change of owner; its response is an event to the owner of its session then. */
 export function park(tx: Tx, session: SessionRow, parked: Parked): PendingRow {
   const record: v1.IPendingRecord = {
     id: tx.store.nextPendingId(),
@@ -42,7 +42,7 @@ export function park(tx: Tx, session: SessionRow, parked: Parked): PendingRow {
   return row;
 }
 
-/** Takes a parked call out, stores its answer and sends it to the owner of its session. */
+/** Takes a parked call out, stores its response and sends it to the owner of its session. */
 export function finishPending(tx: Tx, pending: PendingRow, result: v1.ICommandResult): void {
   if (pending.gone) return;
   const session = tx.store.sessions.byId.get(pending.r.sessionId);

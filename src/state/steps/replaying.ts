@@ -14,7 +14,7 @@ import { openResult } from "./new-handle.js";
 import { byHandleId } from "./order.js";
 import { resumeHandle } from "./resuming.js";
 
-/** The answer to a create whose guid is known; null: it is a new one (semantics.md B2). */
+/** The response to a create whose guid is known; null: it is a new one (semantics.md B2). */
 export function respondToReplay(
   tx: Tx,
   session: SessionRow,
@@ -48,7 +48,7 @@ export function respondToReplay(
 
 /**
  * Of the handles that had this guid the one whose create can still be answered, then one that is open, otherwise the
- * latest. A guid may be used again once its handle was used, and then the create that waits for its answer is the later.
+ * latest. A guid may be used again once its handle was used, and then the create that waits for its response is the later.
  */
 function find(tx: Tx, session: SessionRow, guid: string): HandleRow | null {
   let found: HandleRow | null = null;
@@ -170,7 +170,7 @@ function byGuidAlone(
  * This guid is unknown, but the client has closed more handles than there are tombstones kept: its create may have run. A
  * handle that is in place is never forgotten, so either the handle is closed or the create never ran, and FILE_CLOSED is true
  * of both: nothing is done, and the client opens the file under a new guid. A request id tells the two apart by itself: what
- * its slot has gone past was refused before this is asked.
+ * its slot has gone past was rejected before this is asked.
  */
 function perhapsForgotten(
   tx: Tx,

@@ -8,7 +8,7 @@ import { type SessionRow, SlotRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { digestOf } from "./identity.js";
 
-/** Refusals that a client answers by sending the same call again: they use nothing up, and are never stored. */
+/** Rejections that a client answers by sending the same call again: they use nothing up, and are never stored. */
 const RETRYABLE: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER,
   ErrorCode.NO_QUORUM,
@@ -36,9 +36,9 @@ export function isRetryable(error: v1.IErrorDetail | null | undefined): boolean 
 }
 
 /**
- * Runs a mutating call at most once for its (session, slot, sequence) and stores its answer in the same log entry
- * (semantics.md B6). The same call again gets the same answer with `repeated` set, or, while it is under way, its effect
- * or pending id again; the same id with other arguments is refused and never executed; an older id is refused.
+ * Runs a mutating call at most once for its (session, slot, sequence) and stores its response in the same log entry
+ * (semantics.md B6). The same call again gets the same response with `repeated` set, or, while it is in progress, its effect
+ * or pending id again; the same id with other arguments is rejected and never executed; an older id is rejected.
  */
 export function onceOnly(
   tx: Tx,
@@ -69,7 +69,7 @@ export function onceOnly(
 }
 
 /**
- * Stores the final answer of a call that was under way. A retryable refusal sets the slot back, so that the same call
+ * Stores the final answer of a call that was in progress. A retryable rejection sets the slot back, so that the same call
  * runs again.
  */
 export function storeFinalResponse(
@@ -93,7 +93,7 @@ export function storeFinalResponse(
   tx.store.touch(slot);
 }
 
-/** True when the answer only says that there will be one. */
+/** True when the response only says that there will be one. */
 function isInterim(result: v1.ICommandResult): boolean {
   if (result.error) return false;
   if (result.open) return result.open.status !== v1.OpenResult.Status.DONE;
@@ -131,7 +131,7 @@ function encodeReply(result: v1.ICommandResult): Uint8Array {
   const open = result.open ? copyOf(result.open, { unleased: null, promised: null }) : null;
   const bytes = v1.CommandResult.encode(copyOf(result, { open })).finish();
   if (bytes.length <= limits.replyBytesMax) return bytes;
-  // Only the locks of others make an answer this large. A repeat does without: the file node has them from its load.
+  // Only the locks of others make a response this large. A repeat does without: the file node has them from its load.
   return v1.CommandResult.encode({ ...result, open: open && { ...open, locks: [] } }).finish();
 }
 

@@ -73,7 +73,7 @@ function rejectParked(tx: Tx, from: SessionRow, handle: HandleRow): void {
     if (idOf(pending.r.handleId) === handle.id) finishPending(tx, pending, { error: movedTo(tx, handle) });
 }
 
-/** Where a handle is that a session asks for which it has left; retryable, so nothing of it is kept as an answer. */
+/** Where a handle is that a session asks for which it has left; retryable, so nothing of it is kept as a response. */
 export function movedTo(tx: Tx, handle: HandleRow): v1.IErrorDetail {
   const { r } = handle.session;
   return errorDetail(

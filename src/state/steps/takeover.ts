@@ -98,7 +98,7 @@ export function nextSessions(tx: Tx, node: NodeRow, most: number): SessionRow[] 
   return next;
 }
 
-/** What the leader proposes as long as a takeover is under way. */
+/** What the leader proposes as long as a takeover is in progress. */
 export function takeoverCommands(takeovers: Iterable<NodeRow>): v1.ICommand[] {
   const rows = [...takeovers].sort((a, b) => (a.r.name < b.r.name ? -1 : 1));
   const sessionsMax = limits.takeoverSessionsWanted;

@@ -12,7 +12,7 @@ export function advanceSequence(tx: Tx, handle: HandleRow, sequence: number): Se
   return age;
 }
 
-/** A client that uses a handle has seen the answer of its create. */
+/** A client that uses a handle has seen the response of its create. */
 export function markUsed(tx: Tx, handle: HandleRow): void {
   if (!handle.replayEligible) return;
   handle.replayEligible = false;

@@ -11,7 +11,7 @@ import { effectText } from "./effect-conflicts.js";
 import { upNodes } from "./file-locks.js";
 import { noteNameChange, writeMark } from "./names.js";
 
-/** Why the tail of a file is closed, and from where on. */
+/** Why a file has a write barrier, and from where on. */
 export interface WriteBarrier {
   readonly from: number;
   /** For people. */
@@ -57,7 +57,7 @@ function preparingText(waiting: PendingRow): string {
   return `call ${waiting.r.id} on ${waiting.r.share}:${waiting.r.path}`;
 }
 
-/** Another call that is closing the tail just now goes first: nodes keep one closed tail a file. Null: there is none. */
+/** Another call that is raising the write barrier just now goes first: nodes keep one barrier a file. Null: there is none. */
 export function barrierBefore(
   tx: Tx,
   share: string,
@@ -76,9 +76,9 @@ export function barrierBeforeText(before: PendingRow): string {
 }
 
 /**
- * Nodes that have to close the tail before the effect may be announced: all that might write to the file for a handle, but
+ * Nodes that have to raise the write barrier before the effect may be announced: all that might write to the file for a handle, but
  * not the effect's own, which has closed it before it asked. For a handle whose client is away nothing runs, and it learns
- * of the closed tail when it is resumed; a node that is down writes nothing.
+ * of the barrier when it is resumed; a node that is down writes nothing.
  */
 export function nodesToClose(tx: Tx, share: string, fileId: string, here: string): v1.INodeIncarnation[] {
   const names = new Set<string>();
@@ -107,7 +107,7 @@ export function raiseBarrier(tx: Tx, waiting: PendingRow, nodes: v1.INodeIncarna
 
 /**
  * The call has to wait for something else again, a lease break for instance: the lease holder may have to write before
- * it can answer. The nodes are asked anew when that is over.
+ * it can answer. The nodes are asked again when that is over.
  */
 export function liftBarrier(tx: Tx, waiting: PendingRow | null): void {
   if (!waiting?.r.prepared) return;
@@ -118,7 +118,7 @@ export function liftBarrier(tx: Tx, waiting: PendingRow | null): void {
   tx.woken.delete(waiting);
 }
 
-/** A node has closed the tail: an append goes behind all that the node has written, and nothing is undone to before it. */
+/** A node has raised the write barrier: an append goes behind all that the node has written, and nothing is undone to before it. */
 export function noteFileSize(tx: Tx, waiting: PendingRow, fileSize: number): void {
   if (!waiting.r.prepared || fileSize === 0) return;
   const command = decodeCommand(waiting.r.command);

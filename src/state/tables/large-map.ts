@@ -1,6 +1,6 @@
 import { CompactMap } from "./compact-map.js";
 
-/** Up to here one map does: it is made anew in a millisecond or two. */
+/** Up to here one map does: it is made again in a millisecond or two. */
 const WHOLE_MAX = 8192;
 const SHARDS = 256;
 
@@ -12,7 +12,7 @@ export interface SmallMap<V> {
 }
 
 /**
- * A map that may grow to millions of entries without ever holding the caller. The engine's own map is made anew, whole,
+ * A map that may grow to millions of entries without ever holding the caller. The engine's own map is made again, whole,
  * each time it has doubled, and each time that deletions have used up its room. With a million entries no call is answered
  * for long enough to be felt. Here they are spread over many small maps, of a kind that is quicker to fill than the engine's.
  *

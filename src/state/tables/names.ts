@@ -3,7 +3,7 @@ import { PathIndex } from "./path-index.js";
 import type { NameChangeRow } from "./records.js";
 import { VariantIndex } from "./variant-index.js";
 
-/** The latest name changes, so that an observation made before one of them is refused. */
+/** The latest name changes, so that an observation made before one of them is rejected. */
 export class NameTable {
   readonly byNumber = new Map<number, NameChangeRow>();
   readonly variants = new VariantIndex<NameChangeRow>();

@@ -5,7 +5,7 @@ import { fileKey } from "./trait-indexes.js";
 import type { PendingRow } from "./records.js";
 import { VariantIndex } from "./variant-index.js";
 
-/** Parked calls, findable by the file that they wait at, by session and by the node whose answer a lock waits for. */
+/** Parked calls, findable by the file that they wait at, by session and by the node whose response a lock waits for. */
 export class PendingTable {
   readonly byId = new Map<number, PendingRow>();
   readonly paths = new PathIndex<PendingRow>();

@@ -72,7 +72,7 @@ export class MemberRow extends Row {
 
 /** A file node. */
 export class NodeRow extends Row {
-  /** While its takeover is under way: its sessions by id, and how far it came. Derived; null: not known. */
+  /** While its takeover is in progress: its sessions by id, and how far it came. Derived; null: not known. */
   waiting: { readonly rows: readonly SessionRow[]; at: number } | null = null;
 
   constructor(readonly r: NodeRecord) {

@@ -72,7 +72,7 @@ export class SessionRow extends Row {
   handleTimeoutMinMs = Number.POSITIVE_INFINITY;
   slots: Map<number, SlotRow> | null = null;
   scheduledMs = Number.POSITIVE_INFINITY;
-  /** How far a leader has looked for doomed handles. Like the deadlines, it may differ between members. */
+  /** How far a leader has looked for handles with a pending close. Like the deadlines, it may differ between members. */
   sweep: "wanted" | "done" | { readonly rest: Iterator<HandleRow>; found: boolean } = "wanted";
 
   constructor(readonly r: SessionRecord) {

@@ -2,13 +2,13 @@ import { Damage, type Files, readReplaced, replaceFile } from "./files.js";
 import type { TableInfo } from "./table.js";
 
 /**
- * Older programs know a folder without a file CURRENT as damaged when a name in it begins like this, and say the name.
+ * Older programs know a directory without a file CURRENT as damaged when a name in it begins like this, and say the name.
  * Otherwise they would make an empty database here, and the member would have forgotten its votes.
  */
 const CATALOG = "MANIFEST-format-2";
 const SEGMENT = /^(\d+)\.journal$/;
 const TABLE = /^(\d+)\.table$/;
-/** What RocksDB, or the witness beside it, leaves in a folder. */
+/** What RocksDB, or the witness beside it, leaves in a directory. */
 const FOREIGN = /^(CURRENT|IDENTITY|SYNCED|MANIFEST-\d+|\d+\.(log|sst))$/;
 
 /** Which tables hold the data, and from which record on the journal does. */
@@ -20,14 +20,14 @@ export interface Catalog {
   readonly witnessed?: true;
 }
 
-/** What lies in a folder: a journal with its tables, a database of RocksDB or its remains, or nothing that counts (null). */
+/** What lies in a directory: a journal with its tables, a database of RocksDB or its remains, or nothing that counts (null). */
 export function storeIn(files: Files, directory: string): "journal" | "rocksdb" | null {
   const names = files.readdirSync(directory);
   if (names.some((name) => name === CATALOG || SEGMENT.test(name) || TABLE.test(name))) return "journal";
   return names.some((name) => FOREIGN.test(name)) ? "rocksdb" : null;
 }
 
-/** The catalog of a folder; made for an empty one. */
+/** The catalog of a directory; made for an empty one. */
 export function readCatalog(files: Files, directory: string): Catalog {
   const kind = storeIn(files, directory);
   if (kind === "rocksdb") throw new Error(`${directory} holds a RocksDB database`);
@@ -54,12 +54,12 @@ export function tableName(id: number): string {
   return `${String(id).padStart(8, "0")}.table`;
 }
 
-/** The numbers of the segments in a folder, in order. */
+/** The numbers of the segments in a directory, in order. */
 export function segmentsIn(files: Files, directory: string): number[] {
   return numbered(files, directory, SEGMENT);
 }
 
-/** The numbers of the tables in a folder, in order. */
+/** The numbers of the tables in a directory, in order. */
 export function tablesIn(files: Files, directory: string): number[] {
   return numbered(files, directory, TABLE);
 }

@@ -28,7 +28,7 @@ export interface Files {
 /** The disk itself. */
 export const realFiles: Files = fs;
 
-/** A folder does not hold what was written to it. Light, for a thread that is to start quickly. */
+/** A directory does not hold what was written to it. Light, for a thread that is to start quickly. */
 export class Damage extends Error {
   constructor(directory: string, what: string) {
     super(`data directory ${directory} is corrupt: ${what}`);
@@ -75,10 +75,10 @@ export function readFile(files: Files, path: string, from = 0, to = Number.POSIT
   }
 }
 
-/** Makes a real folder and those above it. Their names have to last, or a power failure takes everything in them. */
+/** Makes a real directory and those above it. Their names have to last, or a power failure takes everything in them. */
 export function makeDirectory(directory: string, mode = 0o777): void {
   const first = fs.mkdirSync(directory, { recursive: true, mode });
-  // Also for a folder that was there: whoever made it may have been killed before this.
+  // Also for a directory that was there: whoever made it may have been killed before this.
   const top = resolve(first ?? directory);
   for (
     let made = resolve(directory);

@@ -45,7 +45,7 @@ export interface JournalParts {
   readonly scheduler: Scheduler;
   /** Told of every record that is durable. */
   readonly witness: Witness;
-  /** Gives the folder back. */
+  /** Gives the directory back. */
   readonly release: () => void;
 }
 

@@ -24,7 +24,7 @@ export interface JournalOptions {
 }
 
 /**
- * Opens the store in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a folder that is locked by another
+ * Opens the store in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a directory that is locked by another
  * process, damaged, not writable, or that has lost writes it had acknowledged.
  */
 export async function openJournal(directory: string, options: JournalOptions = {}): Promise<KvStore> {
@@ -45,7 +45,7 @@ export async function openJournal(directory: string, options: JournalOptions = {
   }
 }
 
-/** A folder that is there, on any disk. */
+/** A directory that is there, on any disk. */
 export interface JournalHost {
   readonly folder: string;
   readonly files: Files;

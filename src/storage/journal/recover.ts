@@ -14,7 +14,7 @@ export interface FoundJournal {
 }
 
 /**
- * Refuses a folder that has lost acknowledged writes, and leaves it as it is. Otherwise makes durable what was found,
+ * Rejects a directory that has lost acknowledged writes, and leaves it as it is. Otherwise makes durable what was found,
  * because it is acted on from now on, and removes what a crash has left over.
  */
 export function recover(files: Files, directory: string, catalog: Catalog, found: FoundJournal): void {
@@ -26,7 +26,7 @@ export function recover(files: Files, directory: string, catalog: Catalog, found
       `it has lost acknowledged writes: it acknowledged ${acknowledged} synced batches and holds ${found.records}`,
     );
   if (acknowledged !== found.records && found.last !== null) writeAgain(files, directory, found.last);
-  // A copy of the folder may be in memory only.
+  // A copy of the directory may be in memory only.
   for (const segment of found.segments) syncPath(files, join(directory, segmentName(segment)), "r+");
   if (acknowledged !== found.records || !catalog.witnessed) writeWitness(files, directory, found.records);
   const known = new Set(catalog.tables.map((table) => table.name));
@@ -52,7 +52,7 @@ function writeAgain(files: Files, directory: string, last: NonNullable<FoundJour
   }
 }
 
-/** A start needs no room for this: on a full disk the catalog stays, and its name is synced. */
+/** A start needs no space for this: on a full disk the catalog stays, and its name is synced. */
 function confirm(files: Files, directory: string, catalog: Catalog): void {
   try {
     writeCatalog(files, directory, { ...catalog, witnessed: true });

@@ -8,7 +8,7 @@ import type { JournalPlace } from "./journal-reader.js";
 
 /** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
 const ZEROS = Buffer.alloc(64 * 1024);
-/** Between two attempts to get space: time for an operator to make room. */
+/** Between two attempts to get space: time for an operator to release space. */
 const SPACE_RETRY_MS = 250;
 /**
  * Where the system writes through to the disk when a file was opened so, one call does what takes two otherwise. Elsewhere
@@ -16,7 +16,7 @@ const SPACE_RETRY_MS = 250;
  */
 const WRITE_THROUGH = process.platform === "linux" ? constants.O_DSYNC : 0;
 
-/** How long a segment is made where there was no room for the usual length. */
+/** How long a segment is made where there was no space for the usual length. */
 const SHORT_BYTES = 1024 * 1024;
 
 /** A file of the journal that is written to. */
@@ -47,7 +47,7 @@ export class Segments {
   readonly #host: SegmentsHost;
   #place: JournalPlace;
   #current: Segment | null = null;
-  /** The one after it, made while there is still room in the current one; null where that failed. */
+  /** The one after it, made while there is still space in the current one; null where that failed. */
   #spare: Promise<Segment | null> | null = null;
   #nextId: number;
   #failure: Error | null = null;
@@ -65,7 +65,7 @@ export class Segments {
     return this.#place;
   }
 
-  /** Resolves when the record is durable. Without space it waits for some, if the host can make room. */
+  /** Resolves when the record is durable. Without space it waits for some, if the host can release space. */
   async append(record: Buffer): Promise<void> {
     for (;;) {
       if (this.#failure !== null) throw this.#failure;
@@ -78,7 +78,7 @@ export class Segments {
         await this.#write(segment, record);
       } catch (error) {
         if (!isFull(error) || this.#host.makeRoom === null) throw error;
-        // Some file systems take new blocks for every write. The record is written anew elsewhere: a sync is not repeated.
+        // Some file systems take new blocks for every write. The record is written again elsewhere: a sync is not repeated.
         await this.#end();
         continue;
       }
@@ -120,13 +120,13 @@ export class Segments {
 
   #makeSpare(): Promise<Segment | null> {
     return this.#make(this.#host.segmentBytes).catch((error: Error) => {
-      // A write that needs more room will say so. Anything else means that the disk fails.
+      // A write that needs more space will say so. Anything else means that the disk fails.
       if (!isFull(error)) this.#failure = error;
       return null;
     });
   }
 
-  /** Makes a segment, however long there is no room for it. */
+  /** Makes a segment, however long there is no space for it. */
   async #makeAtLast(bytesMin: number): Promise<Segment> {
     const { makeRoom, scheduler, segmentBytes } = this.#host;
     for (let short = false; ; short = true) {
@@ -192,7 +192,7 @@ export class Segments {
   }
 }
 
-/** A sync that fails is never waited for like a lack of room, whatever reason the system gives. */
+/** A sync that fails is never waited for like a lack of space, whatever reason the system gives. */
 function syncFailed(error: Error): never {
   throw new Error(`fsync failed: ${error.message}`, { cause: error });
 }

@@ -33,7 +33,7 @@ export interface Failure {
   readonly code: string | undefined;
 }
 
-/** What the thread says: first how opening went, then the answers to calls. */
+/** What the thread says: first how opening went, then the responses to calls. */
 export type FromThread =
   | { readonly id: number; readonly result: unknown }
   | { readonly id: number; readonly failed: Failure };

@@ -144,7 +144,7 @@ export class Tables {
     }
   }
 
-  /** Ends what is under way and closes all files. */
+  /** Ends what is in progress and closes all files. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#tidying?.catch(() => undefined);
@@ -160,7 +160,7 @@ export class Tables {
     }
   }
 
-  /** Whether a table of `bytes` leaves room for the journal. A disk that is filled for a moment is full for everybody. */
+  /** Whether a table of `bytes` leaves space for the journal. A disk that is filled for a moment is full for everybody. */
   #hasSpaceFor(bytes: number): boolean {
     const { bavail, bsize } = this.#files.statfsSync(this.#directory);
     return bavail * bsize > bytes + SPACE_LEFT_BYTES;

@@ -9,7 +9,7 @@ import { checkTable } from "./rocks-table.js";
 const LOG_FILE = /^(\d+)\.log$/;
 
 /**
- * Refuses a folder that holds the remains of a database without the file that names its parts: RocksDB would make a
+ * Rejects a directory that holds the remains of a database without the file that names its parts: RocksDB would make a
  * new, empty one in its place, and the member would have forgotten its votes. Answers whether there is a database.
  */
 export async function holdsDatabase(directory: string): Promise<boolean> {
@@ -23,7 +23,7 @@ export async function holdsDatabase(directory: string): Promise<boolean> {
 
 /**
  * Compares all that a database counts on with its checksums, before it is opened: RocksDB would pass over what is broken in
- * its log, and never end reading a broken table. No other process may have the folder. `acknowledged`: so many synced batches
+ * its log, and never end reading a broken table. No other process may have the directory. `acknowledged`: so many synced batches
  * were, or more.
  */
 export async function checkDatabase(

@@ -19,7 +19,7 @@ import { SyncWitness } from "../sync-witness.js";
 import { viewIterator } from "../view-iterator.js";
 
 /**
- * Opens the database in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a folder that is locked
+ * Opens the database in `folder`, making it if there is none. Rejects with STORAGE_FAILED for a directory that is locked
  * by another process, damaged, not writable, or that has lost writes it had acknowledged.
  */
 export async function openRocks(directory: string, options: RocksOptions = {}): Promise<KvStore> {

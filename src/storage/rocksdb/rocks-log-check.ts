@@ -71,7 +71,7 @@ function damageAt(
   const isMissing = typeof recordAt(log, broken) !== "number";
   if (!isMissing && !isTorn(log, broken, findRecord(log, broken)?.start ?? null))
     return "a record was written whole and has changed";
-  // One synced batch may have been under way, the next one. Whatever was written behind it, or it itself when it was
+  // One synced batch may have been in progress, the next one. Whatever was written behind it, or it itself when it was
   // acknowledged, was written after all before it was on the disk.
   let ended = false;
   for (const record of recordsFrom(files, file, broken)) {

@@ -13,7 +13,7 @@ export interface RocksOptions {
   readonly writeBufferBytes?: number;
   /**
    * Called when a write found no space: gives back a part of what was set aside for that and answers whether there was
-   * any. The database is then opened anew and the write repeated, for as long as it takes. Without it the first such
+   * any. The database is then opened again and the write repeated, for as long as it takes. Without it the first such
    * write is the last, as with any other error. A first opening without space is repeated while something is given back.
    */
   readonly makeRoom?: () => Promise<boolean>;
@@ -85,7 +85,7 @@ function reporting<T>(directory: string, work: () => T): T {
 
 /**
  * Rejects while another process has the database: its files may not be judged while they change. RocksDB takes the lock first
- * and then refuses what is there, as it is told.
+ * and then rejects what is there, as it is told.
  */
 async function mustBeFree(directory: string): Promise<void> {
   const db = newRocksDatabase(directory);

@@ -2,7 +2,7 @@ import { Violation } from "../sim/simulation.js";
 
 /**
  * Client programs that were told to stop come to an end: each makes no further call, so it ends with the call that is under
- * way. One that does not has a call that gets no answer and that its own deadline does not end.
+ * way. One that does not has a call that gets no response and that its own deadline does not end.
  */
 export class CallsEnd {
   private readonly running = new Set<string>();

@@ -7,7 +7,7 @@ export interface FlowLimits {
   readonly uncommittedBytesMax: number;
 }
 
-/** What a leader has under way to one peer. */
+/** What a leader has in progress to one peer. */
 export interface PeerWindow {
   readonly id: number;
   readonly match: number;

@@ -25,7 +25,7 @@ interface Memory {
 export class Monotone {
   private readonly memory = new Map<number, Memory>();
 
-  /** The member starts anew: volatile things may be lower than before. */
+  /** The member starts again: volatile things may be lower than before. */
   restarted(node: number): void {
     this.memory.delete(node);
   }

@@ -1,6 +1,6 @@
 import { Violation } from "../sim/simulation.js";
 
-/** What was asked at the start of an operation: nothing that ends before it may be missing from its answer. */
+/** What was asked at the start of an operation: nothing that ends before it may be missing from its response. */
 export interface Started {
   /** Every operation that had been answered by then took effect at or before this index. */
   readonly floor: number;

@@ -42,8 +42,8 @@ export class ClusterChecks {
   }
 
   /**
-   * An answer without an error was let through: the node has served from the request's arrival until now. A ping and a cancel
-   * are answered with nothing but that they were heard; what was cancelled has an answer of its own.
+   * A response without an error was let through: the node has served from the request's arrival until now. A ping and a cancel
+   * are answered with nothing but that they were heard; what was cancelled has a response of its own.
    */
   answered(
     node: string,

@@ -35,7 +35,7 @@ export class ClusterClient {
     private readonly prng: Prng,
   ) {}
 
-  /** Runs until `stop`; errors of the product are its answers, violations end the run. */
+  /** Runs until `stop`; errors of the product are its responses, violations end the run. */
   async run(): Promise<void> {
     while (!this.stopped) {
       await this.world.pause(this.prng.exponential(1_000_000 / this.world.settings.opsPerSecond));

@@ -55,7 +55,7 @@ export interface ClusterParts {
   readonly oracle?: LogOracle;
   node(name: string): ClusterNode | undefined;
   /**
-   * Nodes remember the disks of their peers and refuse another one under the same identity. It costs a write at each
+   * Nodes remember the disks of their peers and reject another one under the same identity. It costs a write at each
    * first meeting; where no disk is ever exchanged it would find nothing.
    */
   readonly remembersDisks?: boolean;
@@ -102,10 +102,10 @@ export class ClusterNode {
   paused = false;
   /** Nodes of one cluster may differ in it. */
   private readonly defersCommits: boolean;
-  /** Of the present process, for its companion. */
+  /** Of the present process, for its watchdog. */
   private secret: Uint8Array | null = null;
   private inKernel: InKernel = { changes: 0 };
-  /** The newest cluster level that its program can apply; a process that runs keeps what it was started with. */
+  /** The newest cluster version that its program can apply; a process that runs keeps what it was started with. */
   newestLevel = NEWEST_LEVEL;
   /** Removed from the members, and stopped for good. */
   retired = false;

@@ -9,7 +9,7 @@ import type { ClusterWorld } from "./cluster-world.js";
 
 const MOVE_LEADER_TIMEOUT_MS = 5_000;
 const SETTLE_PAUSE_US = 200_000;
-/** After this time without an answer an operator asks again. */
+/** After this time without a response an operator asks again. */
 const TIMEOUT_US = 3_000_000;
 /** Members that are added in one run at most. */
 const ADDED_MAX = 2;
@@ -19,7 +19,7 @@ const CHANGE_TRIES_MAX = 4;
 
 /**
  * The people who run the cluster, through the same functions as the Admin API: they cordon, drain and uncordon nodes, move
- * sessions and shares, by force too, move the leader, and change the members. They get refusals, and go on.
+ * sessions and shares, by force too, move the leader, and change the members. They get rejections, and go on.
  */
 export class ClusterOperator {
   private serial = 0;
@@ -38,7 +38,7 @@ export class ClusterOperator {
     faults.repeat(settings.memberChangesPerSecond, () => this.changeMember());
   }
 
-  /** Asks one node that runs; its answer counts, a refusal too. Anything but a HoldfastError is a finding. */
+  /** Asks one node that runs; its response counts, a rejection too. Anything but a HoldfastError is a finding. */
   private ask(what: string, act: (node: ClusterNode, replica: ReplicaNode) => Promise<unknown>): void {
     const able = this.world.nodes.filter((node) => node.running && !node.paused && node.replica !== null);
     if (able.length === 0) return;
@@ -150,7 +150,7 @@ export class ClusterOperator {
     });
   }
 
-  /** Clients were given the addresses of the founders: with the last of them gone no client could find the cluster. */
+  /** Clients were given the addresses of the initial members: with the last of them gone no client could find the cluster. */
   private isLastKnown(raftId: number): boolean {
     const { nodes, settings } = this.world;
     const known = nodes.filter((node) => node.id <= settings.nodes && !node.retired);

@@ -34,7 +34,7 @@ import { Upgrade } from "./upgrade.js";
 
 /** Virtual time within which a healed cluster must serve everybody again. */
 export const CLUSTER_BOUND_US = 60_000_000;
-/** The longest deadline of clients whose patience is not the point (`EditClient`), and what a step of theirs takes besides. */
+/** The longest deadline of clients whose timeout is not the point (`EditClient`), and what a step of theirs takes besides. */
 const CALLS_BOUND_US = 20_000_000;
 /** Network places of clients, apart from the nodes' ids. */
 const CLIENT_PLACE = 100;
@@ -350,7 +350,7 @@ export class ClusterWorld implements ClusterParts {
     throw new Violation("liveness", `the nodes have applied ${applied} and do not agree${lost}`);
   }
 
-  /** No client waits any more for an answer to what it asked before the faults ended. */
+  /** No client waits any more for a response to what it asked before the faults ended. */
   private async endCalls(healedUs: number): Promise<void> {
     const { calls } = this.population;
     if (!calls.ended) await this.advance(healedUs + CALLS_BOUND_US, () => calls.ended);

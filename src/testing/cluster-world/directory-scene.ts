@@ -84,7 +84,7 @@ class Cacher {
 
   private async list(): Promise<string> {
     const { list, error } = await this.client.insist({ list: { share: SHARE, path: this.directory } }, 1);
-    // Only the end of the scene lets such an answer through; it says nothing about the listing.
+    // Only the end of the scene lets such a response through; it says nothing about the listing.
     return error ? this.listing : JSON.stringify(list?.entries ?? []);
   }
 }

@@ -11,7 +11,7 @@ const STREAM = "disk damage";
 const LOST_MAX = 2;
 /** A node that has read a record which is not what was written must have ended by then. */
 const SERVES_ROT_US = 5_000_000;
-/** How long an operator lets a node wait that says its data folder is empty. */
+/** How long an operator lets a node wait that says its data directory is empty. */
 const TIMEOUT_US = 10_000_000;
 /** How often, and how many times, a moment is looked for at which a disk may be lost. */
 const STRIKE_AGAIN_US = 7_000;
@@ -21,7 +21,7 @@ type Kind = "record" | "log" | "wipe";
 
 /**
  * Disks that stop being what they were: a bit of a stored record changes, or one of the write-ahead log, or an operator
- * empties the data folder and starts the node as if nothing had happened. In a third of the runs, drawn from a stream of
+ * empties the data directory and starts the node as if nothing had happened. In a third of the runs, drawn from a stream of
  * its own so that the other seeds go the way they went before.
  *
  * Each time the node has to end with the code that asks for a person, and the operator does what `docs/operations.md` says:
@@ -118,7 +118,7 @@ export class DiskDamage {
     for (const { id, match } of status.progress)
       if (id !== status.id && match < status.lastIndex) return false;
     const { nodes, settings } = this.world;
-    // Clients know the addresses of the founders alone.
+    // Clients know the addresses of the initial members alone.
     if (!voters.some((id) => id !== node.id && id <= settings.nodes)) return false;
     const note = metaKey(`peer/${node.id}`).toString("hex");
     return nodes.every(({ id, disk }) => id === node.id || !members.includes(id) || disk.holds(note));
@@ -161,7 +161,7 @@ export class DiskDamage {
     world.restartLater(node);
   }
 
-  /** The data folder is emptied, and the node started again. */
+  /** The data directory is emptied, and the node started again. */
   private wipe(node: ClusterNode, what: string): void {
     const { world } = this;
     world.noteCrash(node);
@@ -213,7 +213,7 @@ export class DiskDamage {
     const { disk, replica } = victim;
     if (this.wiped && replica !== null && replica.leader().leaderId !== 0)
       throw new Violation("wiped disk admitted", `${victim.name} takes part with an emptied disk`);
-    // Where too few of those that it was founded with are left to say so, it does not end: it says what it waits for.
+    // Where too few of those that it was bootstrapped with are left to say so, it does not end: it says what it waits for.
     const waitsFor = this.wiped ? (replica?.status().waitsFor ?? "") : "";
     if (waitsFor !== "" && world.sim.nowUs > this.wipedUs + TIMEOUT_US) {
       world.sim.tally.situation("wiped disk seen in status");

@@ -43,8 +43,8 @@ export class EditRound {
   }
 
   /**
-   * Makes a call and notes its answer; one that throws may or may not have happened. `tornWrites`: how many writes losses of
-   * power have left in part so far. A write under way meanwhile may be one of them: it was not answered.
+   * Makes a call and notes its response; one that throws may or may not have happened. `tornWrites`: how many writes losses of
+   * power have left in part so far. A write in progress meanwhile may be one of them: it was not answered.
    */
   async recorded(
     client: number,

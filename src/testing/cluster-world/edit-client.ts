@@ -6,7 +6,7 @@ import type { SimProcess } from "../sim/sim-process.js";
 import type { ClusterWorld } from "./cluster-world.js";
 import type { EditBoard, EditRound } from "./edit-board.js";
 
-/** Longer than any fault: a call that is not answered because it was forgotten is still under way after the faults. */
+/** Longer than any fault: a call that is not answered because it was forgotten is still in progress after the faults. */
 const DEADLINE_MS = 60_000;
 /** Bytes of an append, and of the places that plain writers have: no two writers share one. */
 const PLACE_BYTES = 4;
@@ -64,7 +64,7 @@ export class EditClient {
     this.board.stop();
   }
 
-  /** Null when the product refused it; then the session is given up. */
+  /** Null when the product rejected it; then the session is given up. */
   private async guarded<T>(act: () => Promise<T>): Promise<T | null> {
     try {
       return await act();

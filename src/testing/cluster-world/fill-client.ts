@@ -10,7 +10,7 @@ const DIRECTORY = "filled";
 const AGAIN_US = 200_000;
 const D = v1.Disposition;
 
-/** What the clients of one folder know together, by the number of the file. */
+/** What the clients of one directory know together, by the number of the file. */
 export class FillBoard {
   readonly made = new Set<number>();
   /** In the hands of another client than its maker, who shares it with nobody. */
@@ -48,7 +48,7 @@ export function delegationTally({ sim }: ClusterWorld): Rule {
 }
 
 /**
- * Fills a folder with small files, as others do at the same time: they want the same names. It never asks
+ * Fills a directory with small files, as others do at the same time: they want the same names. It never asks
  * a second time, as clients of SMB: when the connection breaks it goes on with the next file.
  */
 export class FillClient {

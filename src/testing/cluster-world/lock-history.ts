@@ -20,7 +20,7 @@ interface LockCall extends LockOperation {
 
 /**
  * What clients did to the byte-range locks of one file. A call counts from the moment when it is sent, not from when it
- * ends: one that is still under way when the history is checked may have taken a lock that refuses others, or have freed
+ * ends: one that is still in progress when the history is checked may have taken a lock that rejects others, or have freed
  * one that others were granted.
  */
 export class LockHistory {

@@ -40,7 +40,7 @@ export interface Holding {
 export type OpenRequest = Pick<Holding, "client" | "file" | "holder" | "mode" | "callUs">;
 
 /**
- * What clients saw of the opens of shared files: grants, refusals by share modes, and ends. An open lasts at least for its
+ * What clients saw of the opens of shared files: grants, rejections by share modes, and ends. An open lasts at least for its
  * timeout after its client was last heard (semantics.md A7), whatever dies; after that it may end at any time, without a
  * word to its client. An open with unknown outcome may come to be at any time, and may end at any time.
  */
@@ -48,7 +48,7 @@ export class OpenHistory {
   private readonly rejections: OpenOperation[] = [];
   private readonly opens: OpenOperation[] = [];
   private readonly holdings: Holding[] = [];
-  /** Under way: each may have come to be and refuse others, although its client was not told yet. */
+  /** In progress: each may have come to be and reject others, although its client was not told yet. */
   private readonly inFlight = new Set<OpenRequest>();
 
   /** It is sent. Until one of the next four is said of the same request, its outcome is open. */
@@ -56,12 +56,12 @@ export class OpenHistory {
     this.inFlight.add(request);
   }
 
-  /** It was refused for reasons that say nothing about share modes. */
+  /** It was rejected for reasons that say nothing about share modes. */
   nothingDone(request: OpenRequest): void {
     this.inFlight.delete(request);
   }
 
-  /** It was refused because of a share mode. */
+  /** It was rejected because of a share mode. */
   refused(request: OpenRequest, returnUs: number): void {
     this.inFlight.delete(request);
     this.rejections.push(openOf(request, returnUs, { done: false }));

@@ -187,7 +187,7 @@ export class Population {
     this.members.push(server);
   }
 
-  /** They walk away: what is checked after the faults is the cluster, not their patience. */
+  /** They walk away: what is checked after the faults is the cluster, not their timeout. */
   stop(): void {
     for (const member of this.members) member.stop();
   }

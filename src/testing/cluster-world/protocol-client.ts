@@ -4,7 +4,7 @@ import type { v1 } from "../../wire/index.js";
 import type { Prng } from "../sim/prng.js";
 import type { Simulation } from "../sim/simulation.js";
 
-/** A call that gets no answer is given up after this; a blocked one is left to wait. */
+/** A call that gets no response is given up after this; a blocked one is left to wait. */
 const TIMEOUT_US = 2_500_000;
 const DIAL_MS = 400;
 
@@ -110,7 +110,7 @@ export class ProtocolClient {
   }
 
   private heard(response: v1.IFileResponse): void {
-    // A refusal, a notice and the answer to a cancel may come from a node that knows the session no more.
+    // A rejection, a notice and the response to a cancel may come from a node that knows the session no more.
     const cancelled = this.cancels.delete(response.id ?? 0);
     if (!response.error && !response.notice && !cancelled) this.heardUs = this.sim.nowUs;
     if (response.notice) return this.onNotice(response.notice);
@@ -124,7 +124,7 @@ export class ProtocolClient {
     return this.nextId;
   }
 
-  /** Sends a request as it is; without an answer in time, or when the stream ends, SERVER_UNAVAILABLE. */
+  /** Sends a request as it is; without a response in time, or when the stream ends, SERVER_UNAVAILABLE. */
   ask(body: v1.IFileRequest, extras: Extras = {}): Promise<v1.IFileResponse> {
     const { stream } = this;
     if (stream === null) return Promise.resolve({ error: { code: ErrorCode.SERVER_UNAVAILABLE } });

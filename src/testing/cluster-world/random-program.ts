@@ -32,7 +32,7 @@ export abstract class RandomProgram {
     }
   }
 
-  /** No further step begins; one that is under way ends by itself. */
+  /** No further step begins; one that is in progress ends by itself. */
   stop(): void {
     this.stopped = true;
   }

@@ -78,7 +78,7 @@ export class SceneClient {
     };
   }
 
-  /** Sends the same call until an answer other than a transient error comes, over new connections where one is lost. */
+  /** Sends the same call until a response other than a transient error comes, over new connections where one is lost. */
   async insist(body: v1.IFileRequest, slot: number): Promise<v1.IFileResponse> {
     return this.repeat(body, this.request(slot), false);
   }

@@ -35,7 +35,7 @@ export type Changing = (operation: string, path: string) => void;
 
 /**
  * The share as one process sees it. An operation that was handed to the kernel goes on when the process is stopped or
- * killed; its answer reaches the process that asked, if that still runs.
+ * killed; its response reaches the process that asked, if that still runs.
  */
 export function processVfs(
   sim: Simulation,

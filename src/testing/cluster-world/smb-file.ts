@@ -44,7 +44,7 @@ const PERSISTENT = 2;
 const ACKNOWLEDGE = 1;
 const Lock = { SHARED: 0x11, EXCLUSIVE: 0x12, UNLOCK: 4 } as const;
 const GONE = -1;
-/** The connection is gone, or the session on it: the client comes anew. */
+/** The connection is gone, or the session on it: the client comes again. */
 const OVER: ReadonlySet<number> = new Set([GONE, STATUS_USER_SESSION_DELETED]);
 /** Besides, the node may be busy with a failover, or somebody has to give something up first. */
 const LATER: ReadonlySet<number> = new Set([...OVER, STATUS_FILE_NOT_AVAILABLE, STATUS_REQUEST_NOT_ACCEPTED]);
@@ -61,7 +61,7 @@ export class SmbFile implements LockedFile, WayIn {
   private formerSession = 0n;
   /** It is open on this connection. */
   private isOpen = false;
-  /** Null before the first answer. */
+  /** Null before the first response. */
   private file: Buffer | null = null;
   private asked = false;
   private closing = false;
@@ -139,7 +139,7 @@ export class SmbFile implements LockedFile, WayIn {
     try {
       check((await this.ask(SMB2_CLOSE, (file) => fixed(24, { b_8: file }))).status);
     } catch (error) {
-      // It was closed by a request whose answer was lost.
+      // It was closed by a request whose response was lost.
       if (HoldfastError.from(error).code !== ErrorCode.FILE_CLOSED) throw error;
     }
     this.abandon();

@@ -92,7 +92,7 @@ export class SimStreams {
     };
   }
 
-  /** A registration with the witness of a node; refused and broken as a file stream is. */
+  /** A registration with the witness of a node; rejected and broken as a file stream is. */
   private openWitness(
     { place, process }: Caller,
     address: string,

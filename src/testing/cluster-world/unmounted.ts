@@ -4,7 +4,7 @@ import { Violation } from "../sim/simulation.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 
-/** Time in which founders that may found do so, many times over. */
+/** Time in which initial members that may found do so, many times over. */
 const ALONE_US = 4_000_000;
 /** The same for those that wait, once nodes with data have come. */
 const TOGETHER_US = 2_000_000;
@@ -14,7 +14,7 @@ const BOOTSTRAPPED_WITHIN_US = 60_000_000;
 type Advance = (untilUs: number, done?: () => boolean) => Promise<void>;
 
 /**
- * The cluster is founded, all machines go down, and a majority of them boots without its data disks: what is in their place is
+ * The cluster is bootstrapped, all machines go down, and a majority of them boots without its data disks: what is in their place is
  * empty. There may be no leader before the disks are back. In some runs, before everything else; drawn from a stream of its
  * own.
  */

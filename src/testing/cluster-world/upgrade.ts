@@ -4,7 +4,7 @@ import type { Prng } from "../sim/prng.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 
-/** Some members begin with a program from before there were levels, and get the present one while everything goes on. */
+/** Some members begin with a program from before there were versions, and get the present one while everything goes on. */
 export class Upgrade {
   private readonly older: ClusterNode[] = [];
 

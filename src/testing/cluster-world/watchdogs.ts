@@ -3,14 +3,14 @@ import type { Prng } from "../sim/prng.js";
 import type { ClusterNode } from "./cluster-node.js";
 import type { ClusterWorld } from "./cluster-world.js";
 
-/** A companion goes on asking for so long, this often. */
+/** A watchdog goes on asking for so long, this often. */
 const GIVE_UP_US = 3_000_000;
 const AGAIN_US = 50_000;
 /** What the kernel still has of a process is looked for this often. */
 const KERNEL_US = 1_000;
 
 /**
- * The companions of the nodes' processes: each reports the end of its own to all coordinators, once nothing of it is left in the
+ * The watchdogs of the nodes' processes: each reports the end of its own to all coordinators, once nothing of it is left in the
  * kernel. Some are slow, say it twice, come with the word of an earlier process, or are cut off, as their host is. In half of the runs there are none.
  */
 export class Companions {
@@ -24,7 +24,7 @@ export class Companions {
     this.on = prng.chance(0.5);
   }
 
-  /** The secret of a process that starts now; null: it has no companion. */
+  /** The secret of a process that starts now; null: it has no watchdog. */
   secretFor(node: ClusterNode): Uint8Array | null {
     if (!this.on || this.prng.chance(0.1)) return null;
     return new TextEncoder().encode(`${node.name} ${node.life} ${this.prng.below(2 ** 32)}`);
@@ -34,7 +34,7 @@ export class Companions {
     return createHash("sha256").update(secret).digest();
   }
 
-  /** The process was killed; its host, and so its companion, lives. `inKernel`: changes that it handed over and that are not done. */
+  /** The process was killed; its host, and so its watchdog, lives. `inKernel`: changes that it handed over and that are not done. */
   ended(node: ClusterNode, secret: Uint8Array, inKernel: () => number): void {
     const { sim } = this.world;
     const wait = (): void => {

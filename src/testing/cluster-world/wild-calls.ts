@@ -24,7 +24,7 @@ export class WildCalls {
     this.meanPauseUs = wild.prng.pick([10_000, 30_000, 100_000]);
   }
 
-  /** One call of some kind; its answer may take until the call is given up. */
+  /** One call of some kind; its response may take until the call is given up. */
   async one(): Promise<void> {
     const { prng, handles } = this.wild;
     const dice = prng.below(100);
@@ -58,7 +58,7 @@ export class WildCalls {
     this.sent.push({ body, request });
     if (this.sent.length > 8) this.sent.shift();
     const result = client.ask(body, { request });
-    // An answer that is lost with its connection: the client has to ask again.
+    // A response that is lost with its connection: the client has to ask again.
     if (prng.chance(0.04)) world.sim.after(prng.exponential(3_000), () => client.leave());
     const response = await result;
     if (response.error?.code === ErrorCode.INTERNAL)

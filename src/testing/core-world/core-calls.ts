@@ -28,14 +28,14 @@ export class CoreCalls {
 
   constructor(private readonly sim: Simulation) {}
 
-  /** Virtual time at which the oldest read that has no answer yet was asked; Infinity for none. */
+  /** Virtual time at which the oldest read that has no response yet was asked; Infinity for none. */
   get oldestReadUs(): number {
     let oldest = Infinity;
     for (const { sinceUs } of this.reads.values()) if (sinceUs < oldest) oldest = sinceUs;
     return oldest;
   }
 
-  /** The member was killed: its callers get no answer. */
+  /** The member was killed: its callers get no response. */
   clear(): void {
     this.writes.clear();
     this.reads.clear();

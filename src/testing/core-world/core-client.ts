@@ -17,7 +17,7 @@ export interface ClientWorld {
   readonly settings: CoreSettings;
   readonly oracle: RegisterOracle;
   readonly history: RegisterHistory[];
-  /** Writes under way, by serial: at the end of a run their outcome is unknown. */
+  /** Writes in progress, by serial: at the end of a run their outcome is unknown. */
   readonly openWrites: Map<number, RegisterHistory>;
   nodes(): readonly CoreNode[];
   nextSerial(): number;

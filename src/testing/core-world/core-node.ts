@@ -134,7 +134,7 @@ export class CoreNode {
     this.disk.crash(keepUnsynced);
   }
 
-  /** The operator takes everything off the disk but term and vote, and starts the member anew. */
+  /** The operator takes everything off the disk but term and vote, and starts the member again. */
   empty(): void {
     this.crash(false);
     this.incarnation++;
@@ -205,7 +205,7 @@ export class CoreNode {
     return result;
   }
 
-  /** Proposes a write; false when it was refused and surely did not happen. */
+  /** Proposes a write; false when it was rejected and surely did not happen. */
   write(data: Uint8Array, done: (outcome: WriteOutcome) => void, awaiting: CoreNode | null = null): boolean {
     if (this.member === null || this.paused) return false;
     if (this.disk.isFull) {

@@ -21,7 +21,7 @@ export interface OperatorTarget {
 
 const NO_CONTEXT = new Uint8Array(0);
 
-/** An operator with little patience: membership changes, transfers and elections at random moments. */
+/** An operator that does not wait: membership changes, transfers and elections at random moments. */
 export class CoreOperator {
   constructor(
     private readonly target: OperatorTarget,
@@ -110,7 +110,7 @@ export class CoreOperator {
     }
   }
 
-  /** Refuses what would leave a group that cannot elect or commit, as the operator's tools do. */
+  /** Rejects what would leave a group that cannot elect or commit, as the operator's tools do. */
   private keepsQuorum(config: ConfState, changes: ConfChange["changes"]): boolean {
     const voters = new Set(config.voters);
     for (const { kind, id } of changes) {

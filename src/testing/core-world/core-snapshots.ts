@@ -10,7 +10,7 @@ const OFFERS_KEPT = 64;
 export class CoreSnapshots {
   private readonly offered = new Map<number, RegisterState>();
   private readonly arrived = new Map<string, RegisterState>();
-  /** Under way from here, by receiver. */
+  /** In progress from here, by receiver. */
   private readonly sending = new Map<number, number>();
 
   constructor(

@@ -258,7 +258,7 @@ export class CoreWorld implements NodeEvents {
     const { role, transferEnded } = effects;
     if (role !== null) {
       this.sim.trace.event(this.sim.nowUs, role.role, node.id, role.term, role.leader, node.life);
-      // With turns in common a refusal may have told of commits since: the core itself asserts when it campaigns.
+      // With turns in common a rejection may have told of commits since: the core itself asserts when it campaigns.
       const campaigns = role.role === "candidate" || role.role === "pre-candidate";
       if (campaigns && this.settings.extra.turnMaxUs === 0) this.checks.campaigns(node);
       if (role.role === "leader") this.checks.elected(node, role.term);

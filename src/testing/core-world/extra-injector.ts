@@ -85,7 +85,7 @@ export class ExtraInjector {
   }
 
   /**
-   * The order to campaign is under way for some heartbeats; when it arrives, the old leader is cut off. What
+   * The order to campaign is in progress for some heartbeats; when it arrives, the old leader is cut off. What
    * it may still answer by a lease shows in the reads of clients that talk to it (lesson L38).
    */
   private transferLate(): void {
@@ -117,7 +117,7 @@ export class ExtraInjector {
   }
 
   /**
-   * A round of heartbeats is answered, and the answers arrive when the promise behind them is nearly over; after that the
+   * A round of heartbeats is answered, and the responses arrive when the promise behind them is nearly over; after that the
    * leader is alone. A lease that ran from their arrival would outlive the promise (lesson L41).
    */
   private acknowledgeLate(prng: Prng): void {

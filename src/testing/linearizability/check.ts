@@ -1,7 +1,7 @@
 import { BitSet } from "./bit-set.js";
 import type { Operation, SequentialModel } from "./history.js";
 
-/** What the search found. `gave-up` means that the budget of steps was used up before an answer. */
+/** What the search found. `gave-up` means that the budget of steps was used up before a response. */
 export interface Linearizability {
   readonly verdict: "linearizable" | "not-linearizable" | "gave-up";
   readonly steps: number;

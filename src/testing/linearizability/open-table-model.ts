@@ -14,7 +14,7 @@ export type OpenTableInput =
   | { readonly file: string; readonly open: OpenMode; readonly holder: string }
   | { readonly file: string; readonly end: true; readonly holder: string };
 
-/** Whether the file was opened, or was refused by a share mode. Ends are answered with true. */
+/** Whether the file was opened, or was rejected by a share mode. Ends are answered with true. */
 export interface OpenTableOutput {
   readonly done: boolean;
 }

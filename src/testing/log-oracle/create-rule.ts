@@ -11,7 +11,7 @@ interface Create {
   readonly handle: string;
   /** Where the handle is: resuming and moving may bring it into another session, and its tombstone goes with that one. */
   session: number;
-  /** "tried": a use was refused, which the table may count or not. */
+  /** "tried": a use was rejected, which the table may count or not. */
   state: "answerable" | "tried" | "used" | "closed";
 }
 
@@ -29,7 +29,7 @@ const CLOSED: ReadonlySet<string> = new Set(["handle-closed", "handle-forced-clo
 const ENDED: ReadonlySet<string> = new Set(["session-closed", "session-expired", "session-replaced"]);
 
 /**
- * A create guid names one create for ever: answered again until its handle is used, refused after that, never executed
+ * A create guid names one create for ever: answered again until its handle is used, rejected after that, never executed
  * twice (semantics.md B2). Persistent handles only: what is less may be opened again under its guid.
  */
 export class CreateRule implements Rule {

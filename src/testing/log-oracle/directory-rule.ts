@@ -71,7 +71,7 @@ function changesOf(entry: Entry): Change[] {
   const { finishEffect, closeHandle, breakLeases } = entry.command;
   if (finishEffect && !finishEffect.error) return ofEffect(entry, finishEffect.effectId ?? 0);
   if (closeHandle && !closeHandle.unmodified) return ofHandle(entry, closeHandle.handleId, closes);
-  // From level 5 on a write counts at the close.
+  // From version 5 on a write counts at the close.
   if (breakLeases?.operation === "write" && !followsFsa(entry))
     return ofHandle(entry, breakLeases.handleId, () => true);
   return [];

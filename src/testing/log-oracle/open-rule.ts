@@ -104,7 +104,7 @@ function leaseOf(entry: Entry, handle: v1.IHandleRecord): v1.ILeaseRecord | unde
 /** No other client reads or writes while one caches writes; no file is replaced while one caches it at all. */
 function leases(entry: Entry, mine: v1.IHandleRecord, fileId: string, isOpen: boolean): void {
   if (groups(mine.grantedAccess ?? 0) === 0) return;
-  // An effect under way has the lease request of its create still to come.
+  // An effect in progress has the lease request of its create still to come.
   const own = `${key(mine.clientGuid)}/${key(isOpen ? mine.leaseKey : (mine.leaseRequest?.key ?? mine.leaseKey))}`;
   for (const lease of entry.view.leases()) {
     if (lease.share !== mine.share || lease.fileId !== fileId || lease.directory) continue;

@@ -10,7 +10,7 @@ interface Known {
 }
 
 /**
- * A call that has its id is executed once, whatever happens to its answer, and another call under the same id never
+ * A call that has its id is executed once, whatever happens to its response, and another call under the same id never
  * (semantics.md B6).
  */
 export class ReplyRule implements Rule {

@@ -68,7 +68,7 @@ export class PrincipalRule implements Rule {
   }
 }
 
-/** The repeat of a resume whose answer its client has not got: the volatile id that it knows is not the present one. */
+/** The repeat of a resume whose response its client has not got: the volatile id that it knows is not the present one. */
 function neverHeard(command: v1.IReconnectHandle | null | undefined, held: HandleRecord): boolean {
   const known = command?.volatileId ?? 0;
   return held.sessionId === command?.fence?.sessionId && known !== 0 && known !== held.volatileId;

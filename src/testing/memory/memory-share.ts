@@ -1,7 +1,7 @@
 import type { Random } from "../../runtime/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
-/** A file or folder of the memory share. Hard links are several names of one. */
+/** A file or directory of the memory share. Hard links are several names of one. */
 export interface MemoryInode {
   readonly fileId: string;
   readonly names: Map<string, MemoryInode> | null;
@@ -77,7 +77,7 @@ export class MemoryShare {
     return used;
   }
 
-  /** Puts a name into a folder, replacing what stands there, or takes it out with `inode` null. */
+  /** Puts a name into a directory, replacing what stands there, or takes it out with `inode` null. */
   setName(directory: MemoryInode, name: string, inode: MemoryInode | null): () => void {
     const names = namesOf(directory);
     const before = names.get(name);
@@ -94,12 +94,12 @@ export class MemoryShare {
     return () => put(before);
   }
 
-  /** Remembers how to take a change of names back, until one of its folders is synced. */
+  /** Remembers how to take a change of names back, until one of its directories is synced. */
   record(directories: readonly MemoryInode[], undo: () => void): void {
     this.journal.push({ folders: directories, undo });
   }
 
-  /** Everything up to the last change of this folder is durable, as with one journal for the file system. */
+  /** Everything up to the last change of this directory is durable, as with one journal for the file system. */
   syncNames(directory: MemoryInode): void {
     let last = this.journal.length - 1;
     while (last >= 0 && !this.journal[last]?.folders.includes(directory)) last--;
@@ -180,7 +180,7 @@ function collect(inode: MemoryInode, into: Set<MemoryInode>): void {
   if (inode.names !== null) for (const child of inode.names.values()) collect(child, into);
 }
 
-/** The names in a folder; throws NOT_A_DIRECTORY for a file. */
+/** The names in a directory; throws NOT_A_DIRECTORY for a file. */
 export function namesOf(inode: MemoryInode): Map<string, MemoryInode> {
   if (inode.names === null) throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, "it is a file, not a folder");
   return inode.names;

@@ -25,7 +25,7 @@ export type MemoryOperation =
 
 /**
  * Called before each operation takes effect: may wait (a slow or hung disk), or throw (EIO, a full disk). Returning
- * nothing lets it through. Called again with `after` once it took effect, so that an answer may be delayed or lost.
+ * nothing lets it through. Called again with `after` once it took effect, so that a response may be delayed or lost.
  */
 export type MemoryFaults = (
   operation: MemoryOperation,
@@ -36,7 +36,7 @@ export type MemoryFaults = (
 /** What a memory share says that it could hold. */
 const MEMORY_BYTES = 2 ** 40;
 
-/** One node's door to a memory share. Without faults every operation resolves in microtasks: no timers, no chance. */
+/** One node's mount of a memory share. Without faults every operation resolves in microtasks: no timers, no chance. */
 export class MemoryVfs implements Vfs {
   constructor(
     private readonly share: MemoryShare,

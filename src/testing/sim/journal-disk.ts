@@ -14,7 +14,7 @@ const SEGMENT_BYTES = [8 * 1024, 32 * 1024];
 /** A node's disk with the product's journal on it, all of it but its thread and its lock: only the file system is simulated. */
 export class JournalDisk extends SimDisk {
   private directory = new SimDirectory();
-  /** Counts the processes; what an earlier one had under way never happens. */
+  /** Counts the processes; what an earlier one had in progress never happens. */
   private life = 0;
   private syncFailed = false;
   private flipped: { readonly table: string; readonly at: number } | null = null;

@@ -31,7 +31,7 @@ interface Link<T> {
   /** Messages wait here while the link is clogged. */
   clogged: T[] | null;
   lastArrivalUs: number;
-  /** Raised by a reset: what was under way before is lost. */
+  /** Raised by a reset: what was in progress before is lost. */
   generation: number;
 }
 
@@ -44,7 +44,7 @@ export class SimNetwork<T> {
     private readonly sim: Simulation,
     private readonly prng: Prng,
     private readonly deliver: (from: number, to: number, payload: T) => void,
-    /** Takes the answer of the network: whether what arrives is delivered. */
+    /** Takes the response of the network: whether what arrives is delivered. */
     private readonly copy: (payload: T) => T = (payload) => payload,
   ) {}
 
@@ -133,14 +133,14 @@ export class SimNetwork<T> {
     for (const payload of held ?? []) this.schedule(link, from, to, payload, this.faults.delayBaseUs);
   }
 
-  /** Loses what is under way on a link, as a broken connection does. */
+  /** Loses what is in progress on a link, as a broken connection does. */
   reset(from: number, to: number): void {
     const link = this.link(from, to);
     link.generation++;
     if (link.clogged !== null) link.clogged = [];
   }
 
-  /** Removes all partitions and clogs. Messages under way stay under way. */
+  /** Removes all partitions and clogs. Messages in progress stay in progress. */
   heal(): void {
     for (const [key, link] of this.links) {
       link.blocked = false;

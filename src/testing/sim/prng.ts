@@ -54,7 +54,7 @@ export class Prng implements Random {
     return this.next() * UNIT;
   }
 
-  /** True with this probability. Draws a number even when the answer is certain, so that rates do not shift streams. */
+  /** True with this probability. Draws a number even when the response is certain, so that rates do not shift streams. */
   chance(probability: number): boolean {
     return this.next() * UNIT < probability;
   }

@@ -5,7 +5,7 @@ import type { Prng } from "./prng.js";
 import { SimFile } from "./sim-file.js";
 import type { SimSpace } from "./sim-space.js";
 
-/** What a process meets when it uses a simulated folder. */
+/** What a process meets when it uses a simulated directory. */
 export interface DirectoryWorld {
   readonly prng: Prng;
   readonly space: SimSpace;
@@ -23,13 +23,13 @@ export interface DirectoryWorld {
 type Naming = readonly (readonly [name: string, file: SimFile | null])[];
 
 interface Opened {
-  /** Null: the folder itself. */
+  /** Null: the directory itself. */
   readonly file: SimFile | null;
   readonly through: boolean;
   at: number;
 }
 
-/** One directory that promises no more than POSIX: data is durable after a sync of its file, a name after one of the folder. */
+/** One directory that promises no more than POSIX: data is durable after a sync of its file, a name after one of the directory. */
 export class SimDirectory {
   static readonly PATH = "simulated";
   readonly names = new Map<string, SimFile>();
@@ -42,7 +42,7 @@ export class SimDirectory {
     this.sync();
   }
 
-  /** The folder as the next process finds it, if this one ended now. */
+  /** The directory as the next process finds it, if this one ended now. */
   afterCrash(powerLost: boolean, prng: Prng): SimDirectory {
     const left = new SimDirectory();
     if (powerLost) {
@@ -73,7 +73,7 @@ export class SimDirectory {
       this.name(naming);
       world.changed?.();
     };
-    /** A call that does not block; an error of ours is its answer. */
+    /** A call that does not block; an error of ours is its response. */
     const later = <T>(sync: boolean, work: () => T, done: (error: Error | null, result?: T) => void): void =>
       world.later(sync, () => {
         let result: T;

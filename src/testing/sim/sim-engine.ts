@@ -83,7 +83,7 @@ export class SimEngine implements KvEngine {
     return this.visible.get(key);
   }
 
-  /** Nothing is called back any more. Answers what was under way. */
+  /** Nothing is called back any more. Answers what was in progress. */
   die(): Written | null {
     this.dead = true;
     const { inFlight } = this;

@@ -17,7 +17,7 @@ export class SimSpace implements DiskSpace {
     this.free = SPACE_BYTES;
   }
 
-  /** Takes room for a write, or gives back what a write frees (negative). False: there is none, the write fails. */
+  /** Takes space for a write, or gives back what a write frees (negative). False: there is none, the write fails. */
   take(bytes: number): boolean {
     if (bytes > this.free) return false;
     this.free -= bytes;

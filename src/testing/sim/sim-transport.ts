@@ -15,7 +15,7 @@ import type { Simulation } from "./simulation.js";
 /** What a peer link carries: the frames of one turn, encoded, so that members share nothing that a wire would not carry. */
 interface PeerPacket {
   readonly frames: readonly Uint8Array[];
-  /** Frames of an earlier process are refused, as by the handshake of a real link. */
+  /** Frames of an earlier process are rejected, as by the handshake of a real link. */
   readonly senderLife: number;
 }
 

@@ -26,7 +26,7 @@ export class Simulation {
   readonly queue = new EventQueue();
   nowUs = 0;
   events = 0;
-  /** The process that the event under way has reached; its promises run before the next event. */
+  /** The process that the event in progress has reached; its promises run before the next event. */
   running: object | null = null;
   /** More events than this are a world that turns in circles: a finding, not a long run. */
   eventsMax = 5_000_000;

@@ -67,7 +67,7 @@ export function fixed(size: number, values: Readonly<Record<string, Value>> = {}
 const WINDOW = 64;
 export const PASSWORD = "pass word";
 
-/** What a create says besides the file, and what its answer does. */
+/** What a create says besides the file, and what its response does. */
 export const context = {
   list: (...contexts: Parameters<typeof writeContexts>[0]): Buffer => writeContexts(contexts),
   read(list: Buffer): Map<string, Buffer> {

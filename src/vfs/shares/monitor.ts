@@ -20,7 +20,7 @@ export interface OpenedShare extends Vfs {
   close(): Promise<void>;
 }
 
-/** The dependencies of a share keeper. */
+/** The dependencies of a share monitor. */
 export interface ShareMonitorEnv {
   readonly node: string;
   readonly share: string;

@@ -3,7 +3,7 @@ import { ErrorCode } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 import { guidOf, type TestClient } from "../world.js";
 
-/** What stands in a share: path -> content, folders as null. */
+/** What stands in a share: path -> content, directories as null. */
 export type Tree = Record<string, string | null>;
 
 /** What the client holds when the operation begins; survives the crash as text. */
@@ -22,7 +22,7 @@ export interface Scenario {
   prepare(client: TestClient): Promise<Held>;
   /** The call; `handle` as it is named on the present connection. */
   request(handle: v1.IHandleId | null): v1.IFileRequest;
-  /** Fields of the answer, the same for the first run and for a replay. */
+  /** Fields of the response, the same for the first run and for a replay. */
   readonly answer: (response: v1.IFileResponse) => unknown;
   readonly answered: unknown;
 }
@@ -87,10 +87,10 @@ function opens(): Scenario[] {
   return made;
 }
 
-/** A folder has no content that could be replaced, so none may be asked for by these (MS-FSA 2.1.5.1). */
+/** A directory has no content that could be replaced, so none may be asked for by these (MS-FSA 2.1.5.1). */
 const REPLACES: ReadonlySet<v1.Disposition> = new Set([D.SUPERSEDE, D.OVERWRITE, D.OVERWRITE_IF]);
 
-/** Opens that are refused by what stands there (semantics.md F1). */
+/** Opens that are rejected by what stands there (semantics.md F1). */
 const rejections: readonly (readonly [v1.Disposition, there: "file" | "folder" | "nothing", ErrorCode])[] = [
   [D.SUPERSEDE, "folder", ErrorCode.OBJECT_NAME_COLLISION],
   [D.OVERWRITE, "folder", ErrorCode.OBJECT_NAME_COLLISION],
@@ -120,7 +120,7 @@ function rejected(): Scenario[] {
   );
 }
 
-/** What would make a file where nothing stands makes no folder. */
+/** What would make a file where nothing stands makes no directory. */
 function rejectedDirectories(): Scenario[] {
   return [D.SUPERSEDE, D.OVERWRITE_IF].map((disposition) => ({
     name: `open ${v1.Disposition[disposition]} of a missing folder`,

@@ -19,7 +19,7 @@ const READS: ReadonlySet<MemoryOperation> = new Set(["stat", "open", "read", "li
 
 class Dead extends Error {}
 
-/** A node's door to the share; the node dies right after its `life`-th change there, and changes nothing any more. */
+/** A node's mount of the share; the node dies right after its `life`-th change there, and changes nothing any more. */
 function mortal(share: MemoryShare, node: string, life: number): MemoryVfs {
   let left = life;
   return new MemoryVfs(share, node, (operation, path, phase) => {
@@ -50,7 +50,7 @@ interface Outcome {
   readonly outcome?: ErrorCode | null;
 }
 
-/** Runs the effect, records its outcome and cleans up, as a node does; dies wherever its door says. */
+/** Runs the effect, records its outcome and cleans up, as a node does; dies wherever its mount says. */
 async function work(
   vfs: MemoryVfs,
   record: v1.IEffectRecord,

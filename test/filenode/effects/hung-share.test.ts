@@ -82,7 +82,7 @@ describe("an append whose first write hangs in a share that is frozen", () => {
     world.thaw();
     const error = await resolved;
     await late;
-    // What its client does with the answer "taken back".
+    // What its client does with the response "taken back".
     if (error !== null) {
       assert.equal(error, ErrorCode.NOT_READY);
       const offset = (await world.content()).length;

@@ -35,7 +35,7 @@ function inRealm(operation: Operation, kind: "quota" | "subvolume"): Operation {
 const WITHOUT_NAMES = /^(overwrite|truncate|append|set attributes)$/;
 const withNames = operations.filter(({ name }) => !WITHOUT_NAMES.test(name));
 
-/** The operations that change names, where renames from the share's root are refused. */
+/** The operations that change names, where renames from the share's root are rejected. */
 export const inQuotas = withNames.map((operation) => inRealm(operation, "quota"));
 
 /** And where links are refused too. */

@@ -8,7 +8,7 @@ import { cleanEffect, resolveEffect } from "../../../src/filenode/effects/index.
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { v1 } from "../../../src/wire/index.js";
 
-/** What stands in a share: path -> content, folders as null. Names of Holdfast itself included. */
+/** What stands in a share: path -> content, directories as null. Names of Holdfast itself included. */
 export type Tree = Record<string, string | null>;
 
 /** One effect, with the share before it and after it. */
@@ -23,7 +23,7 @@ export interface Operation {
   readonly data?: string;
   /** Resolving may take it back instead: then the tree is `before` and the error is this one. */
   readonly takenBack?: ErrorCode;
-  /** Who works without temporary names, as at cluster level 5: "heirs" if the level is raised when the first owner has died. */
+  /** Who works without temporary names, as at cluster version 5: "heirs" if the level is raised when the first owner has died. */
   readonly inPlace?: "all" | "heirs";
 }
 
@@ -212,7 +212,7 @@ export const operations: readonly Operation[] = [
   },
 ];
 
-/** Create and mkdir once more, as from cluster level 5 on. */
+/** Create and mkdir once more, as from cluster version 5 on. */
 export const inPlace: readonly Operation[] = operations
   .filter(({ name }) => /^(create|mkdir$)/.test(name))
   .flatMap((operation) => [
@@ -290,7 +290,7 @@ export async function build(vfs: Vfs, tree: Tree): Promise<void> {
   }
 }
 
-/** What stands in a share, without the folder for temporary names, or in one folder of it. */
+/** What stands in a share, without the directory for temporary names, or in one directory of it. */
 export async function readTree(vfs: Vfs, path = "", into: Tree = {}): Promise<Tree> {
   const { names } = await vfs.list(path, "", 1000);
   for (const name of names) {

@@ -12,7 +12,7 @@ import { build, hiddenNames, type Operation, operations, readTree } from "./oper
 
 const READS: ReadonlySet<MemoryOperation> = new Set(["stat", "open", "read", "list"]);
 
-/** What a server answers to the repeat of something that it has done, whose first answer was lost (rename(2), BUGS). */
+/** What a server answers to the repeat of something that it has done, whose first response was lost (rename(2), BUGS). */
 const AFTER_THE_DEED: Partial<Record<MemoryOperation, ErrorCode>> = {
   create: ErrorCode.OBJECT_NAME_COLLISION,
   link: ErrorCode.OBJECT_NAME_COLLISION,
@@ -22,12 +22,12 @@ const AFTER_THE_DEED: Partial<Record<MemoryOperation, ErrorCode>> = {
   removeDirectory: ErrorCode.OBJECT_NAME_NOT_FOUND,
 };
 
-/** How storage refuses one change: before it is done, or after it, when the answer got lost. */
+/** How storage rejects one change: before it is done, or after it, when the response got lost. */
 interface Rejection {
   readonly name: string;
   readonly phase: "before" | "after";
   readonly code: (operation: MemoryOperation) => ErrorCode | undefined;
-  /** From the n-th change on all are refused, not that one alone. */
+  /** From the n-th change on all are rejected, not that one alone. */
   readonly lasting: boolean;
 }
 
@@ -38,7 +38,7 @@ const REJECTIONS: readonly Rejection[] = [
   { name: "a lost answer", phase: "after", code: (operation) => AFTER_THE_DEED[operation], lasting: false },
 ];
 
-/** Runs an operation whose n-th change on the storage is refused; answers whether there was one. */
+/** Runs an operation whose n-th change on the storage is rejected; answers whether there was one. */
 async function rejectedAt(operation: Operation, rejection: Rejection, n: number): Promise<boolean> {
   const share = new MemoryShare(() => 1_700_000_000_000);
   const calm = new MemoryVfs(share, "n1");

@@ -16,7 +16,7 @@ interface Meeting {
   readonly name: string;
   readonly before: Tree;
   readonly record: v1.IEffectRecord;
-  /** With which both the first run and a resolution are refused; left out: done, as it was no stranger's business. */
+  /** With which both the first run and a resolution are rejected; left out: done, as it was no stranger's business. */
   readonly refused?: ErrorCode;
   /** Left out: as before. */
   readonly after?: Tree;

@@ -4,7 +4,7 @@ import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { TestClient, World } from "../world.js";
 
-/** Files that were opened before the storage was mounted anew are stale. */
+/** Files that were opened before the storage was mounted again are stale. */
 class Remounted extends MemoryVfs {
   mount = 1;
   closed = 0;

@@ -6,7 +6,7 @@ import { cleanEffect, performEffect } from "../../../src/filenode/effects/index.
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { v1 } from "../../../src/wire/index.js";
 
-/** A group that is not the process's own and that it may give to a folder; undefined: there is none. */
+/** A group that is not the process's own and that it may give to a directory; undefined: there is none. */
 function otherGroup(): number | undefined {
   if (process.getuid?.() === 0) return 12_345;
   return process.getgroups?.().find((group) => group !== process.getgid?.());

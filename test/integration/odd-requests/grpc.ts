@@ -194,6 +194,6 @@ export class GrpcFuzzer implements Fuzzer {
   }
 }
 
-/** Without these a call is refused at its first check. */
+/** Without these a call is rejected at its first check. */
 const NEEDED =
   /^(share|path|targetPath|handle|desiredAccess|shareMode|disposition|createGuid|elements|key|data)$/;

@@ -61,7 +61,7 @@ describe(`odd requests over SMB, WebDAV and gRPC (SEED=${SEED})`, function () {
       }),
     );
 
-  /** The node's sessions have new owners, and what they had under way is resolved. */
+  /** The node's sessions have new owners, and what they had in progress is resolved. */
   const failOver = async (node: string) => {
     await rig.kill(node);
     await until(`no session is at ${node}`, WITHIN_MS, async () => {

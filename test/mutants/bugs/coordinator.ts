@@ -1,6 +1,6 @@
 import type { Bugs } from "../bug.js";
 
-/** Known bugs of the coordinator, and of the companions that report to it, which in the simulator are its own. */
+/** Known bugs of the coordinator, and of the watchdogs that report to it, which in the simulator are its own. */
 export const COORDINATOR_BUGS = {
   endWithoutSecret: {
     rule: "companions",

@@ -51,7 +51,7 @@ describe("a cluster that begins anew from what is left", function () {
       [1, 2],
     );
 
-  /** The data folder of n1 with the state of a world; the lock is in its log alone. */
+  /** The data directory of n1 with the state of a world; the lock is in its log alone. */
   async function filled(config: NodeConfig): Promise<World> {
     const world = new World();
     world.ok({ raiseLevel: { level: 2, clusterUid: OLD } });

@@ -6,8 +6,8 @@ import { type ProtocolClient, type Hold, OPERATIONS } from "./client.js";
 import { clientsOf, type ProtocolClients } from "./clients.js";
 
 /**
- * One has a file, and another wants something with it, each through any door and at a node of its own. What comes does not depend on
- * the doors.
+ * One has a file, and another wants something with it, each through any client and at a node of its own. What comes does not depend on
+ * the clients.
  */
 const TABLE = `
                       | read   | write  | lock   | delete | rename

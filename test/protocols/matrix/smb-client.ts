@@ -39,7 +39,7 @@ const LEASE = 0xff;
 const EVERYTHING = 7;
 const ACKNOWLEDGE = 1;
 
-/** Thrown by a step that was refused. */
+/** Thrown by a step that was rejected. */
 class Rejected extends Error {}
 
 /** An SMB client, at one node. */

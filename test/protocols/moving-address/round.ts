@@ -8,7 +8,7 @@ const LOCKED = 10;
 
 /**
  * The node with the address is lost while clients hold files, cache them, lock them and write, and others want their locks.
- * Answers the longest time in ms for which a client had no answer.
+ * Answers the longest time in ms for which a client had no response.
  */
 export async function round(hosts: MovingAddress, how: Loss, name: string): Promise<number> {
   await hosts.untilWell();

@@ -32,7 +32,7 @@ import { client, SmbWorld } from "./world.js";
 const ROUNDS = 400;
 const SAME = Buffer.alloc(16, 0xff);
 
-/** One well-formed request of each kind, for a file and a folder that are open. */
+/** One well-formed request of each kind, for a file and a directory that are open. */
 function requests(file: Buffer, directory: Buffer): readonly (readonly [Command, Buffer])[] {
   const named = (head: Buffer, text: string) => Buffer.concat([head, utf16(text)]);
   const info = (type: number, kind: number) => fixed(41, { u8_2: type, u8_3: kind, u32_4: 4096, b_24: file });

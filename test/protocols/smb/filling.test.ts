@@ -12,7 +12,7 @@ const FILES = 40;
 const PUT = { access: 0x12019f, sharing: 3, disposition: 5 };
 const MADE = 2;
 
-/** A client of SMB puts many small files into one folder. */
+/** A client of SMB puts many small files into one directory. */
 describe("SMB: a folder is filled", () => {
   let world: SmbWorld;
   let first: SmbServer;

@@ -16,7 +16,7 @@ export interface Ask {
   readonly body?: string | Uint8Array;
 }
 
-/** Sends one request exactly as it is given. Rejects when the connection ends without an answer. */
+/** Sends one request exactly as it is given. Rejects when the connection ends without a response. */
 export function ask(
   method: string,
   url: string,

@@ -49,7 +49,7 @@ export interface DavOptions
   readonly storage?: (vfs: Vfs) => Vfs;
 }
 
-/** Nodes with WebDAV over one state and one real folder, in this process. Users are anna and ben. */
+/** Nodes with WebDAV over one state and one real directory, in this process. Users are anna and ben. */
 export class DavWorld {
   readonly log = memoryLog();
   readonly coordinator = new LocalCoordinator(createStateMachine());

@@ -107,7 +107,7 @@ describe("WebDAV when nodes go", () => {
     writeFileSync(join(world.share, "in", "film"), "old");
     const body = Buffer.alloc(2_000_000, "y");
     const headers = { "content-length": String(body.length + 1) };
-    // One byte never comes: it is under way when its node goes.
+    // One byte never comes: it is in progress when its node goes.
     const broken = ask("PUT", `${node(0).url}/demo/in/film`, { body, headers }).then(
       () => "answered",
       () => "broken",

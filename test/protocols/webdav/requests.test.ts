@@ -259,7 +259,7 @@ describe("requests of WebDAV", () => {
     for (let i = 0; i < 1_200; i++) writeFileSync(join(world.share, "many", `file-${i}.txt`), "");
     const all = await ask("PROPFIND", `${url}/many`, { headers: { depth: "1" } });
     assert.equal(all.body.match(/<D:response>/g)?.length, 1_201);
-    // More than that Windows refuses, until it is told otherwise.
+    // More than that Windows rejects, until it is told otherwise.
     assert.ok(all.body.length < 1_000_000, String(all.body.length));
     const some = await ask("PROPFIND", `${url}/many`, { body: PROPFIND, headers: { depth: "0" } });
     assert.match(some.body, /<x xmlns="urn:other"\/><\/D:prop><D:status>HTTP\/1.1 404/);

@@ -185,7 +185,7 @@ export class Cluster {
     for (const id of ids) this.add(id, conf, overrides(id));
   }
 
-  /** A founding member of a group of `conf`; without it a member that waits to be added. */
+  /** A bootstrap member of a group of `conf`; without it a member that waits to be added. */
   add(id: RaftId, conf?: ConfState, overrides: Partial<RaftOptions> = {}): TestNode {
     const state = conf === undefined ? joiningState() : foundingState(conf);
     const node = new TestNode(testOptions(id, overrides), state);

@@ -43,7 +43,7 @@ export const flushRequest = (file: Buffer): Asked => ({
 /** FileBasicInformation that sets LastWriteTime alone. */
 export const writtenAt = (time: bigint): Buffer => uint64s(0, 0, time, 0, 0);
 
-/** A request that has to succeed. It is built anew after a reconnect, which changes the FileId. */
+/** A request that has to succeed. It is built again after a reconnect, which changes the FileId. */
 export async function on(
   session: PersistentSession,
   open: Open,

@@ -7,7 +7,7 @@ import type * as Harness from "../harness.js";
 import { isParked, World } from "../harness.js";
 import type { ModelLease } from "./lease-book.js";
 
-/** What a model says of a call: it waits, it is done, or the code with which it is refused. */
+/** What a model says of a call: it waits, it is done, or the code with which it is rejected. */
 export type Response = "wait" | "done" | v1.ErrorCode;
 
 /** A step at a range of one of the client's handles. */

@@ -289,7 +289,7 @@ class Runner {
       if (response === "wait") continue;
       next(waiter, response);
       this.model.waiters = this.model.waiters.filter((one) => one !== waiter);
-      // A handle that was opened, and a call that was refused, are changes too; a lock or a write in place is none.
+      // A handle that was opened, and a call that was rejected, are changes too; a lock or a write in place is none.
       if (response === "done" && waiter.handle !== null) continue;
       const again = at(waiter.path);
       woken = this.model.waiters.filter((one) => woken.includes(one) || again.includes(one));

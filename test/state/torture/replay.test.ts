@@ -363,7 +363,7 @@ describe("reply cache (semantics B6)", () => {
     }
   });
 
-  // Cluster seed 100162: news of the file from between the two took back what the answer had said of its tail.
+  // Cluster seed 100162: news of the file from between the two took back what the response had said of its tail.
   it("a repeated open that resumes says what holds at its own entry, and of which entry that is", () => {
     const world = new World();
     const a = world.client("a");

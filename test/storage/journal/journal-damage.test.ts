@@ -30,7 +30,7 @@ function openHere(directory: string, segmentBytes: number) {
   return openJournalOn({ folder: directory, files: realFiles, scheduler: realScheduler }, { segmentBytes });
 }
 
-/** A member's folder with tables and several segments, as a killed process leaves it. */
+/** A member's directory with tables and several segments, as a killed process leaves it. */
 async function filled(directory: string): Promise<void> {
   const live = `${directory}-live`;
   const { storage } = await opened(await openJournal(live, { segmentBytes: SEGMENT_BYTES }));

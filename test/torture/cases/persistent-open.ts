@@ -47,7 +47,7 @@ export const persistentOpenCases: readonly Case[] = [
       assert.equal(new TextDecoder().decode(await handle.read(0, 100)), "before after");
       await other.refused(ErrorCode.FILE_LOCK_CONFLICT, other.writeRequest(his, "x"));
       await handle.unlock({ offset: 0, length: 6 });
-      // The other node hears of it with its next entry; until then it refuses.
+      // The other node hears of it with its next entry; until then it rejects.
       let freed: v1.IFileResponse = { error: {} };
       const end = world.nowMs + 2_000;
       while (freed.error && world.nowMs < end) {

@@ -73,7 +73,7 @@ interface Repeated {
   readonly check: (world: TortureWorld, path: string) => void;
 }
 
-/** Calls with an effect outside the state: a repeat under the same id gets the first answer and does nothing. */
+/** Calls with an effect outside the state: a repeat under the same id gets the first response and does nothing. */
 const REPEATED: readonly Repeated[] = [
   {
     name: "append",
