@@ -113,6 +113,9 @@ export class Watch {
     const stays = from !== null && to !== null;
     this.add(stays ? FILE_ACTION_RENAMED_OLD_NAME : FILE_ACTION_REMOVED, path, directory);
     this.add(stays ? FILE_ACTION_RENAMED_NEW_NAME : FILE_ACTION_ADDED, target, directory);
+    // Windows reports a renamed file as modified too, so a watch for attributes alone learns of it.
+    if (!directory && (this.options.filter & FILE_NOTIFY_CHANGE_FILE_NAME) === 0)
+      this.add(FILE_ACTION_MODIFIED, target, null);
     // The directory itself, or one above it.
     if (this.path === path) this.path = target;
     else if (this.path?.startsWith(`${path}/`)) this.path = target + this.path.slice(path.length);
