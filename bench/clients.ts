@@ -109,9 +109,12 @@ async function manyClients(): Promise<void> {
   const before = residentKb();
   await addUsers(half, clientCount);
   const eachKb = (residentKb() - before) / (clientCount - half);
-  const latency = await busyTime(users.filter((_, i) => i % 10 === 0));
+  const latency = await busyTime(
+    users.filter((_, i) => i % 10 === 0),
+    (ms) => ms < busySeconds * 1_000,
+  );
   const peakMb = Math.max(...nodes.map((node) => node.memoryMb("VmHWM")));
-  const { moved, firstSeconds, allSeconds } = await killLeader();
+  const { moved, firstSeconds, allSeconds, others } = await killLeader();
   publish("clients", [
     where,
     table(
@@ -127,6 +130,10 @@ async function manyClients(): Promise<void> {
           figure(firstSeconds, "s"),
         ],
         [`until they have all ${moved * fileCount} files back`, figure(allSeconds, "s")],
+        [
+          "meanwhile, p99 of a busy client at each of the other two nodes",
+          figure(others.percentile(0.99), "ms"),
+        ],
       ],
     ),
   ]);
@@ -140,11 +147,11 @@ async function openFiles(user: User): Promise<void> {
 }
 
 /** Each client alternates between a write to an open file and reading another file. Latency counts from when an operation was due. */
-async function busyTime(busy: readonly User[]): Promise<Samples> {
+async function busyTime(busy: readonly User[], goesOn: (ms: number) => boolean): Promise<Samples> {
   const samples = new Samples();
   const began = performance.now();
   const work = async ({ client, files, directory }: User, number: number) => {
-    for (let i = 0; performance.now() - began < busySeconds * 1_000; i++) {
+    for (let i = 0; goesOn(performance.now() - began); i++) {
       const dueMs = began + (i + number / busy.length) * BUSY_EVERY_MS;
       if (dueMs > performance.now()) await sleep(dueMs - performance.now());
       const fromMs = Math.min(dueMs, performance.now());
@@ -182,6 +189,10 @@ async function killLeader() {
       if (i === 0) firstMs = sinceKill();
     }
   };
-  await Promise.all(moved.map(comeBack));
-  return { moved: moved.length, firstSeconds: firstMs / 1_000, allSeconds: sinceKill() / 1_000 };
+  let allMs = 0;
+  const [others] = await Promise.all([
+    busyTime(users.slice(1, 3), () => allMs === 0),
+    Promise.all(moved.map(comeBack)).finally(() => (allMs = sinceKill())),
+  ]);
+  return { moved: moved.length, firstSeconds: firstMs / 1_000, allSeconds: allMs / 1_000, others };
 }
