@@ -235,6 +235,8 @@ export interface Open {
   position: bigint;
   /** Null: its writes update LastWriteTime. */
   stickyWriteTime: StickyWriteTime | null;
+  /** SET_INFO has accepted a delete, and so told the client that a directory was empty. */
+  hasDisposition: boolean;
   /** Set by the first CHANGE_NOTIFY. */
   watch: Watch | null;
 }

@@ -1,10 +1,14 @@
 import assert from "node:assert/strict";
 import { SMB2_LOGOFF, SMB2_TREE_DISCONNECT } from "../../../src/protocols/smb/wire/header.js";
-import { STATUS_DISK_FULL, STATUS_IO_DEVICE_ERROR } from "../../../src/protocols/smb/wire/status.js";
+import {
+  STATUS_DIRECTORY_NOT_EMPTY,
+  STATUS_DISK_FULL,
+  STATUS_IO_DEVICE_ERROR,
+} from "../../../src/protocols/smb/wire/status.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { syncedContent } from "../../filenode/synced-content.js";
 import { fixed } from "./client.js";
-import { closeRequest, ioctlRequest, must, send, writeRequest } from "./requests.js";
+import { closeRequest, ioctlRequest, must, send, setInfoRequest, writeRequest } from "./requests.js";
 import { client, SmbWorld } from "./world.js";
 
 const FSCTL_SRV_REQUEST_RESUME_KEY = 0x140078;
@@ -25,6 +29,14 @@ describe("SMB: delete on close of a directory that is not empty", () => {
     await must(anna, closeRequest((await anna.create("full\\kept")).file));
     await must(anna, closeRequest(file));
     assert.equal((await anna.create("full\\kept", { disposition: 1 })).status, 0);
+  });
+
+  it("fails if SET_INFO accepted the delete before the entry was made", async () => {
+    const anna = await client(await new SmbWorld().server());
+    const { file } = await anna.create("raced", { access: 0x10080, options: 1 });
+    await must(anna, setInfoRequest(file, 13, Buffer.from([1])));
+    await must(anna, closeRequest((await anna.create("raced\\kept")).file));
+    assert.equal((await send(anna, closeRequest(file))).status, STATUS_DIRECTORY_NOT_EMPTY);
   });
 });
 

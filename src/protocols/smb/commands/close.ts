@@ -31,8 +31,9 @@ async function closeOpen({ session }: Request, open: Open, briefly = false): Pro
     const response = await session.caller.call({ close: { handle: open.handle, briefly } }, { once: true });
     return response.close?.info ?? null;
   } catch (error) {
-    // The handle is closed, and the directory stays (MS-FSA 2.1.5.5).
-    if (error instanceof HoldfastError && error.code === ErrorCode.DIRECTORY_NOT_EMPTY) return null;
+    // The handle is closed, and the directory stays (MS-FSA 2.1.5.5). An rmdir that lost a race with a create must fail, though.
+    const stays = error instanceof HoldfastError && error.code === ErrorCode.DIRECTORY_NOT_EMPTY;
+    if (stays && !open.hasDisposition) return null;
     throw error;
   }
 }

@@ -401,6 +401,7 @@ function newOpen(session: Session, tree: Tree, id: Buffer): Open {
     mode: 0,
     position: 0n,
     stickyWriteTime: null,
+    hasDisposition: false,
     watch: null,
   };
 }

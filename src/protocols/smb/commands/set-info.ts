@@ -43,8 +43,7 @@ const setterOf = handlersOf<typeof CODES.setFile, Setter>(CODES.setFile, {
   FileBasicInformation: setBasic,
   FileRenameInformation: rename,
   FileLinkInformation: link,
-  FileDispositionInformation: (request, open, data) =>
-    set(request, open, { deleteOnClose: isDeletePending(data) }, true),
+  FileDispositionInformation: setDisposition,
   FilePositionInformation: setPosition,
   FileModeInformation: setMode,
   FileAllocationInformation: setAllocation,
@@ -83,6 +82,12 @@ async function repeatsFirstRun(
     return infoClass === FileInformationClass.FileDispositionInformation && isDeletePending(data);
   if (infoClass !== FileInformationClass.FileRenameInformation) return false;
   return isSamePath(open.gone?.targetPath ?? "", (await target(request, open, data)).targetPath ?? "");
+}
+
+async function setDisposition(request: Request, open: Open, data: Buffer): Promise<void> {
+  const deleteOnClose = isDeletePending(data);
+  await set(request, open, { deleteOnClose }, true);
+  open.hasDisposition = deleteOnClose;
 }
 
 function isDeletePending(data: Buffer): boolean {
