@@ -1,4 +1,4 @@
-/** From where and how a share may be reached, whoever asks: its settings `networks`, `encrypt` and `hidden`. */
+/** From where and how a share may be reached, for every user: its settings `networks`, `encrypt` and `hidden`. */
 import { ipOf, Networks } from "../wire/networks.js";
 
 /** How a request has come from its client. */

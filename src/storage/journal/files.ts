@@ -78,7 +78,7 @@ export function readFile(files: Files, path: string, from = 0, to = Number.POSIT
 /** Makes a real directory and those above it. Their names have to last, or a power failure takes everything in them. */
 export function makeDirectory(directory: string, mode = 0o777): void {
   const first = fs.mkdirSync(directory, { recursive: true, mode });
-  // Also for a directory that was there: whoever made it may have been killed before this.
+  // Also for a directory that was there: the process that made it may have been killed before this.
   const top = resolve(first ?? directory);
   for (
     let made = resolve(directory);
