@@ -1,4 +1,4 @@
-/** From where and how a share may be reached, for every user: its settings `networks`, `encrypt` and `hidden`. */
+/** From where and how a share may be reached, for every user: its settings `networks`, `encrypt`, `hidden` and `nfs`. */
 import { ipOf, Networks } from "../wire/networks.js";
 
 /** How a request has come from its client. */
@@ -8,11 +8,18 @@ export interface Ingress {
   readonly encrypted: boolean;
 }
 
+/** NFS clients in the network `from` act as the principal `as`. */
+export interface NfsExport {
+  readonly from: string;
+  readonly as: string;
+}
+
 export interface ExposureSettings {
   readonly name: string;
   readonly networks?: readonly string[] | undefined;
   readonly encrypt?: boolean | undefined;
   readonly hidden?: boolean | undefined;
+  readonly nfs?: readonly NfsExport[] | undefined;
 }
 
 /** Addresses whose verdict is kept: every read and write asks. */
@@ -22,10 +29,12 @@ export class Exposure {
   readonly encrypt: boolean;
   private readonly networks: Networks | null;
   private readonly verdicts = new Map<string, boolean>();
+  private readonly exports: readonly { readonly from: Networks; readonly as: string }[];
 
   constructor(private readonly settings: ExposureSettings) {
     this.encrypt = settings.encrypt ?? false;
     this.networks = settings.networks === undefined ? null : new Networks(settings.networks);
+    this.exports = (settings.nfs ?? []).map(({ from, as }) => ({ from: new Networks([from]), as }));
   }
 
   get hidden(): boolean {
@@ -45,6 +54,12 @@ export class Exposure {
     return !this.hidden && this.rejection(ingress) === "";
   }
 
+  /** The principal of an NFS client, by the first export that names its network; null: the share is not exported to it. */
+  nfsPrincipal(address: string): string | null {
+    if (this.rejection({ address, encrypted: false }) !== "") return null;
+    return this.exports.find(({ from }) => from.includes(address))?.as ?? null;
+  }
+
   private admits(address: string): boolean {
     const { networks, verdicts } = this;
     if (networks === null) return true;
@@ -60,8 +75,8 @@ export class Exposure {
 /** Of a share that has none of the settings. */
 export const UNRESTRICTED = new Exposure({ name: "" });
 
-export function hasExposure({ networks, encrypt, hidden }: ExposureSettings): boolean {
-  return networks !== undefined || !!encrypt || !!hidden;
+export function hasExposure({ networks, encrypt, hidden, nfs }: ExposureSettings): boolean {
+  return networks !== undefined || !!encrypt || !!hidden || nfs !== undefined;
 }
 
 /** By name, for the shares that have any of the settings; undefined if none has. */

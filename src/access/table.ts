@@ -176,6 +176,9 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   close: "client",
   // An exclusive one is for writers: it stops reads.
   lock: "reader",
+  posixLock: "reader",
+  testLock: "reader",
+  downgrade: "reader",
   stat: "reader",
   list: "reader",
   fetch: "reader",
@@ -193,6 +196,9 @@ export const FILE_REQUESTS: Rows<BodyOf<v1.FileRequest>> = {
   setHandle: "reader",
   stage: "writer",
   put: "writer",
+  setAttributes: "writer",
+  symlink: "writer",
+  locate: "reader",
   // By name; by request id it names no share.
   resolve: "writer",
   attach: "client",
@@ -292,11 +298,13 @@ export const OPEN_FIELDS: Readonly<Record<Exclude<keyof v1.IOpenRequest, `$${str
   createGuid: "reader",
   closeMyOrphans: "reader",
   handleId: "reader",
+  openOwner: "reader",
   // A WebDAV lock is a blob on a handle that may write.
   blob: "reader",
   // These act only where the open creates, overwrites or writes.
   fileAttributes: "reader",
   descriptor: "reader",
+  posix: "reader",
   allocation: "reader",
   sparesMarked: "reader",
   putsOnly: "reader",

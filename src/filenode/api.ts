@@ -87,6 +87,8 @@ export interface PeerInfo {
   readonly login?: (resumeToken: Uint8Array) => string;
   /** It has no stream, and notices its node's failure only at its next call. */
   readonly singleCalls?: boolean;
+  /** Its protocol has no resume token: it resumes a POSIX session of its principal by the session's id alone. */
+  readonly resumesById?: boolean;
 }
 
 export type CallOrigin = Pick<PeerInfo, "address" | "ingress">;

@@ -91,6 +91,8 @@ const FEATURES = {
   /** Handles with ACCESS_SYSTEM_SECURITY, and changes of a SACL. */
   auditLists: 10,
   delegatedReclaims: 10,
+  /** Sessions with advisory locks, and with names that go while their files are open. */
+  posix: 10,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -176,10 +176,10 @@ export class GuardedNode {
     return { replies, error };
   }
 
-  async session(name: Name, metadata?: Metadata): Promise<FileSession> {
+  async session(name: Name, metadata?: Metadata, posix = false): Promise<FileSession> {
     const session = new FileSession(this.stream(name, "/holdfast.v1.FileService/Session", metadata));
     const { session: info } = await session.must({
-      attach: { open: { clientGuid: session.guid, protocolVersion: 1 } },
+      attach: { open: { clientGuid: session.guid, protocolVersion: 1, posix } },
     });
     session.info = info ?? {};
     return session;

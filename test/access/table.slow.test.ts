@@ -156,6 +156,7 @@ describe("each row of the authorization table", function () {
     type Make = (at: { share: string; path: string }, handle: v1.IHandleId) => object;
     const data = new Uint8Array(1);
     let createGuid = randomBytes(16);
+    let fileId = "";
     const requests: Readonly<Record<keyof typeof FILE_REQUESTS, Make>> = {
       write: (_, handle) => ({ handle, data }),
       read: (_, handle) => ({ handle, length: 1 }),
@@ -192,12 +193,19 @@ describe("each row of the authorization table", function () {
       lookup: () => ({ accounts: ["Everyone"] }),
       pauseReport: () => ({}),
       closeSession: () => ({}),
+      posixLock: (_, handle) => ({ handle, lock: { owner: data, length: 1 } }),
+      testLock: ({ share }) => ({ share, fileId, lock: { owner: data, length: 1 } }),
+      downgrade: (_, handle) => ({ handle, desiredAccess: access.readData, shareMode: SHARING }),
+      setAttributes: (place) => ({ ...place, posix: { mode: 0o640 } }),
+      symlink: ({ share, path }) => ({ share, path: `${path}.symlink`, target: path }),
+      locate: ({ share }) => ({ share, fileId }),
     };
+    const ofPosix = ["posixLock", "testLock", "downgrade", "setAttributes", "symlink", "locate"];
     const owner = await at.session("writer");
     for (const [kind, make] of Object.entries(requests)) {
       const who = FILE_REQUESTS[kind as keyof typeof requests];
       await check(kind, who, ROLES, async (name) => {
-        const [session, path] = [await at.session(name), file()];
+        const [session, path] = [await at.session(name, undefined, ofPosix.includes(kind)), file()];
         createGuid = randomBytes(16);
         const opened = await session.call({
           open: {
@@ -210,6 +218,7 @@ describe("each row of the authorization table", function () {
         });
         // One that cannot open the file tries the handle of another.
         const { open } = opened.open ? opened : await owner.must({ open: { ...WRITING, path } });
+        fileId = open?.info?.fileId ?? "";
         const isUnchanged = watching(path);
         const { error } = await session.call({ [kind]: make({ share: "plans", path }, open?.handle ?? {}) });
         if (name !== "writer") isUnchanged();
@@ -278,6 +287,8 @@ describe("each row of the authorization table", function () {
       ],
       appInstance: () => [appInstance],
       unrecorded: () => [true],
+      openOwner: () => [randomBytes(8)],
+      posix: () => [{ mode: 0o777, uid: 0 }],
     };
 
     it("a reader gets no field that changes the file, or closes or holds up the handle of a writer", async () => {

@@ -348,4 +348,9 @@ export const CODES: Readonly<Record<keyof typeof ErrorCode, CodeText>> = {
     caller: "Copy the file out of the snapshot.",
     next: "holdfast files get",
   },
+  STALE_FILE_ID: {
+    means: "A client named a file by its id, and the file was moved or removed.",
+    caller: "Look the file up by its name again.",
+    next: "holdfast files ls",
+  },
 };

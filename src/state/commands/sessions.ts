@@ -107,6 +107,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
       resumeToken: command.resumeToken,
       login: loginOf(tx, command),
       singleCalls: tx.has("unarySessions") && command.singleCalls === true,
+      posix: tx.has("posix") && command.posix,
     }),
   );
   tx.store.sessions.add(session);
