@@ -113,6 +113,7 @@ export const COMMANDS: Rows = {
   reconnectHandle: "member",
   closeHandle: "member",
   useHandle: "member",
+  downgradeHandle: "member",
   setDisposition: "member",
   lock: "member",
   lockPrepared: "member",
@@ -165,6 +166,8 @@ export const QUERIES: Rows<BodyOf<v1.StateQuery>> = {
   reclaim: "member",
   changedBy: "member",
   fileOf: "member",
+  posixHandle: "member",
+  lock: "member",
 };
 
 /** Calls of the file node, from every protocol. A client's concern its own session alone. */

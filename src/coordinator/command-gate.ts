@@ -40,7 +40,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     return ofNode(c);
   },
   openSession: (c) => ofClient(c) ?? labelProblem("clientName", c.clientName, true),
-  connectSession: ofClient,
+  connectSession: (c) => (c.byId ? (ofNode(c) ?? labelProblem("principal", c.principal, true)) : ofClient(c)),
   disconnectSession: fenced,
   closeSession: requested,
   takeoverDone: fenced,
@@ -49,12 +49,17 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     optionalGuidProblem("createGuid", c.createGuid) ??
     optionalGuidProblem("handleId", c.handleId) ??
     labelProblem("share", c.share) ??
+    bytesProblem("openOwner", c.openOwner, limits.ownerBytesMax) ??
     bytesProblem("blob", c.blob, limits.blobBytesMax),
   reconnectHandle: (c) => onHandle(c) ?? optionalGuidProblem("createGuid", c.createGuid),
   closeHandle: (c) => onHandle(c) ?? bytesProblem("closeResult", c.closeResult, limits.replyBytesMax),
   useHandle: onHandle,
+  downgradeHandle: onHandle,
   setDisposition: onHandle,
-  lock: (c) => onHandle(c) ?? counted("elements", c.elements, limits.lockElementsMax),
+  lock: (c) =>
+    onHandle(c) ??
+    counted("elements", c.elements, limits.lockElementsMax) ??
+    bytesProblem("owner", c.owner, limits.ownerBytesMax),
   lockPrepared: ofNode,
   cancelPending: requested,
   ackLease: (c) => fenced(c) ?? guidProblem("clientGuid", c.clientGuid) ?? guidProblem("key", c.key),

@@ -33,6 +33,8 @@ function liveResponse(query: v1.IStateQuery, state: StateView, revision: number)
   if (query.reclaim) return { revision, preview: state.previewReclaim(query.reclaim) };
   if (query.changedBy?.length) return { revision, listingCached: state.isListingCached(query.changedBy) };
   if (query.fileOf?.length) return { revision, deletePending: state.isDeletePending(query.fileOf) };
+  if (query.posixHandle?.length) return { revision, preview: state.posixHandle(query.posixHandle) };
+  if (query.lock) return { revision, conflict: state.testLock(query.lock) };
   if (query.key) return keyResponse(state, query.key, revision);
   if (query.file) return fileResponse(state, query.file, revision);
   if (query.nodes) return { revision, nodes: [...state.nodes()], members: [...state.members()] };

@@ -106,7 +106,8 @@ function movesApart(state: StateView, request: v1.ITransferRequest, blockers: st
     );
     if (open.length <= 1) return null;
   }
-  if (handle.kind !== v1.HandleKind.PERSISTENT)
+  if (session.posix) blockers.push("a handle of a POSIX session does not move alone; move the session");
+  else if (handle.kind !== v1.HandleKind.PERSISTENT)
     blockers.push("the handle is not persistent: it would end with its server; move the session");
   return handle;
 }

@@ -14,6 +14,7 @@ import { heardFrom, orphansOf } from "./calls/orphans.js";
 import { closeUnlogged } from "./calls/unlogged-read.js";
 import { type Resumed, resumeSession } from "./calls/resume.js";
 import { withConfiguredShare } from "./calls/share-names.js";
+import { handleToTakeIn, takeIn } from "./calls/take-in.js";
 import { targetOf } from "./calls/target.js";
 import type { NodeCore } from "./core.js";
 import { connectedSession } from "./sessions/load-session.js";
@@ -48,9 +49,20 @@ export class Channel implements SessionChannel {
     return this.owned?.record ?? null;
   }
 
-  call(
+  call(request: v1.IFileRequest, from: CallOrigin = this.peer, trail?: Trail): Promise<v1.IFileResponse> {
+    const { owned } = this;
+    const handleId = owned && handleToTakeIn(owned, this, request);
+    if (!owned || !handleId) return this.audited(request, from, trail);
+    // Permissions and the audit log go by the handle's share and path.
+    return takeIn(this.core, owned, handleId).then(
+      () => this.audited(request, from, trail),
+      (thrown: unknown) => ({ id: request.id ?? 0, error: this.detail(thrown) }),
+    );
+  }
+
+  private audited(
     asked: v1.IFileRequest,
-    { address, ingress }: CallOrigin = this.peer,
+    { address, ingress }: CallOrigin,
     given?: Trail,
   ): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);

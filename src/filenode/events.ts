@@ -4,7 +4,7 @@ import type { NodeCore } from "./core.js";
 import { endEffect } from "./effects/runs.js";
 import { handleClosing, sessionEnding } from "./sessions/endings.js";
 import { effectFinished, leaseGranted, prepare } from "./files/file-events.js";
-import { dropHandle } from "./files/handles.js";
+import { dropHandle, modeChanged } from "./files/handles.js";
 import { idKey } from "./ids.js";
 import { dropSession } from "./sessions/load-session.js";
 import { handleMoved, movesSoon, sessionMoved } from "./sessions/moves.js";
@@ -64,11 +64,15 @@ const ON: Partial<Record<EventKind, OnEvent>> = {
   },
   [EventKind.handleRecalled]: (core, { handle }) => void releaseSole(core, handle ?? {}),
   [EventKind.handleRenamed]: handleRenamed,
+  [EventKind.handleChanged]: (core, event) => modeChanged(handleOf(core, event), event.handle ?? {}),
   [EventKind.folderGoes]: (core, { handle }) => core.changes.goes(handle ?? {}),
   [EventKind.handleMoved]: (core, event) => void handleMoved(core, event),
   [EventKind.handleClosing]: (core, event) => void handleClosing(core, event),
   [EventKind.handleClosed]: (core, event) => {
     if (!core.sessions.has(event.sessionId ?? 0)) core.changes.closedElsewhere(event.handle ?? {});
+    // A POSIX client may learn the outcome of its close by `resolve`, and never repeat it.
+    const handle = event.handle?.openSequence ? handleOf(core, event) : undefined;
+    if (handle !== undefined) dropHandle(core, handle);
   },
   [EventKind.handleForcedClosed]: handleClosed,
   [EventKind.handleExpired]: handleClosed,

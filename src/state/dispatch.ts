@@ -13,6 +13,7 @@ import {
 } from "./commands/cluster.js";
 import { setBlob, setDisposition } from "./commands/contents.js";
 import { requestDelegation, returnDelegation, useDelegation } from "./commands/delegations.js";
+import { downgradeHandle } from "./commands/downgrades.js";
 import { beginEffect, finishEffect } from "./commands/effects.js";
 import { claimKey, expireKey, releaseKey, storeKey } from "./commands/keys.js";
 import { ackLease, breakLeasesCommand, expireBreak } from "./commands/leases.js";
@@ -66,6 +67,7 @@ const HANDLERS: Handlers = {
   closeHandle: closeHandleCommand,
   expireHandle,
   useHandle,
+  downgradeHandle,
   setDisposition,
   lock,
   cancelPending,

@@ -44,6 +44,8 @@ export const EventKind = {
   handleExpired: "handle-expired",
   /** Its file was renamed: [owner], which reaches the file by its path. */
   handleRenamed: "handle-renamed",
+  /** For its owner: a POSIX handle has another access or share mode. */
+  handleChanged: "handle-changed",
   /** A directory goes with its last handle: for those who have it open only to watch it. */
   folderGoes: "folder-goes",
   /** A handle left its session to move alone: [the session's owner]; the record names the session that it is in now. */

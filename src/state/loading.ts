@@ -5,7 +5,7 @@ import { idOf, shortHex } from "./ids.js";
 import { Kind } from "./keys.js";
 import { NEWEST_LEVEL } from "./versions.js";
 import type { Row } from "./row.js";
-import { heldLock } from "./rules/lock-conflict.js";
+import { storedLock } from "./rules/lock-conflict.js";
 import type { Store } from "./store.js";
 import { HandleRow } from "./tables/handle-row.js";
 import { misfit } from "./tables/small-fields.js";
@@ -169,7 +169,7 @@ const TAKERS: Record<Kind, Taker> = {
   [Kind.lease]: loadLease,
   [Kind.lock]: (_store, value) => {
     const { handleId, number, lock } = v1.HeldLockRecord.decode(value);
-    return new LockRow(idOf(handleId), number, heldLock(lock ?? {}));
+    return new LockRow(idOf(handleId), number, storedLock(lock ?? {}));
   },
   [Kind.effect]: (store, value) => {
     const row = new EffectRow(effectRecord(v1.EffectRecord.decode(value)));

@@ -11,6 +11,8 @@ import { parentKeyOf } from "./steps/changes.js";
 import { isListingCached } from "./steps/early.js";
 import { type FileIo, lockAgainst, preparingOn } from "./steps/file-locks.js";
 import { placeNumber, sessionCandidates } from "./steps/placement.js";
+import { testLock } from "./steps/posix-locks.js";
+import { posixResult } from "./steps/posix-opens.js";
 import { obstructsReader } from "./steps/unlogged.js";
 import type { Store } from "./store.js";
 import type {
@@ -137,7 +139,8 @@ export class View {
   *handlesAwaiting(clientGuid: Uint8Array): Iterable<HandleRecord> {
     for (const session of this.store.sessions.ofClient(idOf(clientGuid)))
       for (const row of session.handles)
-        if (row.isOpen && (row.isProtected || row.forgotten) && !row.isConnected) yield row.toRecord();
+        if (row.isOpen && (row.isProtected || row.forgotten) && !row.isConnected && !row.isPosix)
+          yield row.toRecord();
   }
 
   /** The names that a client was the last to change, as long as it may replay that (semantics.md B7). */
@@ -161,6 +164,18 @@ export class View {
   /** A byte-range lock, held or announced, that forbids this read or write (semantics.md F2). */
   lockAgainst(io: FileIo): HeldLock | undefined {
     return lockAgainst(this.store, io);
+  }
+
+  /** A lock that would keep this POSIX lock out. */
+  testLock(query: v1.ILockQuery): v1.ILockRecord | null {
+    return testLock(this.store, query);
+  }
+
+  /** What a node needs to serve a handle that has come with its session; null: there is no such handle. */
+  posixHandle(id: Uint8Array): v1.ICommandResult | null {
+    const handle = this.store.handles.byId.get(idOf(id));
+    if (!handle?.followsSession || !handle.holds) return null;
+    return posixResult(new Tx(this.store, 0, this.cluster().clusterTimeMs), handle);
   }
 
   /** True if a handle, a lease or a lock of the file stands in the way of a read that bypasses the log. */

@@ -68,6 +68,8 @@ export const limits = {
   /** From cluster version 4 on. Each unlock tries them all again. */
   waitingLocksPerFileMax: 512,
   lockElementsMax: 64,
+  /** An open owner or a lock owner of a POSIX session. */
+  ownerBytesMax: 1024,
   keysMax: 5_000_000,
   /** Commands in one Batch. */
   batchCommandsMax: 256,

@@ -166,6 +166,8 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     preparingLocks: () => [],
     obstructsReader: () => false,
     lockAgainst: () => undefined,
+    testLock: () => null,
+    posixHandle: () => null,
     operations: () => [],
     failovers: () => [],
     slot: () => undefined,

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { NEWEST_LEVEL } from "../../src/state/index.js";
 import { v1 } from "../../src/wire/index.js";
-import { ALL, assertCode, type Client, guid, World } from "./harness.js";
+import { ALL, assertCode, type Client, guid, SHARE_ALL, World } from "./harness.js";
 
 const { ErrorCode } = v1;
 const E = v1.EffectKind;
@@ -97,6 +98,25 @@ const CALLS: Record<
         { fence, request, handleId: handle.id ?? null },
         [{ handleId: second.id ?? null }],
       ),
+  },
+  downgradeHandle: {
+    downgrade: ({ world }) => {
+      world.ok({ raiseLevel: { level: NEWEST_LEVEL, clusterUid: "0".repeat(32) } });
+      const posix = world.client("posix", "n1", { posix: true });
+      const handleId = world.opened(posix).id ?? null;
+      return varied(
+        (downgradeHandle: v1.IDowngradeHandle) => ({ downgradeHandle }),
+        {
+          fence: world.fence(posix),
+          request,
+          handleId,
+          desiredAccess: 1,
+          shareMode: SHARE_ALL,
+          ifOpenSequence: 0,
+        },
+        [{ desiredAccess: 2 }, { shareMode: {} }, { ifOpenSequence: 1 }],
+      );
+    },
   },
   setDisposition: {
     "delete mark": ({ fence, handle, second }) =>

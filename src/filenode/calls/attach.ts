@@ -61,22 +61,41 @@ export async function openSession(
  * for by each attempt (semantics.md D2). Throws NOT_READY if that takes long; nothing is replaced then.
  */
 async function replacing(core: NodeCore, openSession: v1.IOpenSession): Promise<v1.ICommandResult> {
-  // Most replace none, and need not wait.
   const take = ({ session }: v1.ICommandResult) => void (session && loadSession(core, session));
-  if (!openSession.previousSessionId) return core.execute({ openSession }, undefined, take);
+  const open = () => core.execute({ openSession }, undefined, take);
+  if (openSession.previousSessionId) return onceReleased(core, openSession.previousSessionId, open);
+  // Most replace none, and need not wait. A POSIX client does not know its session of before its reboot.
+  return open().catch((thrown: unknown) => {
+    const awaited = awaitedSession(HoldfastError.from(thrown));
+    if (awaited === 0) throw thrown;
+    return onceReleased(core, awaited, open);
+  });
+}
+
+/** The session whose owner was asked to end what runs; zero: the rejection has another reason. */
+function awaitedSession({ code, extras }: HoldfastError): number {
+  return code === ErrorCode.NOT_READY ? (extras.sessionId ?? 0) : 0;
+}
+
+/** Repeats a command that waits for the owner of a session, whenever that session changes. `askAgainMs`: at the latest. */
+export function onceReleased<T>(
+  core: NodeCore,
+  sessionId: number,
+  execute: () => Promise<T>,
+  askAgainMs: (error: HoldfastError) => number = () => ASK_AGAIN_MS,
+): Promise<T> {
   const { clock, scheduler } = core.options.runtime;
   const untilMs = clock.monotonicMs() + core.limits.drainMs;
-  return core.sessionWaits.watch(openSession.previousSessionId, async (changed) => {
+  return core.sessionWaits.watch(sessionId, async (changed) => {
     for (;;) {
       const left = changed.next();
       try {
-        return await core.execute({ openSession }, undefined, take);
+        return await execute();
       } catch (thrown) {
         const error = HoldfastError.from(thrown);
-        const awaited = error.code === ErrorCode.NOT_READY && !!error.extras.sessionId;
-        if (!awaited || clock.monotonicMs() >= untilMs) throw error;
+        if (awaitedSession(error) === 0 || clock.monotonicMs() >= untilMs) throw error;
+        await within(scheduler, askAgainMs(error), left);
       }
-      await within(scheduler, ASK_AGAIN_MS, left);
     }
   });
 }
@@ -123,6 +142,7 @@ export async function bindChannel(
 
 /** Whether the caller proves what the session's own client proves. For records with their token: of sessions in use here. */
 export function isClientOf(record: v1.ISessionRecord, peer: PeerInfo, context: v1.ICallContext): boolean {
+  if (peer.resumesById) return record.principal === peer.principal && !!record.posix;
   return (
     record.principal === peer.principal &&
     sameBytes(record.resumeToken, context.resumeToken) &&

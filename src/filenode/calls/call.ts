@@ -70,10 +70,27 @@ export function needFeature(core: NodeCore, feature: Feature, what: string): voi
   });
 }
 
+/** Throws NOT_SUPPORTED unless the request is for this kind of session. */
+export function needPosix({ record }: OwnedSession, what: string, posix = true): void {
+  if (!!record.posix === posix) return;
+  throw new HoldfastError(
+    ErrorCode.NOT_SUPPORTED,
+    `${what} is ${posix ? "only" : "not"} for POSIX sessions`,
+    {
+      next: posix ? "open the session with posix" : "send posix_lock",
+    },
+  );
+}
+
 /** The handle with this persistent and volatile id; FILE_CLOSED otherwise (semantics.md A1). */
 export function handleOf(session: OwnedSession, id: v1.IHandleId | null | undefined): OpenHandle {
   const handle = findHandle(session, id);
   if (handle !== undefined && handle.closing === 0) return handle;
+  // Its close may still fail, for an open of the same owner.
+  if (handle !== undefined && session.record.posix && !handle.forced)
+    throw new HoldfastError(ErrorCode.NOT_READY, `${handle.path}: a close or a downgrade is in flight`, {
+      retryAfterMs: 5,
+    });
   throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection", {
     next: "reconnect it by its persistent id, or open the file again",
   });
@@ -86,7 +103,7 @@ export function findHandle(
 ): OpenHandle | undefined {
   const handle = session.handles.get(idKey(id?.persistent));
   if (handle === undefined || handle.closed) return undefined;
-  if (handle.record.volatileId !== id?.volatile) return undefined;
+  if (handle.record.volatileId !== id?.volatile && !session.record.posix) return undefined;
   return handle;
 }
 

@@ -7,7 +7,7 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeLocally, noteWritten } from "../commit/local.js";
-import { type Call, findHandle, type Reply, executeToEnd } from "./call.js";
+import { type Call, findHandle, needPosix, type Reply, executeToEnd } from "./call.js";
 import { flush } from "./io.js";
 import { statOfHandle } from "./open-reply.js";
 
@@ -17,6 +17,7 @@ import { statOfHandle } from "./open-reply.js";
  */
 export async function closeCall(core: NodeCore, call: Call, request: v1.ICloseRequest): Promise<Reply> {
   core.admit(call.session);
+  if (request.ifOpenSequence) needPosix(call.session, "an open sequence");
   const handle = findHandle(call.session, request.handle);
   if (handle === undefined) return closeOnce(core, call, request, handle);
   handle.closing += 1;
@@ -111,8 +112,9 @@ async function closeOnce(
     handleId: request.handle?.persistent ?? null,
     closeResult: info === null ? null : v1.FileInfo.encode(info).finish(),
     unmodified: handle?.unmodified ?? false,
+    ...(request.ifOpenSequence ? { ifOpenSequence: request.ifOpenSequence } : {}),
   };
-  const mode = handle ? modeOf(core, "close", handle) : "await";
+  const mode = handle && !request.ifOpenSequence ? modeOf(core, "close", handle) : "await";
   if (handle && mode !== "await") {
     // If it is rejected, the request is retried and has to find the handle.
     core.admitReply(call.session);

@@ -10,6 +10,7 @@ import type { OpenFile } from "../files/open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, firstUse, handleOf, onHandle, position, type Reply, executeToEnd } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
+import { needAccess } from "./handle-access.js";
 import { blockAllWrites, withWriteBarrier, stillWanted, untilBarrierLifted } from "./barrier.js";
 import { access } from "../../wire/access.js";
 import { sameBytes } from "../../wire/same-bytes.js";
@@ -110,6 +111,8 @@ export async function asWrite(
   }
   // Its client has moved on and replayed it: it would overwrite later writes.
   stillWanted(core, call, handle);
+  // A downgrade does not wait for a write that is parked.
+  if (call.wasApart && handle.record.openSequence) needAccess(handle, "append");
   const used = firstUse(core, handle);
   used.catch(() => undefined);
   await withoutConflict(handle, offset, length, true, async () => {

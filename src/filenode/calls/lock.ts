@@ -1,7 +1,10 @@
 import type { HandleCall } from "../../access/table.js";
-import type { v1 } from "../../wire/index.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { toBigInt, U64_MAX, type v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import type { NodeCore } from "../core.js";
-import { type Call, handleOf, onHandle, type Reply, executeToEnd } from "./call.js";
+import { resolveShare } from "../resolve.js";
+import { type Call, handleOf, needPosix, onHandle, type Reply, executeToEnd } from "./call.js";
 import { closeOrphans, inWayOfLock } from "./orphans.js";
 
 /**
@@ -9,6 +12,7 @@ import { closeOrphans, inWayOfLock } from "./orphans.js";
  * response waits until this node's I/O in flight in the range has ended.
  */
 export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): Promise<Reply> {
+  needPosix(call.session, "a lock without an owner", false);
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, rowOf(request.elements ?? []), async () => {
     // Its close frees ranges that other nodes may enforce.
@@ -29,6 +33,53 @@ export function lockCall(core: NodeCore, call: Call, request: v1.ILockRequest): 
     await handle.openFile.settled();
     return { lock: { held: result.lock?.held ?? [], revision: result.revision ?? 0 } };
   });
+}
+
+/** As F_SETLK and F_SETLKW (semantics.md P3). */
+export function posixLockCall(core: NodeCore, call: Call, request: v1.IPosixLockRequest): Promise<Reply> {
+  needPosix(call.session, "posix_lock");
+  const handle = handleOf(call.session, request.handle);
+  const { owner, ...range } = checkedLock(request.lock);
+  const elements = [{ ...range, unlock: request.unlock ?? false, failImmediately: !request.wait }];
+  return onHandle(core, call, handle, rowOf(elements), async () => {
+    handle.commitState.endSole();
+    const lock = { fence: call.session.fence(), request: call.request, handleId: handle.record.id ?? null };
+    const { channelSequence } = call;
+    const result = await executeToEnd(core, call, { lock: { ...lock, owner, elements, channelSequence } });
+    await handle.openFile.settled();
+    return { lock: { revision: result.revision ?? 0 } };
+  });
+}
+
+/** As F_GETLK, after a read barrier. */
+export async function testLockCall(core: NodeCore, call: Call, request: v1.ITestLockRequest): Promise<Reply> {
+  const { session } = call;
+  needPosix(session, "test_lock");
+  core.admit(session);
+  const share = request.share ?? "";
+  resolveShare(core, core.identityOf(session), share, "read");
+  const lock = {
+    sessionId: session.id,
+    share,
+    fileId: request.fileId ?? "",
+    lock: checkedLock(request.lock),
+  };
+  const { error, conflict } = await core.options.coordinator.query({ lock }, call.deadlineMs);
+  if (error) throw HoldfastError.fromDetail(error);
+  core.admitReply(session);
+  return { testLock: { conflict: conflict ?? null } };
+}
+
+function checkedLock(lock: v1.IPosixLock | null | undefined) {
+  const { owner, offset, length, exclusive } = lock ?? {};
+  if (!owner?.length || owner.length > limits.ownerBytesMax)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      `the lock owner has ${owner?.length ?? 0} bytes; it must have 1 to ${limits.ownerBytesMax}`,
+    );
+  if (toBigInt(offset) + toBigInt(length) - 1n > U64_MAX)
+    throw new HoldfastError(ErrorCode.INVALID_LOCK_RANGE, `range ${offset}+${length} ends beyond 2^64-1`);
+  return { owner, offset: offset ?? 0, length: length ?? 0, exclusive: exclusive ?? false };
 }
 
 function rowOf(elements: readonly v1.ILockElement[]): HandleCall {

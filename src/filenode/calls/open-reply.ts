@@ -101,5 +101,6 @@ export function openReply(
     locks: record.locks ?? [],
     grantedAccess: record.grantedAccess ?? 0,
     mode: record.createOptions ?? 0,
+    ...(record.openSequence ? { openSequence: record.openSequence } : {}),
   };
 }

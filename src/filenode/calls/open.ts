@@ -20,7 +20,7 @@ import { resolve, type Resolved } from "../resolve.js";
 import { checkGuid } from "./attach.js";
 import { isForAttributes, openForAttributes } from "./attribute-handle.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
-import { type Call, needFeature, type Reply, executeToEnd } from "./call.js";
+import { type Call, needFeature, needPosix, type Reply, executeToEnd } from "./call.js";
 import { closeCall } from "./close.js";
 import { overtaken } from "./effect.js";
 import { openReply, statAgain, statGranted } from "./open-reply.js";
@@ -46,6 +46,8 @@ interface Attempt {
 export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenRequest): Promise<Reply> {
   core.admit(call.session);
   const handleId = checkParameters(core, asked);
+  const openOwner = asked.openOwner?.length ? asked.openOwner : null;
+  if (openOwner) needPosix(call.session, "an open owner");
   const ofStream = core.featuresOf(asked.share ?? "").streams ? fileOfStream(asked.path ?? "") : null;
   const request = ofStream === null ? asked : await streamRequest(core, call, asked, ofStream);
   const holds = call.replay
@@ -56,12 +58,14 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
     const file = await resolve(core, call, request, copyOf(wantedBy(request), { holds }));
     const { vfs, path, stat } = file;
     checkDisposition(file, request);
-    if (isForAttributes(file, request)) return openForAttributes(core, call, file, request, handleId);
+    if (!openOwner && isForAttributes(file, request))
+      return openForAttributes(core, call, file, request, handleId);
     if (stat !== null && (await closeOrphans(core, call, inWayOfOpen(request, stat)))) continue;
     try {
       const permitted =
         stat === null ? request : await permittedOpen(vfs, path, stat, withinAcl(request, file.rights));
       const command = openCommand(call, permitted, path, handleId, observed(stat, revision));
+      if (openOwner) command.openOwner = openOwner;
       if (request.ignoreCase && core.has("askedPaths")) command.askedPath = file.asked;
       if (request.mode && core.has("handleChanges")) command.createOptions = request.mode & OpenMode.all;
       if (file.permissions !== null || file.link !== undefined)

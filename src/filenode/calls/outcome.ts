@@ -80,8 +80,13 @@ export async function lastChangeOf(
 /** A stored result in the form in which the client would have got it. */
 function responseOf(result: v1.ICommandResult): v1.IFileResponse {
   if (result.error) return { error: result.error };
-  if (result.open?.handle) return { open: openReply(result.open.handle, result.open, null) };
-  if (result.lock) return { lock: { held: result.lock.held ?? [] } };
+  if (result.open?.handle) {
+    const open = openReply(result.open.handle, result.open, null);
+    // A POSIX client knows files by their ids.
+    if (open.openSequence) open.info = { fileId: result.open.handle.fileId ?? "" };
+    return { open };
+  }
+  if (result.lock) return { lock: { held: result.lock.held ?? [], revision: result.revision ?? 0 } };
   if (result.close) return { close: closeReply(result.close) };
   const effect = result.effect;
   if (effect?.outcome && effect.outcome.length > 0) return v1.FileResponse.decode(effect.outcome);

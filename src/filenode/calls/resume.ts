@@ -10,7 +10,8 @@ import { idKey } from "../ids.js";
 import { connectedSession, loadSession } from "../sessions/load-session.js";
 import { arrival } from "../sessions/moves.js";
 import type { OpenHandle, OwnedSession } from "../sessions/sessions.js";
-import { checkGuid, checkTakesSessions, isClientOf } from "./attach.js";
+import { checkGuid, checkTakesSessions, isClientOf, onceReleased } from "./attach.js";
+import { needFeature } from "./call.js";
 import { reconnectCommand, reconnected } from "./reconnect.js";
 
 /** A resumed session, and the results for the handles that were requested with it, in order. */
@@ -48,7 +49,10 @@ export async function resumeSession(
   checkTakesSessions(core);
   const cameMs = core.options.runtime.clock.monotonicMs();
   const id = context.sessionId ?? 0;
-  const known = core.sessions.get(id) ?? (await arrival(core, id, lostOwner || silentUs > 0));
+  const byId = peer.resumesById === true;
+  if (byId) needFeature(core, "posix", "POSIX sessions");
+  const known =
+    core.sessions.get(id) ?? (byId ? undefined : await arrival(core, id, lostOwner || silentUs > 0));
   // A caller that only knows the number of a session is rejected by the state, and its client notices nothing of it.
   if (known !== undefined && (known.channels.size === 0 || isClientOf(known.record, peer, context))) {
     known.channels.clear();
@@ -57,7 +61,7 @@ export async function resumeSession(
   }
   const connect: v1.IConnectSession = {
     sessionId: id,
-    clientGuid: checkGuid(context.clientGuid, "client guid"),
+    ...(byId ? { byId } : { clientGuid: checkGuid(context.clientGuid, "client guid") }),
     principal: peer.principal,
     resumeToken: context.resumeToken ?? null,
     node: core.node,
@@ -69,9 +73,11 @@ export async function resumeSession(
   // checked: they are then reconnected one by one afterwards.
   const together = known !== undefined && handles.length > 0 && !core.isRestricted;
   const commands = together ? resumeCommands(known, handles, context.channelSequence ?? 0) : [];
-  const results = await executeAll(core, [{ connectSession: connect }, ...commands], (responses) =>
-    takeUp(core, handles, responses),
-  );
+  const execute = () =>
+    executeAll(core, [{ connectSession: connect }, ...commands], (responses) =>
+      takeUp(core, handles, responses),
+    );
+  const results = await onceReleased(core, id, execute, ({ extras }) => extras.retryAfterMs ?? 0);
   const record = results[0]?.session ?? {};
   const session = connectedSession(core, id, record.connection ?? 0);
   onConnected(session);

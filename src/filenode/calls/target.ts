@@ -23,6 +23,12 @@ interface Naming {
   readonly path?: string | null;
 }
 
+/** The handle that a request names, if any. */
+export function handleIdOf(request: v1.IFileRequest): Uint8Array | null {
+  const kind = KINDS.find((each) => request[each]);
+  return (kind && (request[kind] as Naming).handle?.persistent) ?? null;
+}
+
 /** Null: the request has no body that this node knows. */
 export function targetOf(
   session: OwnedSession,

@@ -79,7 +79,8 @@ const WRITES = access.writeData | access.appendData;
 const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Operations[O]) => Mode } = {
   open(core, { session, replay, request, file }) {
     // Other clients may look their handles up in the state.
-    if (!request.unrecorded || !core.has("earlyResponses")) return "await";
+    const isLookedUp = !request.unrecorded && !request.openOwner?.length;
+    if (isLookedUp || !core.has("earlyResponses")) return "await";
     // A repeat of a local open is known by the handle id that the client has chosen.
     const isFirst = !replay && !!request.handleId?.length;
     const delegates = core.options.delegateAfter !== undefined && core.has("delegations");

@@ -26,7 +26,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
   const vfs = core.options.shares.get(record.share ?? "");
   if (vfs === undefined || session.gone || session.closesInFlight.has(key)) return;
   let handle = session.handles.get(key);
-  if (handle !== undefined && handle.record.fileId === record.fileId) handle.record = record;
+  if (handle !== undefined && handle.record.fileId === record.fileId) setRecord(handle, record);
   else {
     if (handle !== undefined) dropHandle(core, handle);
     const file = core.files.take(record.share ?? "", record.fileId ?? "");
@@ -44,6 +44,28 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
     }
   }
   if (open.tailClosed) openFile.barrier.close(open.tailFrom ?? 0);
+}
+
+/** A POSIX handle was opened again or downgraded. */
+export function modeChanged(handle: OpenHandle | undefined, record: v1.IHandleRecord): void {
+  if (!handle || !record.openSequence) return;
+  if ((record.changedRevision ?? 0) >= (handle.record.changedRevision ?? 0)) setRecord(handle, record);
+}
+
+function setRecord(handle: OpenHandle, record: v1.IHandleRecord): void {
+  if (!mayWrite(handle.record) && mayWrite(record)) retireDescriptor(handle);
+  handle.record = record;
+}
+
+export function mayWrite({ grantedAccess }: v1.IHandleRecord): boolean {
+  return ((grantedAccess ?? 0) & (access.writeData | access.appendData)) !== 0;
+}
+
+/** The next call opens another descriptor. This one closes once nothing runs on the handle. */
+function retireDescriptor(handle: OpenHandle): void {
+  const { file } = handle;
+  handle.file = null;
+  void handle.running.drained().then(() => file?.then((old) => old.close()).catch(() => {}));
 }
 
 /** The handle from a command's result; throws FILE_CLOSED if it has been closed since. */
@@ -136,11 +158,10 @@ function holdDescriptor(
 ): Promise<VfsFile> {
   const onStale = () => {
     if (handle.file !== file) return;
-    handle.file = null;
+    retireDescriptor(handle);
     handle.unsynced.mayBeLost(
       new HoldfastError(ErrorCode.FILE_NOT_AVAILABLE, `${handle.path}: its descriptor is stale`),
     );
-    void handle.running.drained().then(() => file.then((stale) => stale.close()).catch(() => {}));
   };
   const file: Promise<VfsFile> = open(onStale).then((opened) =>
     interceptFile(opened, async (kind, run) => {
@@ -157,7 +178,7 @@ function holdDescriptor(
   );
   handle.file = file;
   file.catch(() => {
-    handle.file = null;
+    if (handle.file === file) handle.file = null;
   });
   evict(core);
   return file;
@@ -171,7 +192,7 @@ function openOwn(core: NodeCore, handle: OpenHandle, vfs: Vfs, onStale: () => vo
 }
 
 async function openAt(handle: OpenHandle, vfs: Vfs, path: string, onStale: () => void) {
-  const write = (handle.access & (access.writeData | access.appendData)) !== 0;
+  const write = mayWrite(handle.record);
   const file = await vfs.open(path, { write, onStale, isVerified: !handle.record.directory });
   const stat = await file.stat().catch(async (error: unknown) => {
     await file.close();

@@ -4,7 +4,7 @@ import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { resolve } from "../effects/runs.js";
 import { fenceTakenOver } from "./fence-takeover.js";
-import { dropHandle, dropHandles } from "../files/handles.js";
+import { dropHandle, dropHandles, modeChanged } from "../files/handles.js";
 import { idKey } from "../ids.js";
 import { OwnedSession } from "./sessions.js";
 import { releaseSole } from "../commit/sole.js";
@@ -59,7 +59,11 @@ export async function dropClosed(core: NodeCore, session: OwnedSession): Promise
   for (const delegation of result.sessions?.[0]?.delegations ?? [])
     core.delegations.recalled(session.id, delegation);
   const open = (result.handles ?? []).filter(({ state }) => IN_PLACE.has(state ?? 0));
-  for (const record of open) if (record.recalled) void releaseSole(core, record);
+  for (const record of open) {
+    if (record.recalled) void releaseSole(core, record);
+    if (record.state === v1.HandleState.HANDLE_OPEN)
+      modeChanged(session.handles.get(idKey(record.id)), record);
+  }
   const keys = new Set(open.map(({ id }) => idKey(id)));
   for (const handle of session.handles.values()) {
     handle.openFile.leaseGrants += 1;

@@ -43,7 +43,7 @@ export function arrival(core: NodeCore, id: number, lostOwner: boolean): Promise
       const { sessions } = await core.options.coordinator.query({ stale: true, sessionId: id });
       const here = core.sessions.get(id);
       const record = sessions?.[0];
-      if (here !== undefined || record === undefined) return here;
+      if (here !== undefined || record === undefined || record.posix) return here;
       const owner = record.owner ?? "";
       if (ownerBefore !== "" && owner !== ownerBefore && owner !== core.node) {
         const address = (await addresses(core))(owner);

@@ -14,6 +14,7 @@ import { forget, isWanted, NOT_RECLAIMED } from "../steps/forgotten.js";
 import { closeIdentity } from "../steps/identity.js";
 import { outliveHandle, watchDeadline } from "../steps/new-handle.js";
 import { mayRun } from "../steps/ownership.js";
+import { openSequenceProblem } from "../steps/posix-opens.js";
 import { releaseSole } from "../steps/sole.js";
 import { moveIfWaiting } from "../steps/takeover.js";
 import { advanceSequence } from "../steps/using.js";
@@ -47,7 +48,7 @@ function closeOrphan(tx: Tx, command: Decoded<v1.ICloseHandle>): v1.ICommandResu
   const handle = tx.store.handles.byId.get(id);
   const isOwn = handle?.client === session.client && handle.principal === session.r.principal;
   if (isOwn) moveIfWaiting(tx, handle.session);
-  if (!isOwn || !handle.isOpen || handle.isConnected)
+  if (!isOwn || !handle.isOpen || handle.isConnected || handle.isPosix)
     return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(id)} is no orphan of this client`);
   const running = tx.store.effects.ofHandle(id)[0];
   if (running !== undefined)
@@ -76,6 +77,8 @@ function closeOnce(
   if (handle.state === v1.HandleState.HANDLE_CLOSING) return underWay(tx, handle);
   if (handle.state !== v1.HandleState.HANDLE_OPEN || !handle.isConnected)
     return failed(unknownHandle(session, handle.id));
+  const overtaken = openSequenceProblem(handle, command.ifOpenSequence);
+  if (overtaken !== null) return overtaken;
   const running = tx.store.effects.ofHandle(handle.id)[0];
   if (running !== undefined)
     return fail(ErrorCode.NOT_READY, `effect ${running.r.id} of handle ${shortHex(handle.id)} is under way`, {

@@ -14,6 +14,7 @@ import {
 } from "../steps/locking.js";
 import { onHandleOnce } from "../steps/on-handle.js";
 import { finishPending } from "../steps/parking.js";
+import { posixLockProblem } from "../steps/posix-locks.js";
 import { onceOnly } from "../steps/reply-cache.js";
 import { noteFileSize } from "../steps/write-barriers.js";
 import { advanceSequence, markUsed } from "../steps/using.js";
@@ -43,7 +44,7 @@ function lockOnce(
   advanceSequence(tx, handle, command.channelSequence);
   markUsed(tx, handle);
   const elements = command.elements;
-  const problem = lockProblem(handle, elements);
+  const problem = lockProblem(handle, elements) ?? posixLockProblem(tx, handle, command);
   if (problem !== null) return problem;
   if (bucketResponses(tx, handle, command)) return lockResult(tx, handle, command, true);
   supersedeParked(tx, handle, command);

@@ -14,6 +14,7 @@ import { askedKey, clientsKey } from "../steps/lease-rows.js";
 import { openResult } from "../steps/new-handle.js";
 import { attemptOpen } from "../steps/opening.js";
 import { mayRun } from "../steps/ownership.js";
+import { handleOfOwner, posixOpenProblem } from "../steps/posix-opens.js";
 import { respondToReplay } from "../steps/replaying.js";
 import { onceOnly } from "../steps/reply-cache.js";
 import { resumeHandle } from "../steps/resuming.js";
@@ -49,7 +50,7 @@ export function openHandle(tx: Tx, command: Decoded<v1.IOpenHandle>): v1.IComman
     () => openIdentity(command),
     (digest) => open(tx, session, command, digest),
   );
-  return result.repeated ? resumeRepeated(tx, session, result) : result;
+  return result.repeated && !session.r.posix ? resumeRepeated(tx, session, result) : result;
 }
 
 /**
@@ -95,9 +96,10 @@ export function openProblem(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
     optionalGuidProblem("application instance", command.appInstance?.id),
     bytesProblem("blob", command.blob, limits.blobBytesMax),
     kindProblem(command.kind),
+    posixOpenProblem(tx, session, command),
     directoryProblem(command),
     observedProblem(command.observed),
-    limitProblem(tx, session),
+    limitProblem(tx, session, command),
   );
 }
 
@@ -129,7 +131,8 @@ function observedProblem(observed: v1.IObservedFile | null | undefined): Problem
   return null;
 }
 
-function limitProblem(tx: Tx, session: SessionRow): Problem {
+function limitProblem(tx: Tx, session: SessionRow, command: Decoded<v1.IOpenHandle>): Problem {
+  if (handleOfOwner(tx, session, command) !== undefined) return null;
   const { handles } = tx.store;
   if (session.liveHandles >= limits.handlesPerSessionMax)
     return fail(
@@ -204,6 +207,7 @@ export function reconnectProblem(
   command: Decoded<v1.IReconnectHandle>,
   handle: HandleRow,
 ): Problem {
+  if (session.r.posix || handle.isPosix) return notFound("handles neither leave nor join a POSIX session");
   // An operator sent it elsewhere; its client goes there instead of fetching it back.
   if (leftBySplit(tx, session, handle)) return failed(movedTo(tx, handle));
   const mismatch = mismatchOf(tx, session, command, handle);

@@ -93,6 +93,10 @@ function moveHandle(
     return fail(ErrorCode.UNKNOWN_HANDLE, `session ${session.r.id} has no open handle ${shortHex(handleId)}`);
   if (handle.ownerNode === to.r.name)
     return fail(ErrorCode.NO_CHANGE, `handle ${shortHex(handleId)} is at ${to.r.name} already`);
+  if (handle.isPosix)
+    return fail(ErrorCode.PRECONDITION_FAILED, "a handle of a POSIX session does not move alone", {
+      next: "move the session",
+    });
   if (handle.kind !== v1.HandleKind.PERSISTENT)
     return fail(
       ErrorCode.PRECONDITION_FAILED,

@@ -37,6 +37,8 @@ function isReclaimable(tx: Tx, session: SessionRow, handle: HandleRow): boolean 
   return (
     handle.isOpen &&
     !handle.isConnected &&
+    !handle.isPosix &&
+    !session.r.posix &&
     handle.kind === v1.HandleKind.PERSISTENT &&
     handle.principal === session.r.principal &&
     pendingCloseOf(tx.store, handle) === null &&

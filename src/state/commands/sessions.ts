@@ -64,8 +64,12 @@ export function openSession(tx: Tx, command: Decoded<v1.IOpenSession>): v1.IComm
   const taken = idProblem(tx, proposedId(tx, command));
   if (taken !== null) return taken;
   const replaced = lineage(tx, command);
-  const ending = command.previousEndsFirst ? endFirst(tx, command, replaced) : null;
+  const rebooted = beforeReboot(tx, command);
+  const ending =
+    endFirst(tx, rebooted, null) ??
+    (command.previousEndsFirst ? endFirst(tx, replaced, command.previousSessionId) : null);
   if (ending !== null) return ending;
+  for (const previous of rebooted) endRebooted(tx, previous);
   const session = create(tx, command);
   inheritPause(tx, session, replaced);
   for (const previous of replaced) replace(tx, session, previous);
@@ -125,6 +129,7 @@ function lineage(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow[] {
   const from = (id: number): SessionRow[] => {
     const previous = tx.store.sessions.byId.get(id);
     if (previous === undefined || previous.r.replacedBy !== 0) return [];
+    if (previous.r.posix || (tx.has("posix") && command.posix)) return [];
     if (!anyClient && previous.client !== client) return [];
     if (previous.r.principal !== command.principal) return [];
     const derived = [...tx.store.sessions.ofClient(previous.client)].filter(({ r }) => r.derivedFrom === id);
@@ -133,16 +138,31 @@ function lineage(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow[] {
   return from(command.previousSessionId);
 }
 
+/** A POSIX client has one session: with a new one it has forgotten all that it had (semantics.md P1). */
+function beforeReboot(tx: Tx, { posix, clientGuid, principal }: Decoded<v1.IOpenSession>): SessionRow[] {
+  if (!posix || !tx.has("posix")) return [];
+  return tx.store.sessions
+    .ofClient(idOf(clientGuid))
+    .filter(({ r, isOver }) => r.posix && r.principal === principal && !isOver);
+}
+
+function endRebooted(tx: Tx, session: SessionRow): void {
+  noteReturn(tx, session, "back");
+  end(tx, session, BULK_CLOSES.closed);
+  tx.emitSession(
+    EventKind.sessionClosed,
+    "",
+    session,
+    `session ${session.r.id} closed: its client has restarted`,
+  );
+}
+
 /**
  * An owner that has not noticed that the client is gone may have its writes in the kernel: they would land over what the
  * client writes next, in the new session. So it is asked to end them, and nothing is replaced before it has said so or is
- * down (semantics.md D2). Null: nothing has to be waited for.
+ * down (semantics.md D2). Null: nothing has to be waited for. `named`: the session as the caller knows it, if it does.
  */
-function endFirst(
-  tx: Tx,
-  command: Decoded<v1.IOpenSession>,
-  replaced: readonly SessionRow[],
-): v1.ICommandResult | null {
+function endFirst(tx: Tx, replaced: readonly SessionRow[], named: number | null): v1.ICommandResult | null {
   for (const previous of replaced) moveIfWaiting(tx, previous);
   const mayWrite = (previous: SessionRow) => previous.liveHandles > 0 || previous.r.delegations.length > 0;
   const running = replaced.filter((previous) => mayWrite(previous) && mayRun(tx, previous));
@@ -155,7 +175,7 @@ function endFirst(
     );
   const first = running[0];
   if (first === undefined) return null;
-  const sessionId = command.previousSessionId;
+  const sessionId = named ?? first.r.id;
   return fail(ErrorCode.NOT_READY, `${first.r.owner} ends what runs of session ${first.r.id}`, {
     sessionId,
     retryAfterMs: 20,
@@ -193,12 +213,14 @@ function denied(): v1.ICommandResult {
  */
 export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1.ICommandResult {
   const session = tx.store.sessions.byId.get(command.sessionId);
-  if (session === undefined || session.isOver || session.client !== idOf(command.clientGuid))
+  const byId = command.byId && tx.has("posix");
+  if (session === undefined || session.isOver || (!byId && session.client !== idOf(command.clientGuid)))
     return fail(ErrorCode.UNKNOWN_SESSION, `session ${command.sessionId} is unknown, expired or closed`, {
       next: "open a new session",
     });
   const r = session.r;
-  const isClient = r.principal === command.principal && idOf(r.resumeToken) === idOf(command.resumeToken);
+  const isProved = byId ? r.posix : idOf(r.resumeToken) === idOf(command.resumeToken);
+  const isClient = r.principal === command.principal && isProved;
   if (!isClient)
     return fail(ErrorCode.ACCESS_DENIED, `session ${r.id} belongs to another principal or client`);
   if (r.replacedBy !== 0)
@@ -208,6 +230,11 @@ export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1
   const rejected = checkNode(tx, node, incarnation);
   if (rejected !== null) return failed(rejected);
   moveIfWaiting(tx, session);
+  if (r.frozenBy !== "" && r.posix)
+    return fail(ErrorCode.NOT_READY, `session ${r.id} is being transferred (operation ${r.frozenBy})`, {
+      sessionId: r.id,
+      retryAfterMs: 50,
+    });
   if (r.frozenBy !== "")
     return fail(ErrorCode.FROZEN, `session ${r.id} is being transferred (operation ${r.frozenBy})`, {
       owner: tx.store.address(r.owner),
@@ -229,6 +256,7 @@ function moveProblem(tx: Tx, session: SessionRow, node: string): v1.ICommandResu
   const details = { owner: tx.store.address(r.owner), epoch: r.epoch };
   const ownerUp = tx.store.nodes.get(r.owner)?.up ?? false;
   if (!ownerUp) return null;
+  if (r.posix) return releaseFirst(tx, session);
   if (r.connected)
     return fail(ErrorCode.NOT_OWNER, `session ${r.id} is owned by ${r.owner}, which is up`, details);
   // The owner may be in the middle of one: it alone knows how far it came.
@@ -238,6 +266,22 @@ function moveProblem(tx: Tx, session: SessionRow, node: string): v1.ICommandResu
   if (target?.cordoned || target?.draining)
     return fail(ErrorCode.NOT_OWNER, `node ${node} takes no sessions now`, details);
   return null;
+}
+
+/**
+ * A POSIX client cannot be sent to another node, so its session comes to it once the owner has ended what runs (semantics.md P1).
+ * The session's id in the rejection says that the wait is short.
+ */
+function releaseFirst(tx: Tx, session: SessionRow): v1.ICommandResult | null {
+  const { id, owner, connected } = session.r;
+  if (connected)
+    tx.emitSession(EventKind.sessionEnding, owner, session, `the client of session ${id} is at another node`);
+  else if (!tx.store.effects.sessionHasAny(id)) return null;
+  return fail(ErrorCode.NOT_READY, `${owner} ends what runs of session ${id}`, {
+    sessionId: id,
+    // An event tells of a disconnect, but none of the last effect.
+    retryAfterMs: connected ? 200 : 20,
+  });
 }
 
 function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSession>): void {

@@ -1,4 +1,5 @@
-import { toBigInt, U64_MAX, type v1 } from "../../wire/index.js";
+import { fromBigInt, toBigInt, U64_MAX, type v1 } from "../../wire/index.js";
+import { bytesOf, type Id, idOf } from "../ids.js";
 
 /** A range in bytes. */
 export interface Range {
@@ -9,11 +10,30 @@ export interface Range {
 /** A byte-range lock. Numbers as far as they are exact, bigint above 2^53-1, as on the wire. */
 export interface HeldLock extends Range {
   readonly exclusive: boolean;
+  /** Of a POSIX lock. */
+  readonly owner?: Id;
 }
+
+/** The position after the highest offset. */
+export const END = U64_MAX + 1n;
 
 /** A lock as it is kept, from its wire form. */
 export function heldLock(lock: v1.ILockRecord | v1.ILockElement): HeldLock {
   return { offset: lock.offset ?? 0, length: lock.length ?? 0, exclusive: lock.exclusive ?? false };
+}
+
+/** The same from its record, which may be of a POSIX lock. */
+export function storedLock(record: v1.ILockRecord): HeldLock {
+  const lock = heldLock(record);
+  if (!record.owner?.length) return lock;
+  return { ...lock, length: record.whole ? END : lock.length, owner: idOf(record.owner) };
+}
+
+/** The reverse. */
+export function lockRecord({ offset, length, exclusive, owner }: HeldLock): v1.ILockRecord {
+  const record: v1.ILockRecord = { offset: offset as number, length: length as number, exclusive };
+  if (owner) record.owner = bytesOf(owner);
+  return length === END ? { ...record, length: fromBigInt(U64_MAX), whole: true } : record;
 }
 
 /** The position after the last byte. */

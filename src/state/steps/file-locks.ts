@@ -1,21 +1,30 @@
-import { decodeCommand } from "../../wire/decoded.js";
+import { decodeCommand, type Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { type Id, idOf } from "../ids.js";
-import { blocksIo, type HeldLock, heldLock, type Range, rangesMeet } from "../rules/lock-conflict.js";
+import {
+  blocksIo,
+  type HeldLock,
+  heldLock,
+  lockRecord,
+  type Range,
+  rangesMeet,
+} from "../rules/lock-conflict.js";
+import { posixLock } from "../rules/posix-locks.js";
 import type { Store } from "../store.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { PendingRow } from "../tables/records.js";
 import { byId } from "../tables/pending.js";
 import type { Tx } from "../tx.js";
 
-/** Other nodes that serve open handles of the file, each once, in the order of their names. */
+/** Other nodes that serve open handles for which a lock of this one is mandatory, each once, in the order of their names. */
 export function otherNodesOn(tx: Tx, handle: HandleRow): string[] {
   const here = handle.ownerNode;
   const handles = tx.store.handles.among(handle.share, handle.fileId);
   const nodes: string[] = [];
   for (;;) {
     const other = handles.find(
-      ({ holds, ownerNode }) => holds && ownerNode !== here && !nodes.includes(ownerNode),
+      ({ holds, ownerNode, isPosix }) =>
+        holds && !(isPosix && handle.isPosix) && ownerNode !== here && !nodes.includes(ownerNode),
     );
     if (other === undefined) return nodes.sort();
     nodes.push(other.ownerNode);
@@ -55,14 +64,18 @@ export function preparingOn(
   return locks;
 }
 
+/** The ranges that a command names; none if it is no lock. */
+export function rangesOf(command: Decoded<v1.ILock> | null | undefined): HeldLock[] {
+  if (!command) return [];
+  const owner = idOf(command.owner);
+  return command.elements.map((element) => (owner === "" ? heldLock(element) : posixLock(element, owner)));
+}
+
 /** The ranges of a parked lock. */
 export function announcedLocks(pending: PendingRow): v1.IFileLock[] {
-  const command = decodeCommand(pending.r.command).lock;
-  return (command?.elements ?? []).map((element) => ({
+  return rangesOf(decodeCommand(pending.r.command).lock).map(({ offset, length, exclusive }) => ({
     handleId: pending.r.handleId,
-    offset: element.offset,
-    length: element.length,
-    exclusive: element.exclusive,
+    ...lockRecord({ offset, length, exclusive }),
   }));
 }
 
@@ -74,20 +87,23 @@ export interface FileIo extends Range {
   readonly write: boolean;
 }
 
-/** A lock that forbids this I/O: one that is held, or one of another handle that is announced. */
+/** A lock that forbids this I/O: one that is held, or one of another handle that is announced. Between POSIX handles none does. */
 export function lockAgainst(store: Store, io: FileIo): HeldLock | undefined {
   const { share, handleId, offset, length, write } = io;
   // A handle follows a file that is replaced by its copy, and so do the locks of all handles.
-  const fileId = store.handles.byId.get(handleId)?.fileId || io.fileId;
+  const handle = store.handles.byId.get(handleId);
+  const fileId = handle?.fileId || io.fileId;
+  const binds = (lock: HeldLock) => !(lock.owner && handle?.isPosix);
   const held = store.handles.fileLocks
     .of({ share, fileId })
-    .against({ offset, length, exclusive: write }, (lock) =>
-      blocksIo(lock, lock.handleId === handleId, write),
+    .against(
+      { offset, length, exclusive: write },
+      (lock) => binds(lock) && blocksIo(lock, lock.handleId === handleId, write),
     );
   if (held !== undefined || store.pending.byId.size === 0) return held;
   return store.pending
     .ofFile(share, fileId)
     .filter(({ r }) => r.prepared && idOf(r.handleId) !== handleId)
-    .flatMap((pending) => announcedLocks(pending).map(heldLock))
-    .find((lock) => rangesMeet(lock, io) && blocksIo(lock, false, write));
+    .flatMap((pending) => rangesOf(decodeCommand(pending.r.command).lock))
+    .find((lock) => binds(lock) && rangesMeet(lock, io) && blocksIo(lock, false, write));
 }

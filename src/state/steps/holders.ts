@@ -44,11 +44,12 @@ export function mayObstruct(holder: HandleTraits, aspirant: Aspirant): boolean {
 
 /**
  * What an aspirant gets while protected holders are away (semantics.md C5): without H on their lease the file is closed
- * to everybody, at once, even where share modes would allow it.
+ * to everybody, at once, even where share modes would allow it. A POSIX handle holds nobody off (P1).
  */
 export function absentHolders(tx: Tx, holders: readonly HandleRow[], aspirant: Aspirant): Step {
   for (const holder of holders) {
     if (holder.isConnected || !(holder.isProtected || holder.forgotten) || !holder.isOpen) continue;
+    if (holder.isPosix) continue;
     const lease = tx.store.leases.of(holder);
     const held = toLeaseState(lease?.r.state ?? 0);
     if (contention(held, holder.hasLocks, contender(tx, aspirant, holder)) !== "unavailable") continue;

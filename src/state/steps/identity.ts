@@ -45,6 +45,7 @@ export function closeIdentity(command: Decoded<v1.ICloseHandle>): Uint8Array {
   return v1.CloseHandle.encode({
     handleId: command.handleId,
     request: command.request ?? null,
+    ...(command.ifOpenSequence ? { ifOpenSequence: command.ifOpenSequence } : {}),
   }).finish();
 }
 

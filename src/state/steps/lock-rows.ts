@@ -25,10 +25,15 @@ export function removeLock(tx: Tx, handle: HandleRow, range: Range): boolean {
   splitRecord(tx, handle);
   const lock = handle.locks.exactly(range);
   if (lock === undefined) return false;
+  dropLock(tx, handle, lock);
+  return true;
+}
+
+/** Releases one lock of the handle. */
+export function dropLock(tx: Tx, handle: HandleRow, lock: LockRow): void {
   if (tx.has("lockRecords")) tx.store.drop(lock);
   tx.store.handles.deleteLock(handle, lock);
   tx.touchHandle(handle);
-  return true;
 }
 
 /** Releases all locks of a handle, which the caller touches. */

@@ -13,10 +13,11 @@ import type { SessionRow } from "../tables/sessions.js";
 import { fail, type Tx } from "../tx.js";
 import { breakLeases } from "./breaks.js";
 import { announceLocks } from "../legacy/lock-lists.js";
-import { announcedLocks, nodesToPrepare } from "./file-locks.js";
+import { announcedLocks, nodesToPrepare, rangesOf } from "./file-locks.js";
 import { waitingText } from "./holders.js";
 import { addLocks, removeLock } from "./lock-rows.js";
 import { finishPending, park } from "./parking.js";
+import { applyChange, posixChange, posixConflict } from "./posix-locks.js";
 
 /** A lock or unlock request that is to be executed, for the first time or again after it was parked. */
 export interface LockAttempt {
@@ -91,6 +92,7 @@ export function supersedeParked(tx: Tx, handle: HandleRow, command: Decoded<v1.I
 
 /** Releases ranges in order. Each has to match a lock exactly; what was released before a mismatch stays released. */
 export function unlock(tx: Tx, handle: HandleRow, command: Decoded<v1.ILock>): v1.ICommandResult {
+  if (handle.isPosix) return changePosix(tx, handle, command, () => null);
   const before = handle.locks.size;
   let missing: HeldLock | null = null;
   for (const range of command.elements.map(heldLock)) {
@@ -119,20 +121,22 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   const waiting = breakLeases(tx, handle.share, handle.fileId, "lock", handle);
   if (waiting.length > 0) return parkLock(tx, attempt, waitingText(waiting));
   const taken: HeldLock[] = [];
-  for (const element of elements) {
-    const lock = heldLock(element);
+  for (const [i, lock] of rangesOf(command).entries()) {
+    const failImmediately = elements[i]?.failImmediately;
     if (isLocked(tx, handle, taken, lock)) {
-      if (element.failImmediately)
+      if (failImmediately)
         return fail(ErrorCode.LOCK_NOT_GRANTED, `range ${lock.offset}+${lock.length} is locked`);
       return queueLock(tx, attempt, `a lock on ${handle.share}:${handle.path}`);
     }
     if (isBehind(tx, attempt, lock)) {
-      if (element.failImmediately)
+      if (failImmediately)
         return fail(ErrorCode.LOCK_NOT_GRANTED, `others wait for range ${lock.offset}+${lock.length}`);
       return queueLock(tx, attempt, `its turn at ${handle.share}:${handle.path}`);
     }
     taken.push(lock);
   }
+  if (handle.isPosix)
+    return changePosix(tx, handle, command, () => (isPrepared(tx, attempt) ? null : prepare(tx, attempt)));
   const tooMany = limitProblem(tx, handle, taken.length);
   if (tooMany !== null) return tooMany;
   if (!isPrepared(tx, attempt)) return prepare(tx, attempt);
@@ -140,6 +144,21 @@ export function attemptLock(tx: Tx, attempt: LockAttempt): v1.ICommandResult {
   announceLocks(tx, handle);
   storeBucket(tx, handle, command);
   return lockResult(tx, handle, command);
+}
+
+/** An unlock can exceed the limit too, by splitting a lock. `interim`: the result while other nodes have to be waited for. */
+function changePosix(
+  tx: Tx,
+  handle: HandleRow,
+  command: Decoded<v1.ILock>,
+  interim: () => v1.ICommandResult | null,
+): v1.ICommandResult {
+  const unlocks = command.elements[0]?.unlock ?? false;
+  const change = posixChange(tx.store, handle, rangesOf(command)[0] as HeldLock, unlocks);
+  const stopped = limitProblem(tx, handle, change.added.length - change.removed.length) ?? interim();
+  if (stopped !== null) return stopped;
+  applyChange(tx, handle, change);
+  return { lock: {} };
 }
 
 function limitProblem(tx: Tx, handle: HandleRow, more: number): v1.ICommandResult | null {
@@ -164,6 +183,7 @@ function queueLock(tx: Tx, attempt: LockAttempt, waitsFor: string): v1.ICommandR
 
 /** `taken`: the earlier ranges of the same request. */
 function isLocked(tx: Tx, handle: HandleRow, taken: readonly HeldLock[], wanted: HeldLock): boolean {
+  if (handle.isPosix) return posixConflict(tx.store, handle.session.r.id, handle, wanted) !== undefined;
   const own = (lock: HeldLock) => keepsOut(lock, true, wanted);
   if (taken.some(own) || handle.locks.against(wanted, own) !== undefined) return true;
   const foreign = (lock: LockRow) => lock.handleId !== handle.id && keepsOut(lock, false, wanted);
@@ -172,7 +192,8 @@ function isLocked(tx: Tx, handle: HandleRow, taken: readonly HeldLock[], wanted:
 
 /**
  * True if an earlier waiter's range meets this one: first come, first served. The holder of what that one waits for is
- * exempt, or the two would deadlock. Parked calls are state: their order outlives every owner and leader.
+ * exempt, or the two would deadlock. Parked calls are state: their order outlives every owner and leader. POSIX locks
+ * pass each other, as in the kernel.
  */
 function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
   if (tx.store.pending.byId.size === 0) return false;
@@ -180,8 +201,8 @@ function isBehind(tx: Tx, attempt: LockAttempt, wanted: HeldLock): boolean {
   return tx.store.pending.ofFile(handle.share, handle.fileId).some((other) => {
     if (parked !== null && other.r.id >= parked.r.id) return false;
     if (idOf(other.r.handleId) === handle.id) return false;
-    const elements = decodeCommand(other.r.command).lock?.elements ?? [];
-    return elements.map(heldLock).some((range) => {
+    return rangesOf(decodeCommand(other.r.command).lock).some((range) => {
+      if (range.owner && wanted.owner) return false;
       const waitsForUs = handle.locks.against(range, (own) => keepsOut(own, false, range)) !== undefined;
       return !waitsForUs && keepsOut(range, false, wanted);
     });

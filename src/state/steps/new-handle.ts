@@ -36,7 +36,7 @@ export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
   const { store } = tx;
   const share = store.share(command.share);
   const handle = new HandleRow(idOf(command.handleId), session);
-  handle.createGuid = idOf(command.createGuid);
+  handle.createGuid = session.r.posix ? "" : idOf(command.createGuid);
   handle.client = session.client;
   handle.principal = session.r.principal;
   handle.share = command.share;
@@ -55,9 +55,19 @@ export function draftHandle(tx: Tx, session: SessionRow, command: Decoded<v1.IOp
   handle.createOptions = command.createOptions;
   handle.fileAttributes = command.fileAttributes;
   handle.connection = session.r.connection;
+  if (session.r.posix) adaptToPosix(handle, command);
   if (command.appInstance?.id?.length) handle.more().appInstance = copyInstance(command.appInstance);
   if (command.blob.length) handle.more().blob = new Uint8Array(command.blob);
   return handle;
+}
+
+/** A POSIX client cannot open its file again unnoticed, so it gets persistence on any share. */
+function adaptToPosix(handle: HandleRow, { kind, openOwner }: Decoded<v1.IOpenHandle>): void {
+  const isPersistent = kind === v1.HandleKind.PERSISTENT;
+  handle.kind = isPersistent ? kind : v1.HandleKind.PLAIN;
+  handle.timeoutMs = isPersistent ? handle.session.r.timeoutMs : 0;
+  handle.more().openOwner = idOf(openOwner);
+  handle.more().openSequence = 1;
 }
 
 function copyInstance(instance: v1.IAppInstance): v1.IAppInstance {

@@ -29,6 +29,7 @@ import {
 } from "./holders.js";
 import { disturbsLeases, leaseKeyProblem } from "./lease-grants.js";
 import { changedSince, flushedSince } from "./names.js";
+import { handleOfOwner, unitedMode } from "./posix-opens.js";
 import { recallForOpen, recallLeaseKey } from "./sole.js";
 import { isPendingElsewhere } from "./streams.js";
 
@@ -91,7 +92,9 @@ export function mayOpen(
 
 function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcome: DispositionOutcome): Step {
   const { command, session } = attempt;
+  const own = handleOfOwner(tx, session, command);
   const aspirant = aspirantOf(session, command);
+  if (own !== undefined) Object.assign(aspirant, unitedMode(own, command));
   const share = command.share;
   const path = command.path;
   const fileId = command.observed?.exists ? command.observed.fileId : "";
@@ -119,7 +122,14 @@ function decide(tx: Tx, attempt: OpenAttempt, reserved: HandleRow | null, outcom
   // Only at first: a handle that a failover disconnected while this call waited was not forgotten.
   if (command.closeMyOrphans && attempt.parked === null && !closeOrphans(tx, session, share, path, fileId))
     return { refuse: reclaimsRecalled() };
-  const holders = holdersOf(tx, share, path, fileId, reserved, (holder) => mayObstruct(holder, aspirant));
+  const holders = holdersOf(
+    tx,
+    share,
+    path,
+    fileId,
+    reserved,
+    (holder) => holder !== own && mayObstruct(holder, aspirant),
+  );
   const away = absentHolders(tx, holders, aspirant);
   if (away !== null) return away;
   const marked = holdersOf(tx, share, path, fileId, reserved, (holder) => holder.deleteSet).some(
@@ -150,7 +160,7 @@ function isSizeOutdated(
 /** Release valve (semantics.md H 25): a client that forgot its handle and opens again is not held off by itself. False: not yet. */
 function closeOrphans(tx: Tx, session: SessionRow, share: string, path: string, fileId: string): boolean {
   for (const holder of holdersOf(tx, share, path, fileId, null, (handle) => !handle.isConnected)) {
-    if (holder.isConnected || !holder.isOpen) continue;
+    if (holder.isConnected || !holder.isOpen || holder.isPosix) continue;
     if (holder.client !== session.client || holder.principal !== session.r.principal) continue;
     if (recallReclaims(tx, holder.session)) return false;
     closeHandle(tx, holder, "forced", "its client opened the file again");

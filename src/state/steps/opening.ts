@@ -11,6 +11,7 @@ import { addEffect } from "./effect-rows.js";
 import { completeOpen, newHandle, promiseOpen } from "./new-handle.js";
 import { mayOpen, type OpenAttempt, outcomeOf } from "./open-rules.js";
 import { park } from "./parking.js";
+import { changeMode, handleOfOwner, unitedMode } from "./posix-opens.js";
 import { mayBeSole } from "./sole.js";
 import {
   raiseBarrier,
@@ -38,6 +39,8 @@ export function attemptOpen(tx: Tx, attempt: OpenAttempt): v1.ICommandResult {
     liftBarrier(tx, attempt.parked);
     return parkOpen(tx, attempt, reserved, step.waitFor);
   }
+  const own = handleOfOwner(tx, session, command);
+  if (own !== undefined) return changeMode(tx, own, unitedMode(own, command));
   const closing = raiseBarrierFirst(tx, attempt, reserved, outcome);
   if (closing !== null) return closing;
   const handle = reserved ?? newHandle(tx, session, command);

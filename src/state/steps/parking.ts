@@ -75,7 +75,7 @@ export function removePending(tx: Tx, pending: PendingRow, result: v1.ICommandRe
   if (handle.pendingId === pending.r.id) {
     handle.pendingId = 0;
     tx.touchHandle(handle);
-    if (handle.state === v1.HandleState.HANDLE_PENDING && (result === null || result.error)) {
+    if (handle.state === v1.HandleState.HANDLE_PENDING) {
       store.handles.displace(handle);
       store.handles.remove(handle);
       store.drop(handle);

@@ -21,7 +21,7 @@ export function respondToReplay(
   command: Decoded<v1.IOpenHandle>,
 ): v1.ICommandResult | null {
   const guid = idOf(command.createGuid);
-  if (guid === "") return null;
+  if (guid === "" || session.r.posix) return null;
   closeAllPending(tx, tx.store.handles.withGuid(guid));
   const handle = find(tx, session, guid);
   if (handle === null) {

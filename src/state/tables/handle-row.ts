@@ -17,6 +17,8 @@ export interface HandleExtras {
   closeReason: string;
   closedMs: number;
   closedNumber: number;
+  openOwner: Id;
+  openSequence: number;
 }
 
 /** Fields that only few handles have, and those that follow from the session. */
@@ -83,6 +85,8 @@ export class HandleRow extends SmallFields {
       closeReason: "",
       closedMs: 0,
       closedNumber: 0,
+      openOwner: "",
+      openSequence: 0,
     };
     return this.extras;
   }
@@ -108,10 +112,21 @@ export class HandleRow extends SmallFields {
     return this.kind === v1.HandleKind.PERSISTENT || this.kind === v1.HandleKind.RESILIENT;
   }
 
+  /** It is of a POSIX session (semantics.md P). */
+  get isPosix(): boolean {
+    return this.session.r.posix;
+  }
+
+  /** It is never reclaimed: it is connected whenever its session is, and lives as long (semantics.md P1). */
+  get followsSession(): boolean {
+    return this.isPosix && this.kind === v1.HandleKind.PERSISTENT;
+  }
+
   /** Its client has it in hand: opened or resumed under its session's present connection. */
   get isConnected(): boolean {
     const session = this.session.r;
-    return session.connected && this.connection === session.connection && session.replacedBy === 0;
+    const isCurrent = this.connection === session.connection || this.followsSession;
+    return session.connected && isCurrent && session.replacedBy === 0;
   }
 
   /** Its session has noted an end that it may not outlive (steps/bulk-close.ts). */
@@ -200,6 +215,10 @@ export class HandleRow extends SmallFields {
       record.closeReason = extras.closeReason;
       record.closedMs = extras.closedMs;
       record.closedNumber = extras.closedNumber;
+      if (extras.openSequence !== 0) {
+        record.openOwner = bytesOf(extras.openOwner);
+        record.openSequence = extras.openSequence;
+      }
     }
     if (derived) {
       record.connected = this.isConnected;
@@ -208,9 +227,9 @@ export class HandleRow extends SmallFields {
     return record;
   }
 
-  /** Cluster time before which a disconnected handle must not expire; zero: connected, or no handle any more. */
+  /** Cluster time before which a disconnected handle must not expire; zero: it does not expire by itself now. */
   deadlineMs(): number {
-    if (this.state === v1.HandleState.HANDLE_CLOSED || this.isConnected) return 0;
+    if (this.state === v1.HandleState.HANDLE_CLOSED || this.isConnected || this.followsSession) return 0;
     const since = this.session.disconnectedMs(this.connection);
     return since === 0 ? 0 : since + this.timeoutMs;
   }
@@ -267,6 +286,10 @@ function fillExtras(row: HandleRow, record: v1.IHandleRecord): void {
   if (record.blob?.length) row.more().blob = new Uint8Array(record.blob);
   if (record.closeResult?.length) row.more().closeResult = new Uint8Array(record.closeResult);
   if (record.closeReason) row.more().closeReason = record.closeReason;
+  if (record.openSequence) {
+    row.more().openOwner = idOf(record.openOwner);
+    row.more().openSequence = record.openSequence;
+  }
   if (record.closedNumber) {
     row.more().closedMs = record.closedMs ?? 0;
     row.more().closedNumber = record.closedNumber;

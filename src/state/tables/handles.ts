@@ -19,6 +19,7 @@ export type HandleTraits = Pick<
   | "deleteSet"
   | "hasLocks"
   | "isOpen"
+  | "isPosix"
   | "sole"
 >;
 
@@ -33,6 +34,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     deleteSet,
     hasLocks,
     isOpen,
+    isPosix,
     sole,
   }) => ({
     holds,
@@ -44,6 +46,7 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
     deleteSet,
     hasLocks,
     isOpen,
+    isPosix,
     sole,
   }),
   keyOf: (row) => {
@@ -54,8 +57,9 @@ const GROUPING: Grouping<HandleRow, HandleTraits> = {
       (+row.deleteSet << 3) |
       (+row.hasLocks << 4) |
       (+row.isOpen << 5) |
-      (+row.sole << 6);
-    return `${flags | (row.shareBits << 7)} ${row.grantedAccess} ${row.ownerNode}`;
+      (+row.sole << 6) |
+      (+row.isPosix << 7);
+    return `${flags | (row.shareBits << 8)} ${row.grantedAccess} ${row.ownerNode}`;
   },
   joined: (row) => void (row.session.indexed ??= new Set()).add(row),
   left: (row) => void row.session.indexed?.delete(row),

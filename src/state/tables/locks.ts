@@ -2,7 +2,7 @@ import { v1 } from "../../wire/index.js";
 import { bytesOf, type Id } from "../ids.js";
 import { Kind, numberKey } from "../keys.js";
 import { Row } from "../row.js";
-import { endOf, type HeldLock, type Range } from "../rules/lock-conflict.js";
+import { endOf, type HeldLock, lockRecord, type Range } from "../rules/lock-conflict.js";
 import { fileKey } from "./trait-indexes.js";
 import { type Interval, IntervalTree } from "./interval-tree.js";
 
@@ -12,6 +12,8 @@ export class LockRow extends Row implements HeldLock {
   readonly length: number | bigint;
   readonly end: number | bigint;
   readonly exclusive: boolean;
+  /** Empty unless it is a POSIX lock. */
+  readonly owner: Id;
 
   /** `number` orders the locks of a handle by their grants. */
   constructor(
@@ -24,6 +26,7 @@ export class LockRow extends Row implements HeldLock {
     this.length = lock.length;
     this.end = endOf(lock);
     this.exclusive = lock.exclusive;
+    this.owner = lock.owner ?? "";
   }
 
   diskKey(): Uint8Array {
@@ -36,7 +39,7 @@ export class LockRow extends Row implements HeldLock {
   }
 
   toRecord(): v1.ILockRecord {
-    return { offset: this.offset as number, length: this.length as number, exclusive: this.exclusive };
+    return lockRecord(this);
   }
 }
 
@@ -77,6 +80,19 @@ export class LockSet {
     const interval = intervalOf(wanted);
     const found = this.#exclusive.overlapping(interval, test);
     return found ?? (wanted.exclusive ? this.#shared.overlapping(interval, test) : undefined);
+  }
+
+  /** The locks that pass the test, among those that overlap or touch the range, in the order of their grants. */
+  around(range: Range, test: (lock: LockRow) => boolean): LockRow[] {
+    const interval = { offset: BigInt(range.offset) - 1n, end: BigInt(endOf(range)) + 1n };
+    const found: LockRow[] = [];
+    const collect = (lock: LockRow): boolean => {
+      if (test(lock)) found.push(lock);
+      return false;
+    };
+    this.#exclusive.overlapping(interval, collect);
+    this.#shared.overlapping(interval, collect);
+    return found.sort(byGrant);
   }
 
   /** The earliest lock of exactly this range. */
