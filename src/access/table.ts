@@ -109,6 +109,7 @@ export const COMMANDS: Rows = {
   disconnectSession: "member",
   closeSession: "member",
   takeoverDone: "member",
+  noteConnection: "member",
   openHandle: "member",
   reconnectHandle: "member",
   closeHandle: "member",
@@ -365,6 +366,52 @@ export const SMB_COMMANDS: Rows = {
   SET_INFO: "reader",
   WRITE: "writer",
   FLUSH: "writer",
+};
+
+/**
+ * Then by FILE_REQUESTS. Only networks that a share is exported to are served. The share is that of the current filehandle; every
+ * client is a reader of the root that lists the shares.
+ */
+export const NFS_OPERATIONS: Rows = {
+  EXCHANGE_ID: "client",
+  CREATE_SESSION: "client",
+  BIND_CONN_TO_SESSION: "client",
+  DESTROY_SESSION: "client",
+  DESTROY_CLIENTID: "client",
+  SEQUENCE: "client",
+  RECLAIM_COMPLETE: "client",
+  TEST_STATEID: "client",
+  FREE_STATEID: "client",
+  PUTROOTFH: "client",
+  PUTPUBFH: "client",
+  PUTFH: "client",
+  GETFH: "client",
+  SAVEFH: "client",
+  RESTOREFH: "client",
+  SECINFO_NO_NAME: "client",
+  CLOSE: "client",
+  SECINFO: "reader",
+  LOOKUP: "reader",
+  LOOKUPP: "reader",
+  ACCESS: "reader",
+  GETATTR: "reader",
+  VERIFY: "reader",
+  NVERIFY: "reader",
+  READDIR: "reader",
+  READLINK: "reader",
+  OPEN: "reader",
+  OPEN_DOWNGRADE: "reader",
+  READ: "reader",
+  LOCK: "reader",
+  LOCKT: "reader",
+  LOCKU: "reader",
+  WRITE: "writer",
+  COMMIT: "writer",
+  SETATTR: "writer",
+  CREATE: "writer",
+  LINK: "writer",
+  REMOVE: "writer",
+  RENAME: "writer",
 };
 
 /** The share is that of the URL. The destination of a COPY or MOVE is for writers. */

@@ -44,6 +44,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
   disconnectSession: fenced,
   closeSession: requested,
   takeoverDone: fenced,
+  noteConnection: fenced,
   openHandle: (c) =>
     requested(c) ??
     optionalGuidProblem("createGuid", c.createGuid) ??

@@ -7,7 +7,7 @@ import type { v1 } from "../wire/index.js";
 import type { CallOrigin, Check, PeerInfo } from "./api.js";
 import { auditCall } from "./calls/audit.js";
 import { bindChannel, checkTakesSessions, openSession, sessionInfo } from "./calls/attach.js";
-import { type Call, cancelParked, type Reply } from "./calls/call.js";
+import { type Call, cancelParked, needPosix, type Reply } from "./calls/call.js";
 import { checkCall } from "./calls/check.js";
 import { dispatch } from "./calls/dispatch.js";
 import { heardFrom, orphansOf } from "./calls/orphans.js";
@@ -130,7 +130,7 @@ export class Channel implements SessionChannel {
 
   private run(request: v1.IFileRequest, id: number, scope: CallScope): Promise<Reply> | Reply {
     if (this.owned !== null && !request.reconnect) heardFrom(this.core, this.owned);
-    if (request.ping) return this.ping();
+    if (request.ping) return request.ping.connected ? this.noteConnection(request) : this.ping();
     if (request.attach) return this.attach(request.attach);
     if (request.cancel) return this.cancel(request.cancel);
     const session = this.attached(request);
@@ -155,6 +155,13 @@ export class Channel implements SessionChannel {
     if (this.owned === null) checkTakesSessions(this.core);
     else this.core.admit(this.owned);
     return { done: {} };
+  }
+
+  private async noteConnection(request: v1.IFileRequest): Promise<Reply> {
+    const session = this.attached(request);
+    needPosix(session, "a further connection");
+    await this.core.execute({ noteConnection: { fence: session.fence() } });
+    return this.ping();
   }
 
   private async attach(request: v1.IAttachRequest): Promise<Reply> {
@@ -192,13 +199,14 @@ export class Channel implements SessionChannel {
       return { session, reconnected: none };
     }
     if (request.resume) {
-      const { context, silentUs, lostOwner } = request.resume;
+      const { context, silentUs, lostOwner, connectedBy } = request.resume;
       const handles = request.reconnects ?? [];
       return resumeSession(core, peer, {
         context: context ?? {},
         handles,
         silentUs: silentUs ?? 0,
         lostOwner: lostOwner ?? false,
+        connectedBy,
         onConnected,
       });
     }

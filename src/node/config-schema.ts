@@ -6,6 +6,7 @@ import { domainSchema } from "./schema/domain.js";
 import { fenceSchema } from "./schema/fence.js";
 import { address, name } from "./schema/fields.js";
 import { shareSchema } from "./schema/share.js";
+import { nfsSchema } from "./schema/nfs.js";
 import { smbSchema } from "./schema/smb.js";
 
 const memberSchema = z.strictObject({
@@ -120,6 +121,7 @@ export const configSchema = z.strictObject({
     .optional()
     .describe("Lets the users of an Active Directory domain in. See [domain.md](domain.md)."),
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
+  nfs: nfsSchema.optional().describe("Serves the shares that have `nfs` over NFS 4.1 too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
   virtualIp: z
     .ipv4("an IPv4 address, without a prefix length")

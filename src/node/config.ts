@@ -119,6 +119,7 @@ function settablePaths(): string[] {
     "logLevel",
     "users",
     "smb.listen",
+    "nfs.listen",
     "dav.listen",
     "dav.certificate",
     "dav.key",

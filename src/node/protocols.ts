@@ -1,6 +1,7 @@
 import type { Protocol } from "../protocols/api.js";
 import { fileServiceHandlers } from "../protocols/grpc/server.js";
 import { FileServiceForwarder, principalOf } from "../protocols/grpc/forward.js";
+import { nfsProtocol } from "../protocols/nfs/server.js";
 import { DIALECTS } from "../protocols/smb/wire/dialects.js";
 import { smbProtocol } from "../protocols/smb/server.js";
 import { services } from "../wire/services.js";
@@ -11,7 +12,7 @@ import { networkInterfacesAt } from "./network-interfaces.js";
 
 /** The ways in that this node's configuration asks for. */
 export function protocolsOf(parts: ProtocolParts): readonly Protocol[] {
-  return [grpcFileService(parts), ...smb(parts), ...webdav(parts)];
+  return [grpcFileService(parts), ...smb(parts), ...nfs(parts), ...webdav(parts)];
 }
 
 /** For Windows, macOS and Linux, where it is configured. */
@@ -40,6 +41,19 @@ function smb({ config, runtime, replica, fileNode, users, domain }: ProtocolPart
     offlineFilesOf: (share: string) => config.shares.find(({ name }) => name === share)?.offlineFiles,
   };
   return [smbProtocol(parts, listenerAt(listen, "SMB"))];
+}
+
+function nfs({ config, runtime, replica, fileNode }: ProtocolParts): readonly Protocol[] {
+  if (config.nfs === undefined) return [];
+  const parts = {
+    runtime,
+    node: fileNode,
+    shares: () => config.shares.map(({ name }) => name),
+    clusterUid: () => replica.state.cluster().uid ?? "",
+    revision: () => replica.appliedIndex,
+    isDrained: () => replica.state.node(config.name)?.draining === true,
+  };
+  return [nfsProtocol(parts, listenerAt(config.nfs.listen, "NFS"))];
 }
 
 /** It listens with the node's other gRPC services, which start and end its connections. */

@@ -41,6 +41,8 @@ const PAUSE_MAX_MS = 250;
 export interface CallOptions {
   /** It gets a request id, so that a repeat has the response of the first run: for what must not be done twice. */
   readonly once?: boolean;
+  /** In place of `once`, for a protocol whose clients have slots of their own. */
+  readonly request?: v1.IRequestId;
   /** It may wait long for others. */
   readonly waits?: boolean;
   readonly channelSequence?: number;
@@ -82,7 +84,7 @@ export class Caller {
 
   /** Resolves with the response; rejects with the HoldfastError that is the outcome. */
   async call(body: v1.IFileRequest, options: CallOptions = {}): Promise<v1.IFileResponse> {
-    if (!options.once) return this.untilKnown(body, options, null);
+    if (!options.once) return this.untilKnown(body, options, options.request ?? null);
     const slot = await this.slots.take(options.waits ?? false);
     try {
       return await this.untilKnown(body, options, { slot: slot.index, sequence: ++slot.sequence });

@@ -28,6 +28,7 @@ import {
   connectSession,
   disconnectSession,
   expireSession,
+  noteConnection,
   openSession,
 } from "./commands/sessions.js";
 import { setUser } from "./commands/users.js";
@@ -58,6 +59,7 @@ const HANDLERS: Handlers = {
   setUser,
   openSession,
   connectSession,
+  noteConnection,
   disconnectSession,
   closeSession,
   expireSession,

@@ -133,6 +133,30 @@ export const limits = {
   smbTrimRangesMax: 4_096,
   /** SMB: what is kept of changes of an open directory until its client asks; beyond, it is told to look again. */
   smbNotifyBytesMax: 64 * 1024,
+  /** NFS: connections and clients of a node. */
+  nfsConnectionsMax: 4_096,
+  nfsClientsMax: 4_096,
+  /** NFS: a connection without a session by then ends. */
+  nfsSessionWithinMs: 30_000,
+  /** NFS: one RPC record, in either direction: a read or write with the operations around it. */
+  nfsRecordBytesMax: 1024 * 1024 + 4096,
+  nfsFragmentsMax: 256,
+  /** NFS: operations in one compound. */
+  nfsOperationsMax: 16,
+  /** NFS: a response up to this size is kept for a retry. */
+  nfsCachedReplyBytesMax: 4096,
+  /** NFS: bytes of a connection's requests in progress before its next ones wait. */
+  nfsBytesInFlightMax: 16 * 1024 * 1024,
+  /** NFS: the lease that clients are told. Linux probes a silent connection after a third of it, but not before 6 s. */
+  nfsLeaseMs: 10_000,
+  /** NFS: how long a silent client keeps its opens and locks. */
+  nfsStateMs: 90_000,
+  /** NFS: how long a blocking lock waits in the queue. Its client polls after that. */
+  nfsLockWaitMs: 3_000,
+  /** NFS: files whose path a node remembers. */
+  nfsPathsMax: 200_000,
+  /** NFS: entries of a directory that can be listed, and of all listings that a node keeps. */
+  nfsListedNamesMax: 1_000_000,
   /** Entries in one page of a listing. */
   pageMax: 1_000,
   /** WebDAV: connections of a node. */

@@ -29,6 +29,8 @@ export interface Resumption {
   readonly silentUs: number;
   /** It has lost the owner, or was redirected by it, whether or not a call waits. */
   readonly lostOwner: boolean;
+  /** See ResumeSessionRequest. */
+  readonly connectedBy?: number | null | undefined;
   /** Called as soon as the connect is committed, whatever follows. */
   readonly onConnected: (session: OwnedSession) => void;
 }
@@ -43,7 +45,7 @@ export interface Resumption {
 export async function resumeSession(
   core: NodeCore,
   peer: PeerInfo,
-  { context, handles, silentUs, lostOwner, onConnected }: Resumption,
+  { context, handles, silentUs, lostOwner, connectedBy, onConnected }: Resumption,
 ): Promise<Resumed> {
   checkVersion(context.protocolVersion);
   checkTakesSessions(core);
@@ -62,6 +64,7 @@ export async function resumeSession(
   const connect: v1.IConnectSession = {
     sessionId: id,
     ...(byId ? { byId } : { clientGuid: checkGuid(context.clientGuid, "client guid") }),
+    ...(typeof connectedBy === "number" && core.has("posix") ? { connectedBy } : {}),
     principal: peer.principal,
     resumeToken: context.resumeToken ?? null,
     node: core.node,

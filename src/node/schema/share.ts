@@ -88,6 +88,17 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe("Leaves the share out of the lists that clients see. They can still use it by its name."),
+  nfs: z
+    .array(
+      z.strictObject({
+        from: network.describe("The address or network of the clients."),
+        as: principalEntry.describe("The account as which all their programs act, such as `user:anna`."),
+      }),
+    )
+    .optional()
+    .describe(
+      "Exports the share over [NFS](nfs.md). The first entry that names a client's network counts. If unset, to none.",
+    ),
   offlineFiles: z
     .enum(["none", "manual", "documents", "programs"])
     .optional()

@@ -2,10 +2,10 @@ import type { Socket } from "node:net";
 import { RejectionLog } from "../../auth/users/rejection-log.js";
 import type { Runtime } from "../../runtime/api.js";
 import { readInto } from "../../runtime/read-into.js";
-import { sleep } from "../../runtime/wait.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";
 import type { Listener, Protocol } from "../api.js";
+import { ListenPause } from "../listen-pause.js";
 import { requestsFor, Turns } from "../turns.js";
 import { ServerConnection } from "./connection.js";
 import { Clients, DisconnectedOpens, type SmbServer, type Transport } from "./model.js";
@@ -50,7 +50,7 @@ export function smbProtocol(
         connection.end();
       });
     });
-  const pause = new ListenPause(parts.runtime, {
+  const pause = new ListenPause("SMB", parts.runtime, {
     shut: closeAll,
     open: async () => (server.draining ? undefined : start()),
   });
@@ -125,49 +125,4 @@ function serve(server: SmbServer, socket: Socket): ServerConnection {
   };
   readInto(socket, { rest: () => framer.rest(), take });
   return connection;
-}
-
-/** With deploy/keepalived.conf the virtual IP leaves within 1.4 s of a failed /readyz. */
-export const ADDRESS_LEAVES_WITHIN_MS = 2_500;
-
-interface Steps {
-  /** Rejects new connections, and closes the others gracefully. */
-  shut(): Promise<void>;
-  open(): Promise<void>;
-}
-
-/**
- * A client that a drained node has disconnected comes back at once, to the same address. Were it served, it would lose its
- * requests in flight a moment later, when the virtual IP leaves. So connections are rejected until then, and accepted again
- * afterwards, for clients that know no other address.
- */
-class ListenPause {
-  private isPaused = false;
-
-  constructor(
-    private readonly runtime: Runtime,
-    private readonly steps: Steps,
-  ) {}
-
-  begin(): void {
-    if (this.isPaused) return;
-    this.isPaused = true;
-    void this.run();
-  }
-
-  private async run(): Promise<void> {
-    await this.steps.shut();
-    while (this.isPaused) {
-      await sleep(this.runtime.scheduler, ADDRESS_LEAVES_WITHIN_MS);
-      try {
-        await this.steps.open();
-        this.isPaused = false;
-      } catch (error) {
-        this.runtime.log.error(
-          { error: (error as Error).message },
-          "SMB cannot listen again after the drain",
-        );
-      }
-    }
-  }
 }

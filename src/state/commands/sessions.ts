@@ -115,7 +115,7 @@ function create(tx: Tx, command: Decoded<v1.IOpenSession>): SessionRow {
     }),
   );
   tx.store.sessions.add(session);
-  tx.touchSession(session);
+  noteConnected(tx, session);
   return session;
 }
 
@@ -225,6 +225,8 @@ export function connectSession(tx: Tx, command: Decoded<v1.IConnectSession>): v1
     return fail(ErrorCode.ACCESS_DENIED, `session ${r.id} belongs to another principal or client`);
   if (r.replacedBy !== 0)
     return fail(ErrorCode.USER_SESSION_DELETED, `session ${r.id} was replaced by session ${r.replacedBy}`);
+  if (r.posix && r.connectedRevision > (command.connectedBy ?? Infinity))
+    return fail(ErrorCode.PRECONDITION_FAILED, `the client of session ${r.id} has connected again since`);
   const node = command.node;
   const incarnation = command.nodeIncarnation;
   const rejected = checkNode(tx, node, incarnation);
@@ -297,8 +299,24 @@ function connect(tx: Tx, session: SessionRow, command: Decoded<v1.IConnectSessio
   r.channelSequence = command.channelSequence & 0xffff;
   r.singleCalls = tx.has("unarySessions") && command.singleCalls === true;
   noteReturn(tx, session, "back");
-  tx.touchSession(session);
+  noteConnected(tx, session);
   tx.emitSession(EventKind.sessionConnected, "", session, `session ${r.id} connected at ${r.owner}`);
+}
+
+/**
+ * A POSIX client repeats its requests on each new connection. A node that reads an older connection late must not take the session
+ * for it: it would write over what the client has written since (semantics.md P1).
+ */
+function noteConnected(tx: Tx, session: SessionRow): void {
+  if (session.r.posix) session.r.connectedRevision = tx.revision;
+  tx.touchSession(session);
+}
+
+export function noteConnection(tx: Tx, command: Decoded<v1.INoteConnection>): v1.ICommandResult {
+  const session = enterSession(tx, command.fence, { whileTakenOver: true });
+  if (!(session instanceof SessionRow)) return failed(session);
+  noteConnected(tx, session);
+  return {};
 }
 
 /** The owner has lost the client and runs nothing of the session any more. Names the connection: a later one lives. */

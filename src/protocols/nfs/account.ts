@@ -1,0 +1,110 @@
+import type { FileChannel } from "../../filenode/api.js";
+import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import { type CallOptions, Caller } from "../caller.js";
+import { bytesOfKey, digestOf, fileSessionIdOf, KEY_BYTES } from "./ids.js";
+import { type NfsParts, Unanswered } from "./model.js";
+import { hasCode } from "./wire/status.js";
+
+/** What EXCHANGE_ID has told of a host. */
+export interface Host {
+  readonly guid: Uint8Array;
+  readonly name: string;
+}
+
+/** A client as one principal: a POSIX session of the file node. Most clients have one; its shares may name several. */
+export class Account {
+  private readonly sessionId: number;
+  private readonly channel: FileChannel;
+  private readonly caller: Caller;
+  private readonly handleSuffixes = new Map<string, Buffer>();
+  private isLost = false;
+
+  constructor(
+    { node, runtime }: NfsParts,
+    { clientId, address }: { readonly clientId: bigint; readonly address: string },
+    principal: string,
+    /** The session is not served here any more. */
+    private readonly onLost: (reason: string) => void,
+  ) {
+    this.sessionId = fileSessionIdOf(clientId, principal);
+    const ingress = { address, encrypted: false };
+    const peer = { principal, address, ingress, protocol: "nfs", resumesById: true };
+    this.channel = node.connect(peer, ({ notice }) => {
+      if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
+    });
+    this.caller = new Caller(this.channel, runtime, (error) => this.lostBy(error));
+  }
+
+  /** Null before `open` or `resume`. */
+  get host(): Host | null {
+    const { session } = this.channel;
+    return session && { guid: session.clientGuid ?? new Uint8Array(0), name: session.clientName ?? "" };
+  }
+
+  async open({ guid, name }: Host): Promise<void> {
+    const open: v1.IOpenSessionRequest = {
+      clientGuid: guid,
+      clientName: name,
+      sessionId: this.sessionId,
+      timeoutMs: limits.nfsStateMs,
+      protocolVersion: 1,
+      oneAddress: true,
+      posix: true,
+    };
+    await this.call({ attach: { open } });
+  }
+
+  /** Brings the session to this node, unless its client has connected anywhere after `connectedBy`. False: there is none. */
+  async resume(connectedBy: number): Promise<boolean> {
+    const context = { sessionId: this.sessionId, protocolVersion: 1 };
+    try {
+      await this.call({ attach: { resume: { context, connectedBy } } });
+      return true;
+    } catch (thrown) {
+      if (hasCode(thrown, ErrorCode.UNKNOWN_SESSION)) return false;
+      throw hasCode(thrown, ErrorCode.PRECONDITION_FAILED)
+        ? new Unanswered("the client has gone on elsewhere")
+        : thrown;
+    }
+  }
+
+  /** Rejects with the HoldfastError that is the outcome, or with Unanswered. */
+  async call(body: v1.IFileRequest, options?: CallOptions): Promise<v1.IFileResponse> {
+    try {
+      return await this.caller.call(body, options);
+    } catch (thrown) {
+      if (hasCode(thrown, ErrorCode.CANCELLED) && !options?.cancellation?.cancelled)
+        this.lose("its session was taken up on another connection");
+      throw this.isLost ? new Unanswered((thrown as Error).message) : thrown;
+    }
+  }
+
+  /** The handle that a stateid names. The share is part of its id, so a stateid gives nothing under a filehandle of another share. */
+  handleOf(share: string, open: number): { persistent: Buffer } {
+    let suffix = this.handleSuffixes.get(share);
+    if (suffix === undefined) {
+      suffix = digestOf(limits.guidBytes - KEY_BYTES, this.sessionId, share);
+      this.handleSuffixes.set(share, suffix);
+    }
+    return { persistent: Buffer.concat([bytesOfKey(open), suffix]) };
+  }
+
+  /** The session stays, with its handles, for the next node. */
+  release(): void {
+    this.isLost = true;
+    this.channel.close();
+  }
+
+  private lostBy(error: HoldfastError): void {
+    const isAnswerToResume = error.code === ErrorCode.UNKNOWN_SESSION && this.channel.session === null;
+    if (!isAnswerToResume) this.lose(error.message);
+  }
+
+  private lose(reason: string): void {
+    if (this.isLost) return;
+    this.release();
+    this.onLost(reason);
+  }
+}

@@ -1,0 +1,153 @@
+import type { RejectionLog } from "../../auth/users/rejection-log.js";
+import { sleep } from "../../runtime/wait.js";
+import { HoldfastError } from "../../wire/errors.js";
+import type { v1 } from "../../wire/index.js";
+import { type CallOptions, RETRY_TIMEOUT_MS } from "../caller.js";
+import type { NfsClient } from "./client.js";
+import type { Clients } from "./clients.js";
+import type { Exports } from "./exports.js";
+import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "./filehandles.js";
+import { KEY_MAX, readStateid, requestIdOf, type SessionId, type Stateid } from "./ids.js";
+import type { Listings } from "./listings.js";
+import { type Connection, type NfsParts, Unanswered } from "./model.js";
+import type { Paths } from "./paths.js";
+import type { Attempt, Slot } from "./slots.js";
+import type { Credential } from "./wire/rpc.js";
+import { NfsError, type StatusName } from "./wire/status.js";
+import type { XdrReader, XdrWriter } from "./wire/xdr.js";
+
+/** What all connections of a node share. */
+export interface NfsServer extends NfsParts {
+  readonly clients: Clients;
+  readonly paths: Paths;
+  readonly listings: Listings;
+  readonly rejections: RejectionLog;
+}
+
+/** Reads its arguments, and writes its result behind the status. It fails by throwing. */
+export type Operation = (compound: Compound, args: XdrReader, result: XdrWriter) => Promise<void> | void;
+
+/** What SEQUENCE has established. */
+export interface Sequence {
+  readonly client: NfsClient;
+  readonly session: SessionId;
+  readonly slot: Slot;
+  readonly slotId: number;
+  readonly sequenceId: number;
+  readonly attempt: Attempt;
+}
+
+/** Makes the one call of an operation that changes state. */
+export type Send = (body: v1.IFileRequest, options?: CallOptions) => Promise<v1.IFileResponse>;
+
+/** A filehandle with its stateid (RFC 8881, 16.2.3.1). */
+interface Current {
+  readonly file: NfsFile;
+  stateid?: Stateid;
+}
+
+const IN_FLIGHT_POLL_MS = 20;
+
+/** One COMPOUND, as its operations see it. */
+export class Compound {
+  current: Current | null = null;
+  saved: Current | null = null;
+  sequence: Sequence | null = null;
+  /** Set by SEQUENCE for a retry: the whole response. */
+  cachedReply: Buffer | null = null;
+  /** Of the operation that runs, from zero. */
+  place = 0;
+
+  constructor(
+    readonly server: NfsServer,
+    readonly connection: Connection,
+    readonly exports: Exports,
+    readonly credential: Credential,
+  ) {}
+
+  get client(): NfsClient {
+    return this.inSession.client;
+  }
+
+  get file(): NfsFile {
+    if (this.current === null) throw new NfsError("NOFILEHANDLE");
+    return this.current.file;
+  }
+
+  /** `atRoot`: what the operation comes to at the pseudo root. */
+  shareFile(atRoot: StatusName): ShareFile {
+    const { file } = this;
+    if (file === PSEUDO_ROOT) throw new NfsError(atRoot);
+    return file;
+  }
+
+  /** Null: the anonymous stateid, or the one that bypasses locks, which is treated alike. */
+  readStateid(args: XdrReader): Stateid | null {
+    const stateid = readStateid(args);
+    const { seqid, open } = stateid;
+    if (open !== 0 && open !== KEY_MAX) return stateid;
+    if (open === KEY_MAX || seqid === 0) return null;
+    if (seqid !== 1 || this.current?.stateid === undefined) throw new NfsError("BAD_STATEID");
+    return this.current.stateid;
+  }
+
+  writeStateid(stateid: Stateid): Stateid {
+    if (this.current !== null) this.current.stateid = stateid;
+    return stateid;
+  }
+
+  async handleOf(file: ShareFile, open: number): Promise<{ persistent: Buffer }> {
+    return (await this.client.account(file.export.principal)).handleOf(file.export.share, open);
+  }
+
+  /** A call that may be repeated as it is. */
+  async call(
+    file: Pick<ShareFile, "export">,
+    body: v1.IFileRequest,
+    options?: CallOptions,
+  ): Promise<v1.IFileResponse> {
+    return (await this.client.account(file.export.principal)).call(body, options);
+  }
+
+  get requestId(): v1.IRequestId {
+    const { session, slotId, sequenceId } = this.inSession;
+    return requestIdOf(session, slotId, sequenceId, this.place);
+  }
+
+  /**
+   * Runs a change exactly once. A retry gets the stored response before `run` looks at anything: it would meet its own work, a name
+   * that is gone or a handle that is closed. `rejoins`: a first attempt that still waits is joined by sending it again.
+   */
+  async change(
+    file: ShareFile,
+    run: (send: Send) => Promise<v1.IFileResponse>,
+    rejoins = false,
+  ): Promise<v1.IFileResponse> {
+    const { requestId: request } = this;
+    const replay = this.inSession.attempt !== "new";
+    file.info = undefined;
+    const stored = replay ? await this.storedResponse(file, request, rejoins) : null;
+    if (stored?.error) throw HoldfastError.fromDetail(stored.error);
+    return stored ?? run((body, options) => this.call(file, body, { ...options, request, replay }));
+  }
+
+  private async storedResponse(
+    file: ShareFile,
+    request: v1.IRequestId,
+    rejoins: boolean,
+  ): Promise<v1.IFileResponse | null> {
+    const { clock, scheduler } = this.server.runtime;
+    const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS;
+    for (;;) {
+      const { resolve } = await this.call(file, { resolve: { request } });
+      if (!resolve?.underWay || rejoins) return resolve?.response ?? null;
+      if (clock.monotonicMs() > untilMs) throw new Unanswered("the first attempt is still in flight");
+      await sleep(scheduler, IN_FLIGHT_POLL_MS);
+    }
+  }
+
+  private get inSession(): Sequence {
+    if (this.sequence === null) throw new NfsError("OP_NOT_IN_SESSION");
+    return this.sequence;
+  }
+}

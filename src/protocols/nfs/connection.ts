@@ -1,0 +1,123 @@
+import type { Timer } from "../../runtime/api.js";
+import { limits } from "../../wire/limits.js";
+import { doneWith } from "../../wire/piece.js";
+import { Compound, type NfsServer } from "./compound.js";
+import { Exports } from "./exports.js";
+import { type Connection, Unanswered } from "./model.js";
+import { processCompound } from "./process.js";
+import { NFS_V4, NFS4_PROGRAM, NFSPROC4_COMPOUND, NFSPROC4_NULL } from "./wire/opcodes.js";
+import { accepted, authError, endRecord, readCall, RPC_VERSION, rpcMismatch } from "./wire/rpc.js";
+import { BadXdr, XdrReader, type XdrWriter } from "./wire/xdr.js";
+
+/** A socket, or its stand-in. */
+export interface Transport {
+  send(pieces: readonly Uint8Array[]): void;
+  /** The client does not read its responses. */
+  isCongested(): boolean;
+  setReading(reads: boolean): void;
+  /** With a TCP reset: after an orderly close, Linux may wait 3 s before it connects again. */
+  reset(): void;
+}
+
+/** All slots of a session, and a few requests outside it. */
+const REQUESTS_IN_FLIGHT_MAX = limits.slotsPerSession + 8;
+
+/** The RPC calls of one TCP connection. Its end changes no state: the client goes on with another. */
+export class ServerConnection implements Connection {
+  isEnded = false;
+  private readonly exports: Exports;
+  private readonly queue: Buffer[] = [];
+  private readonly onEnd: (() => void)[] = [];
+  private readonly sessionTimer: Timer;
+  private requests = 0;
+  private bytes = 0;
+
+  constructor(
+    private readonly server: NfsServer,
+    private readonly transport: Transport,
+    readonly address: string,
+    readonly revision: number,
+  ) {
+    this.exports = new Exports(server, address);
+    this.sessionTimer = server.runtime.scheduler.after(limits.nfsSessionWithinMs, () => this.reset());
+  }
+
+  bind(onEnd: () => void): void {
+    this.sessionTimer.cancel();
+    this.onEnd.push(onEnd);
+  }
+
+  receive(record: Buffer): void {
+    this.queue.push(record);
+    this.serve();
+  }
+
+  /** Begins what waits. A client that sends faster than it is served, or does not read, is not read either. */
+  serve(): void {
+    while (!this.isEnded && this.hasRoom()) {
+      const record = this.queue.shift();
+      if (record === undefined) break;
+      void this.run(record);
+    }
+    if (!this.isEnded) this.transport.setReading(this.queue.length === 0);
+  }
+
+  /** Ends the connection because of what the client has sent. */
+  abort(thrown: unknown): void {
+    const { address, server } = this;
+    if (thrown instanceof BadXdr) this.noteRejection(thrown.message, "an NFS client was cut off");
+    else if (!(thrown instanceof Unanswered))
+      server.runtime.log.error({ address, error: (thrown as Error).stack }, "internal error");
+    this.reset();
+  }
+
+  reset(): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.sessionTimer.cancel();
+    this.transport.reset();
+    for (const listener of this.onEnd) listener();
+  }
+
+  private hasRoom(): boolean {
+    const isFull = this.requests >= REQUESTS_IN_FLIGHT_MAX || this.bytes >= limits.nfsBytesInFlightMax;
+    return !isFull && !this.transport.isCongested();
+  }
+
+  private async run(record: Buffer): Promise<void> {
+    this.requests += 1;
+    this.bytes += record.length;
+    try {
+      const reply = await this.answer(new XdrReader(record));
+      if (!this.isEnded) this.transport.send(endRecord(reply));
+      doneWith(record);
+    } catch (thrown) {
+      this.abort(thrown);
+    }
+    this.requests -= 1;
+    this.bytes -= record.length;
+    // In the next turn of the event loop: requests that are rejected wait for nothing, and would keep it.
+    if (this.queue.length > 0) this.server.runtime.scheduler.soon(() => this.serve());
+  }
+
+  private async answer(args: XdrReader): Promise<XdrWriter> {
+    const { xid, rpcVersion, program, version, procedure, credential } = readCall(args);
+    if (rpcVersion !== RPC_VERSION) return rpcMismatch(xid);
+    if (program !== NFS4_PROGRAM) return accepted(xid, "PROG_UNAVAIL");
+    if (version !== NFS_V4) return accepted(xid, "PROG_MISMATCH").u32(NFS_V4).u32(NFS_V4);
+    if (credential === null) return authError(xid, "AUTH_BADCRED");
+    if (procedure === NFSPROC4_NULL) return accepted(xid, "SUCCESS");
+    if (procedure !== NFSPROC4_COMPOUND) return accepted(xid, "PROC_UNAVAIL");
+    if (!this.exports.exist()) {
+      this.noteRejection("no share is exported to this address", "an NFS client was refused");
+      return authError(xid, "AUTH_TOOWEAK");
+    }
+    const reply = accepted(xid, "SUCCESS");
+    await processCompound(new Compound(this.server, this, this.exports, credential), args, reply);
+    return reply;
+  }
+
+  private noteRejection(reason: string, message: string): void {
+    this.server.rejections.note({ protocol: "nfs", address: this.address, user: "", reason }, message);
+  }
+}

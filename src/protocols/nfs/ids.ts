@@ -1,0 +1,87 @@
+/** Every id that a client is given is derived, so that each node can read it without a record. */
+import { hash } from "node:crypto";
+import type { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+import type { XdrReader, XdrWriter } from "./wire/xdr.js";
+
+export function digestOf(length: number, ...parts: readonly (string | number | bigint)[]): Buffer {
+  return hash("sha256", parts.join("\0"), "buffer").subarray(0, length);
+}
+
+/** A host, through its reboots. With the address in it, cloned hosts of one name do not end each other's state. */
+export function clientGuidOf(address: string, owner: Buffer): Buffer {
+  return digestOf(limits.guidBytes, address, owner.toString("hex"));
+}
+
+/** One boot of a host. */
+export function clientIdOf(guid: Buffer, verifier: Buffer): bigint {
+  return digestOf(8, guid.toString("hex"), verifier.toString("hex")).readBigUInt64BE();
+}
+
+/** Of the file node's session in which a client acts as this principal. */
+export function fileSessionIdOf(clientId: bigint, principal: string): number {
+  return limits.proposedSessionIdMin + Number(digestOf(8, clientId, principal).readBigUInt64BE() >> 12n);
+}
+
+/** sessionid4. */
+export interface SessionId {
+  readonly clientId: bigint;
+  /** The sequence id of its CREATE_SESSION. */
+  readonly number: number;
+  readonly slots: number;
+}
+
+export function readSessionId(reader: XdrReader): SessionId {
+  return { clientId: reader.u64(), number: reader.u32(), slots: reader.u32() };
+}
+
+export function writeSessionId(writer: XdrWriter, { clientId, number, slots }: SessionId): XdrWriter {
+  return writer.u64(clientId).u32(number).u32(slots);
+}
+
+/** Each takes 2^36 sequences of the 2^53 that a request id has. */
+export const SESSION_NUMBER_MAX = 2 ** 17 - 1;
+
+/** The request id of an operation: it grows with the session, the slot's sequence id and the place in the compound. */
+export function requestIdOf(
+  session: SessionId,
+  slot: number,
+  sequenceId: number,
+  place: number,
+): v1.IRequestId {
+  return { slot, sequence: (session.number * 2 ** 32 + sequenceId) * limits.nfsOperationsMax + place };
+}
+
+/** Of the two halves of a stateid's `other`. */
+export const KEY_BYTES = 6;
+
+/** stateid4. `open` names the handle, and `lockOwner` is zero in the stateid of the open itself. */
+export interface Stateid {
+  readonly seqid: number;
+  readonly open: number;
+  readonly lockOwner: number;
+}
+
+export function readStateid(reader: XdrReader): Stateid {
+  const seqid = reader.u32();
+  const other = reader.fixed(2 * KEY_BYTES);
+  return { seqid, open: other.readUIntBE(0, KEY_BYTES), lockOwner: other.readUIntBE(KEY_BYTES, KEY_BYTES) };
+}
+
+export function writeStateid(writer: XdrWriter, { seqid, open, lockOwner }: Stateid): XdrWriter {
+  return writer.u32(seqid).fixed(Buffer.concat([bytesOfKey(open), bytesOfKey(lockOwner)]));
+}
+
+/** Special stateids have zeros or ones in both halves. */
+export const KEY_MAX = 2 ** (8 * KEY_BYTES) - 1;
+
+/** A half of a stateid that is not special. */
+export function keyOf(...parts: readonly (string | number)[]): number {
+  return 1 + (digestOf(KEY_BYTES, ...parts).readUIntBE(0, KEY_BYTES) % (KEY_MAX - 1));
+}
+
+export function bytesOfKey(key: number): Buffer {
+  const bytes = Buffer.allocUnsafe(KEY_BYTES);
+  bytes.writeUIntBE(key, 0, KEY_BYTES);
+  return bytes;
+}

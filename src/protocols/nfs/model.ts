@@ -1,0 +1,31 @@
+import type { FileNode } from "../../filenode/api.js";
+import type { Runtime } from "../../runtime/api.js";
+
+/** What the NFS server needs of its node. */
+export interface NfsParts {
+  readonly runtime: Runtime;
+  readonly node: FileNode;
+  /** The configured shares, also those that this node cannot serve at present: their filehandles are not stale. */
+  shares(): readonly string[];
+  /** The server's owner and scope, which are equal at all nodes. */
+  clusterUid(): string;
+  /** The last log entry that this node has applied. */
+  revision(): number;
+  isDrained?(): boolean;
+}
+
+/** A TCP connection, as its requests see it. */
+export interface Connection {
+  /** Of the client, without a port. */
+  readonly address: string;
+  /** Committed before the connection was established (`accept-floor.ts`). */
+  readonly revision: number;
+  readonly isEnded: boolean;
+  /** It carries a session. `onEnd` is called when it ends. */
+  bind(onEnd: () => void): void;
+  /** The client connects again, and repeats what was not answered. */
+  reset(): void;
+}
+
+/** A request gets no response: its outcome is not known here. Any error would make the client repeat it as a new request. */
+export class Unanswered extends Error {}

@@ -1,0 +1,126 @@
+import { access } from "../../../wire/access.js";
+import { fromBigInt, type v1 } from "../../../wire/index.js";
+import {
+  Attribute,
+  type Described,
+  needsSpace,
+  readable,
+  readBitmap,
+  readSettings,
+  type Settings,
+  writeAttributes,
+  writeBitmap,
+  writeValues,
+} from "../attributes.js";
+import type { Compound, Operation } from "../compound.js";
+import { type NfsFile, PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
+import { atPath, infoOf, statOf } from "../files.js";
+import { digestOf } from "../ids.js";
+import { NfsError } from "../wire/status.js";
+import { type XdrReader, XdrWriter } from "../wire/xdr.js";
+
+const ACCESS4_READ = 0x01;
+const ACCESS4_LOOKUP = 0x02;
+const ACCESS4_MODIFY = 0x04;
+const ACCESS4_EXTEND = 0x08;
+const ACCESS4_DELETE = 0x10;
+const ACCESS4_EXECUTE = 0x20;
+const ACCESS4_ALL = 0x3f;
+const FILE_DELETE_CHILD = 0x40;
+const EXECUTE_BITS = 0o111;
+
+export async function describe(
+  compound: Compound,
+  file: NfsFile,
+  bits: readonly number[],
+): Promise<Described> {
+  if (file === PSEUDO_ROOT) return { file, info: pseudoRootInfo(compound) };
+  const asked = { space: { share: file.export.share } };
+  const space = needsSpace(bits) ? (await compound.call(file, asked)).space : null;
+  return { file, info: await infoOf(compound, file), space };
+}
+
+/** Its change attribute follows the list of exports, and is equal at all nodes. */
+function pseudoRootInfo({ exports }: Compound): v1.IFileInfo {
+  const shares = exports.all().map(({ share }) => share);
+  const changedNs = fromBigInt(BigInt(digestOf(6, ...shares.sort()).readUIntBE(0, 6)));
+  return { directory: true, linkCount: 2, posix: { mode: 0o555, inode: 1, changedNs } };
+}
+
+export const getattr: Operation = async (compound, args, result) => {
+  const bits = readable(readBitmap(args));
+  writeAttributes(result, bits, await describe(compound, compound.file, bits));
+};
+
+async function isSame(compound: Compound, args: XdrReader): Promise<boolean> {
+  const [asked, values] = [readBitmap(args), args.opaque()];
+  const bits = readable(asked);
+  if (bits.length < asked.length) throw new NfsError("ATTRNOTSUPP");
+  if (bits.includes(Attribute.rdattr_error)) throw new NfsError("INVAL");
+  const own = new XdrWriter();
+  writeValues(own, bits, await describe(compound, compound.file, bits));
+  return own.since(0).equals(values);
+}
+
+export const verify: Operation = async (compound, args) => {
+  if (!(await isSame(compound, args))) throw new NfsError("NOT_SAME");
+};
+
+export const nverify: Operation = async (compound, args) => {
+  if (await isSame(compound, args)) throw new NfsError("SAME");
+};
+
+export const accessOf: Operation = async (compound, args, result) => {
+  const asked = args.u32() & ACCESS4_ALL;
+  const { file } = compound;
+  const granted =
+    file === PSEUDO_ROOT
+      ? ACCESS4_READ | ACCESS4_LOOKUP
+      : grantedBy(await statOf(compound, file, { maximalAccess: true }));
+  result.u32(asked).u32(asked & granted);
+};
+
+function grantedBy({ info, maximalAccess }: v1.IStatReply): number {
+  const given = (bits: number, granted: number) => ((maximalAccess ?? 0) & bits ? granted : 0);
+  const reads = given(access.readData, ACCESS4_READ);
+  if (info?.directory) {
+    // Linux wants all three before it tries any change. The change itself is checked exactly.
+    const changes = access.writeData | access.appendData | FILE_DELETE_CHILD;
+    return ACCESS4_LOOKUP | reads | given(changes, ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE);
+  }
+  const executes = (info?.posix?.mode ?? 0) & EXECUTE_BITS ? given(access.readData, ACCESS4_EXECUTE) : 0;
+  return reads | executes | given(access.writeData, ACCESS4_MODIFY | ACCESS4_EXTEND);
+}
+
+export const readlink: Operation = async (compound, _, result) => {
+  const { info, linkTarget } = await statOf(compound, compound.shareFile("INVAL"), { linkTarget: true });
+  if (!info?.posix?.symlink) throw new NfsError("INVAL");
+  result.string(linkTarget ?? "");
+};
+
+export const setattr: Operation = async (compound, args, result) => {
+  const file = compound.shareFile("ROFS");
+  const stateid = compound.readStateid(args);
+  const settings = readSettings(args, compound.server.runtime.clock.wallMs());
+  // The stateid counts only for the size.
+  if (stateid !== null && settings.size !== undefined)
+    file.handle = await compound.handleOf(file, stateid.open);
+  if (settings.bits.length > 0) {
+    const { stat } = await compound.change(file, (send) => setAttributes(compound, file, settings, send));
+    file.info = stat?.info ?? undefined;
+  }
+  writeBitmap(result, settings.bits);
+};
+
+export function setAttributes(
+  compound: Compound,
+  file: ShareFile,
+  { posix, size, modified, accessed }: Omit<Settings, "bits">,
+  send: (body: v1.IFileRequest) => Promise<v1.IFileResponse>,
+): Promise<v1.IFileResponse> {
+  const change = { posix, size: size ?? null, modified: modified ?? null, accessed: accessed ?? null };
+  const byHandle = (handle: v1.IHandleId) => send({ setAttributes: { ...change, handle } });
+  const byPath = (path: string) =>
+    send({ setAttributes: { ...change, share: file.export.share, path }, expected: { fileId: file.fileId } });
+  return file.handle ? byHandle(file.handle) : atPath(compound, file, byPath, byHandle);
+}

@@ -1,0 +1,138 @@
+/** Byte-range locks (RFC 8881, 18.10 to 18.12). */
+import { ErrorCode } from "../../../wire/errors.js";
+import { num } from "../../../wire/format.js";
+import { fromBigInt, toBigInt, U64_MAX, type v1 } from "../../../wire/index.js";
+import { limits } from "../../../wire/limits.js";
+import type { Cancellation } from "../../caller.js";
+import type { Compound, Operation, Send } from "../compound.js";
+import type { ShareFile } from "../filehandles.js";
+import { bytesOfKey, keyOf, type Stateid, writeStateid } from "../ids.js";
+import { hasCode, NfsError } from "../wire/status.js";
+import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+import { readOwner, readOwnStateid } from "./opens.js";
+
+const READ_LT = 1;
+const WRITE_LT = 2;
+const READW_LT = 3;
+const WRITEW_LT = 4;
+/** The other half of the slots stays free, or an unlock could find none. */
+const WAITING_MAX = limits.slotsPerSession / 2;
+
+function readType(args: XdrReader): { exclusive: boolean; blocks: boolean } {
+  const type = args.u32();
+  if (type < READ_LT || type > WRITEW_LT) throw new NfsError("BADXDR");
+  return { exclusive: type === WRITE_LT || type === WRITEW_LT, blocks: type >= READW_LT };
+}
+
+/** A length of all ones reaches to the end, for which the file node has zero. */
+function readRange(args: XdrReader): { offset: number; length: number } {
+  const [offset, length] = [args.u64(), args.u64()];
+  if (length === 0n || (length !== U64_MAX && offset + length > U64_MAX)) throw new NfsError("INVAL");
+  return { offset: fromBigInt(offset), length: length === U64_MAX ? 0 : fromBigInt(length) };
+}
+
+/** locker4. The seqids in it are those of NFS 4.0. */
+function readLocker(compound: Compound, args: XdrReader): Stateid {
+  if (!args.bool()) {
+    const stateid = readLockStateid(compound, args);
+    args.u32();
+    return stateid;
+  }
+  args.u32();
+  const stateid = readOwnStateid(compound, args);
+  args.u32();
+  return { ...stateid, lockOwner: keyOf(readOwner(args)) };
+}
+
+function readLockStateid(compound: Compound, args: XdrReader): Stateid {
+  const stateid = readOwnStateid(compound, args);
+  if (stateid.lockOwner === 0) throw new NfsError("BAD_STATEID");
+  return stateid;
+}
+
+/** Its seqid has to grow with each change, at any node, and the revision does. */
+function writeLockStateid(
+  compound: Compound,
+  result: XdrWriter,
+  stateid: Stateid,
+  { lock }: v1.IFileResponse,
+): void {
+  const seqid = num(lock?.revision) % 2 ** 32 || 1;
+  writeStateid(result, compound.writeStateid({ ...stateid, seqid }));
+}
+
+export const lock: Operation = async (compound, args, result) => {
+  const file = compound.shareFile("ISDIR");
+  const [{ exclusive, blocks }, reclaims, range] = [readType(args), args.bool(), readRange(args)];
+  const stateid = readLocker(compound, args);
+  if (reclaims) throw new NfsError("NO_GRACE");
+  const wanted = { ...range, exclusive, owner: bytesOfKey(stateid.lockOwner) };
+  const posixLock = { handle: await compound.handleOf(file, stateid.open), lock: wanted };
+  const take = (send: Send) => (blocks ? waiting(compound, posixLock, send) : send({ posixLock }));
+  try {
+    writeLockStateid(compound, result, stateid, await compound.change(file, take, blocks));
+  } catch (thrown) {
+    if (!hasCode(thrown, ErrorCode.LOCK_NOT_GRANTED) && !hasCode(thrown, ErrorCode.CANCELLED)) throw thrown;
+    // The lock that was in the way may have gone since.
+    throw denied((await conflictOf(compound, file, wanted)) ?? { ...range, exclusive });
+  }
+};
+
+/** Linux polls a blocking lock at intervals that grow to 30 s. So it waits in the queue first, for a short while. */
+async function waiting(
+  { client, server }: Compound,
+  posixLock: v1.IPosixLockRequest,
+  send: Send,
+): Promise<v1.IFileResponse> {
+  const cancellation: { -readonly [K in keyof Cancellation]: Cancellation[K] } = {
+    cancelled: ++client.waitingLocks > WAITING_MAX,
+    onCancel: null,
+  };
+  const timer = server.runtime.scheduler.after(limits.nfsLockWaitMs, () => {
+    cancellation.cancelled = true;
+    cancellation.onCancel?.();
+  });
+  try {
+    return await send({ posixLock: { ...posixLock, wait: true } }, { cancellation });
+  } finally {
+    client.waitingLocks -= 1;
+    timer.cancel();
+  }
+}
+
+export const locku: Operation = async (compound, args, result) => {
+  const file = compound.shareFile("ISDIR");
+  readType(args);
+  args.u32();
+  const stateid = readLockStateid(compound, args);
+  const range = { ...readRange(args), owner: bytesOfKey(stateid.lockOwner) };
+  const posixLock = { handle: await compound.handleOf(file, stateid.open), lock: range, unlock: true };
+  writeLockStateid(compound, result, stateid, await compound.change(file, (send) => send({ posixLock })));
+};
+
+export const lockt: Operation = async (compound, args) => {
+  const file = compound.shareFile("ISDIR");
+  const [{ exclusive }, range, owner] = [readType(args), readRange(args), bytesOfKey(keyOf(readOwner(args)))];
+  const conflict = await conflictOf(compound, file, { ...range, exclusive, owner });
+  if (conflict) throw denied(conflict);
+};
+
+async function conflictOf(
+  compound: Compound,
+  file: ShareFile,
+  lock: v1.IPosixLock,
+): Promise<v1.IPosixLock | null> {
+  const testLock = { share: file.export.share, fileId: file.fileId, lock };
+  return (await compound.call(file, { testLock })).testLock?.conflict ?? null;
+}
+
+/** LOCK4denied. The holder stays anonymous: only a digest of its name is kept. */
+function denied({ offset, length, exclusive }: v1.IPosixLock): NfsError {
+  return new NfsError("DENIED", (result) => {
+    result.u64(toBigInt(offset)).u64(toBigInt(length) || U64_MAX);
+    result
+      .u32(exclusive ? WRITE_LT : READ_LT)
+      .u64(0)
+      .u32(0);
+  });
+}

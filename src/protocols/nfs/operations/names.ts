@@ -1,0 +1,137 @@
+/** The operations that change a directory. */
+import type { v1 } from "../../../wire/index.js";
+import { limits } from "../../../wire/limits.js";
+import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import type { Compound, Operation } from "../compound.js";
+import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
+import { atEntry, atPath, infoOf, lookUp, readName } from "../files.js";
+import { Unanswered } from "../model.js";
+import { FileType } from "../wire/opcodes.js";
+import { NfsError } from "../wire/status.js";
+import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+
+/** What a new file gets with its create. The client sets the rest afterwards. */
+const AT_CREATE: readonly number[] = [Attribute.mode, Attribute.owner, Attribute.owner_group];
+
+export function labelsOf({ credential }: Compound, { posix }: Settings): v1.IPosixAttributes {
+  return { ...credential, ...posix };
+}
+
+export function bitsAtCreate({ bits }: Settings): number[] {
+  return bits.filter((bit) => AT_CREATE.includes(bit));
+}
+
+/** What is read after a change is done must not turn it into an error. */
+async function afterwards<T>(read: Promise<T>): Promise<T | null> {
+  try {
+    return await read;
+  } catch (thrown) {
+    if (thrown instanceof Unanswered) throw thrown;
+    return null;
+  }
+}
+
+/** change_info4. It is not atomic, so the value before tells nothing, except that Linux takes a difference for a create. */
+export async function writeChangeInfo(
+  compound: Compound,
+  directory: ShareFile,
+  result: XdrWriter,
+  hasChanged = true,
+): Promise<void> {
+  const after = changeOf((await afterwards(infoOf(compound, directory))) ?? {});
+  result
+    .bool(false)
+    .u64(hasChanged ? after - 1n : after)
+    .u64(after);
+}
+
+export const create: Operation = async (compound, args, result) => {
+  const directory = compound.shareFile("ROFS");
+  const type = args.u32();
+  // What mknod(2) gives for a type that the file system does not have.
+  if (type !== FileType.NF4DIR && type !== FileType.NF4LNK) throw new NfsError("PERM");
+  const target = type === FileType.NF4LNK ? readTarget(args) : null;
+  const name = readName(args);
+  const settings = readSettings(args, compound.server.runtime.clock.wallMs());
+  const posix = labelsOf(compound, settings);
+  await compound.change(directory, (send) =>
+    atEntry(compound, directory, name, (at, expected) =>
+      send(
+        target === null
+          ? { makeDirectory: { ...at, posix }, expected }
+          : { symlink: { ...at, target, posix }, expected },
+      ),
+    ),
+  );
+  const [file] = await Promise.all([
+    lookUp(compound, directory, name),
+    writeChangeInfo(compound, directory, result),
+  ]);
+  compound.current = { file };
+  writeBitmap(result, bitsAtCreate(settings));
+};
+
+function readTarget(args: XdrReader): string {
+  const target = args.utf8();
+  if (!target || target.includes("\0")) throw new NfsError("INVAL");
+  if (Buffer.byteLength(target) >= limits.pathBytesMax) throw new NfsError("NAMETOOLONG");
+  return target;
+}
+
+export const remove: Operation = async (compound, args, result) => {
+  const directory = compound.shareFile("ROFS");
+  const name = readName(args);
+  await compound.change(directory, async (send) => {
+    const { info } = await lookUp(compound, directory, name);
+    return atEntry(compound, directory, name, (at, expected) =>
+      send({ remove: { ...at, directory: !!info?.directory }, expected }),
+    );
+  });
+  await writeChangeInfo(compound, directory, result);
+};
+
+/** The saved filehandle, which has to be of the same share as the current one. */
+function sourceOf({ saved }: Compound, target: ShareFile): ShareFile {
+  if (saved === null) throw new NfsError("NOFILEHANDLE");
+  if (saved.file === PSEUDO_ROOT || saved.file.export.id !== target.export.id) throw new NfsError("XDEV");
+  saved.file.info = undefined;
+  return saved.file;
+}
+
+export const rename: Operation = async (compound, args, result) => {
+  const to = compound.shareFile("ROFS");
+  const from = sourceOf(compound, to);
+  const [name, newName] = [readName(args), readName(args)];
+  await compound.change(to, (send) =>
+    atEntry(compound, from, name, (at, expected) =>
+      atEntry(compound, to, newName, ({ path: targetPath }) =>
+        send({
+          rename: { ...at, targetPath, replace: true },
+          expected: { ...expected, targetDirectoryId: to.fileId },
+        }),
+      ),
+    ),
+  );
+  // The client keeps the file's handle, which has to lead to the new name.
+  await Promise.all([afterwards(lookUp(compound, to, newName)), writeChangeInfo(compound, from, result)]);
+  await writeChangeInfo(compound, from.fileId === to.fileId ? from : to, result);
+};
+
+export const link: Operation = async (compound, args, result) => {
+  const directory = compound.shareFile("ROFS");
+  const file = sourceOf(compound, directory);
+  const name = readName(args);
+  const expected = { fileId: file.fileId, targetDirectoryId: directory.fileId };
+  await compound.change(directory, (send) =>
+    atPath(compound, file, (path) =>
+      atEntry(compound, directory, name, ({ share, path: targetPath }) =>
+        send({ link: { share, path, targetPath }, expected }),
+      ),
+    ),
+  );
+  const [linked] = await Promise.all([
+    afterwards(lookUp(compound, directory, name)),
+    writeChangeInfo(compound, directory, result),
+  ]);
+  if (linked?.fileId === file.fileId) file.info = linked.info;
+};

@@ -1,0 +1,227 @@
+/** Opens and their stateids (RFC 8881, 9). */
+import { access } from "../../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../../wire/errors.js";
+import { v1 } from "../../../wire/index.js";
+import { limits } from "../../../wire/limits.js";
+import { Attribute, readSettings, type Settings, writeBitmap } from "../attributes.js";
+import type { Compound, Operation, Send } from "../compound.js";
+import type { ShareFile } from "../filehandles.js";
+import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
+import { digestOf, KEY_BYTES, keyOf, readStateid, type Stateid, writeStateid } from "../ids.js";
+import { hasCode, NFS4_OK, NfsError, Status } from "../wire/status.js";
+import type { XdrReader, XdrWriter } from "../wire/xdr.js";
+import { setAttributes } from "./attributes.js";
+import { bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
+
+export const OPEN4_SHARE_READ = 1;
+export const OPEN4_SHARE_WRITE = 2;
+const OPEN4_SHARE_BOTH = 3;
+/** The other bits of `share_access` are wishes for delegations. */
+const OPEN4_SHARE_ACCESS_MASK = 0xff;
+const UNCHECKED4 = 0;
+const EXCLUSIVE4 = 2;
+const EXCLUSIVE4_1 = 3;
+const CLAIM_NULL = 0;
+const CLAIM_PREVIOUS = 1;
+const CLAIM_FH = 4;
+const OPEN4_RESULT_LOCKTYPE_POSIX = 4;
+/** With it, Linux removes an open file instead of renaming it to `.nfs…`. */
+const OPEN4_RESULT_PRESERVE_UNLINKED = 8;
+const OPEN_DELEGATE_NONE = 0;
+const NFS4_OPAQUE_LIMIT = 1024;
+const INVALID_STATEID: Stateid = { seqid: 2 ** 32 - 1, open: 0, lockOwner: 0 };
+const TESTED_MAX = 256;
+
+/** An open's access and share mode. It never keeps others from renaming or removing the file. */
+export function sharingOf(
+  shareAccess: number,
+  shareDeny: number,
+): { desiredAccess: number; shareMode: v1.IShareMode } {
+  const reads = shareAccess & OPEN4_SHARE_READ ? access.readData : 0;
+  const writes = shareAccess & OPEN4_SHARE_WRITE ? access.writeData | access.appendData : 0;
+  return {
+    desiredAccess: reads | writes,
+    shareMode: {
+      read: !(shareDeny & OPEN4_SHARE_READ),
+      write: !(shareDeny & OPEN4_SHARE_WRITE),
+      delete: true,
+    },
+  };
+}
+
+function readSharing(args: XdrReader): ReturnType<typeof sharingOf> {
+  const [shareAccess, shareDeny] = [args.u32() & OPEN4_SHARE_ACCESS_MASK, args.u32()];
+  if (shareAccess === 0 || shareAccess > OPEN4_SHARE_BOTH || shareDeny > OPEN4_SHARE_BOTH)
+    throw new NfsError("INVAL");
+  return sharingOf(shareAccess, shareDeny);
+}
+
+/** state_owner4. Its client id is that of the session. */
+export function readOwner(args: XdrReader): string {
+  args.u64();
+  return args.opaque(NFS4_OPAQUE_LIMIT).toString("hex");
+}
+
+/** The stateid of an open or of a lock: no special one. */
+export function readOwnStateid(compound: Compound, args: XdrReader): Stateid {
+  const stateid = compound.readStateid(args);
+  if (stateid === null) throw new NfsError("BAD_STATEID");
+  return stateid;
+}
+
+/** openflag4. The session is exactly-once, so an exclusive create needs no verifier. */
+function readHow(compound: Compound, args: XdrReader): { disposition: v1.Disposition; settings: Settings } {
+  const none = { bits: [], posix: {} };
+  if (!args.bool()) return { disposition: v1.Disposition.OPEN, settings: none };
+  const mode = args.u32();
+  if (mode > EXCLUSIVE4_1) throw new NfsError("BADXDR");
+  if (mode >= EXCLUSIVE4) args.u64();
+  const settings = mode === EXCLUSIVE4 ? none : readSettings(args, compound.server.runtime.clock.wallMs());
+  return { disposition: mode === UNCHECKED4 ? v1.Disposition.OPEN_IF : v1.Disposition.CREATE, settings };
+}
+
+/** The name in the current directory; null: the current file itself. */
+function readClaim(args: XdrReader): string | null {
+  const claim = args.u32();
+  if (claim === CLAIM_NULL) return readName(args);
+  if (claim === CLAIM_FH) return null;
+  // No state is ever lost by a failover, and no delegation is granted.
+  throw new NfsError(claim === CLAIM_PREVIOUS ? "NO_GRACE" : "NOTSUPP");
+}
+
+export const open: Operation = async (compound, args, result) => {
+  // The seqid of NFS 4.0.
+  args.u32();
+  const [sharing, owner, { disposition, settings }] = [
+    readSharing(args),
+    readOwner(args),
+    readHow(compound, args),
+  ];
+  const name = readClaim(args);
+  const creates = disposition !== v1.Disposition.OPEN;
+  if (creates && name === null) throw new NfsError("INVAL");
+  const current = compound.shareFile(creates ? "ROFS" : "ISDIR");
+  const { slot, sequence } = compound.requestId;
+  const request: v1.IOpenRequest = {
+    ...sharing,
+    disposition,
+    kind: v1.HandleKind.PERSISTENT,
+    wantFile: true,
+    timeoutMs: limits.nfsStateMs,
+    handleId: (await compound.handleOf(current, keyOf(slot ?? 0, sequence ?? 0))).persistent,
+    openOwner: digestOf(limits.guidBytes, owner),
+    posix: creates ? labelsOf(compound, settings) : null,
+    unrecorded: true,
+  };
+  const { reply, file } = await openOnce(compound, current, name, request);
+  const isNew = creates && reply.createAction === v1.CreateAction.CREATED;
+  const bits = isNew ? bitsAtCreate(settings) : [];
+  compound.current = { file };
+  if (settings.size === 0) {
+    if (!isNew) await truncate(compound, file);
+    bits.unshift(Attribute.size);
+  }
+  writeOpenStateid(compound, result, reply);
+  if (creates) await writeChangeInfo(compound, current, result, isNew);
+  else result.bool(false).u64(0).u64(0);
+  result.u32(OPEN4_RESULT_LOCKTYPE_POSIX | OPEN4_RESULT_PRESERVE_UNLINKED);
+  writeBitmap(result, bits).u32(OPEN_DELEGATE_NONE);
+};
+
+async function openOnce(
+  compound: Compound,
+  current: ShareFile,
+  name: string | null,
+  request: v1.IOpenRequest,
+): Promise<{ reply: v1.IOpenReply; file: ShareFile }> {
+  const { share } = current.export;
+  const sendOpen = (send: Send) =>
+    name === null
+      ? atPath(compound, current, (path) =>
+          send({ open: { ...request, share, path }, expected: { fileId: current.fileId } }),
+        )
+      : atEntry(compound, current, name, async (at, expected) => {
+          const response = await send({ open: { ...request, ...at }, expected });
+          entryOf(compound, current, { path: at.path, name }, response.open?.info ?? {});
+          return response;
+        });
+  try {
+    const reply = (await compound.change(current, sendOpen)).open ?? {};
+    // A stored response has nothing of the file but its id.
+    const info = reply.info?.posix ? reply.info : undefined;
+    const fileId = reply.info?.fileId ?? "";
+    return { reply, file: { export: current.export, fileId, info, handle: reply.handle ?? undefined } };
+  } catch (thrown) {
+    if (!(thrown instanceof HoldfastError) || NO_MATTER_OF_TYPE.has(thrown.code)) throw thrown;
+    const found =
+      name === null ? infoOf(compound, current) : lookUp(compound, current, name).then(({ info }) => info);
+    throw (await found.catch(() => null))?.posix?.symlink ? new NfsError("SYMLINK") : thrown;
+  }
+}
+
+const NO_MATTER_OF_TYPE: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.OBJECT_NAME_NOT_FOUND,
+  ErrorCode.OBJECT_NAME_COLLISION,
+  ErrorCode.STALE_FILE_ID,
+]);
+
+/** It takes no request id, which the open has used, and may be repeated as it is (semantics.md B5). */
+async function truncate(compound: Compound, file: ShareFile): Promise<void> {
+  const { stat } = await setAttributes(compound, file, { posix: {}, size: 0 }, (body) =>
+    compound.call(file, body),
+  );
+  file.info = stat?.info ?? undefined;
+}
+
+function writeOpenStateid(
+  compound: Compound,
+  result: XdrWriter,
+  { handle, openSequence }: v1.IOpenReply,
+): void {
+  const open = Buffer.from(handle?.persistent ?? []).readUIntBE(0, KEY_BYTES);
+  writeStateid(result, compound.writeStateid({ seqid: openSequence ?? 0, open, lockOwner: 0 }));
+}
+
+async function openOf(compound: Compound, args: XdrReader) {
+  const file = compound.shareFile("BAD_STATEID");
+  const { seqid, open, lockOwner } = readOwnStateid(compound, args);
+  if (lockOwner !== 0) throw new NfsError("BAD_STATEID");
+  return { file, named: { handle: await compound.handleOf(file, open), ifOpenSequence: seqid } };
+}
+
+export const openDowngrade: Operation = async (compound, args, result) => {
+  const { file, named } = await openOf(compound, args);
+  args.u32();
+  const downgrade = { ...named, ...readSharing(args) };
+  writeOpenStateid(compound, result, (await compound.change(file, (send) => send({ downgrade }))).open ?? {});
+};
+
+export const close: Operation = async (compound, args, result) => {
+  args.u32();
+  const { file, named } = await openOf(compound, args);
+  await compound.change(file, (send) => send({ close: { ...named, briefly: true } }));
+  file.handle = undefined;
+  writeStateid(result, compound.writeStateid(INVALID_STATEID));
+};
+
+/** A stateid comes without a filehandle here, so each share is tried. */
+export const testStateid: Operation = async (compound, args, result) => {
+  const isOpen = async ({ open }: Stateid) => {
+    for (const each of compound.exports.all()) {
+      const file = { export: each, fileId: "" };
+      try {
+        await compound.call(file, { stat: { handle: await compound.handleOf(file, open) } });
+        return true;
+      } catch (thrown) {
+        if (!hasCode(thrown, ErrorCode.FILE_CLOSED)) throw thrown;
+      }
+    }
+    return false;
+  };
+  const stateids = args.array(TESTED_MAX, () => readStateid(args));
+  result.u32(stateids.length);
+  for (const stateid of stateids) result.u32((await isOpen(stateid)) ? NFS4_OK : Status.BAD_STATEID);
+};
+
+/** A lock stateid has no record. Linux frees one in the background, while its owner may have locked again. */
+export const freeStateid: Operation = (compound, args) => void readOwnStateid(compound, args);
