@@ -51,6 +51,7 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     optionalGuidProblem("handleId", c.handleId) ??
     labelProblem("share", c.share) ??
     bytesProblem("openOwner", c.openOwner, limits.ownerBytesMax) ??
+    bytesProblem("posixAttributes", c.posixAttributes, limits.labelBytesMax) ??
     bytesProblem("blob", c.blob, limits.blobBytesMax),
   reconnectHandle: (c) => onHandle(c) ?? optionalGuidProblem("createGuid", c.createGuid),
   closeHandle: (c) => onHandle(c) ?? bytesProblem("closeResult", c.closeResult, limits.replyBytesMax),
@@ -69,7 +70,11 @@ const ALLOWED: { readonly [B in Body]?: (command: NonNullable<v1.ICommand[B]>) =
     if (!c.effect) return "effect is missing";
     // An effect of a foreign file server stands under its resume key, ours under a session.
     const owner = c.effect.key ? keyed(c.effect) : fenced(c);
-    return owner ?? bytesProblem("description", c.effect.description, limits.keyStateBytesMax);
+    return (
+      owner ??
+      bytesProblem("posixAttributes", c.effect.posixAttributes, limits.labelBytesMax) ??
+      bytesProblem("description", c.effect.description, limits.keyStateBytesMax)
+    );
   },
   finishEffect: (c) =>
     ofNode(c) ??

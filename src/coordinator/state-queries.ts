@@ -136,9 +136,17 @@ function fileResponse(state: StateView, file: v1.IFileQuery, revision: number): 
     effects: [...state.effects()].filter(
       (effect) =>
         effect.share === share &&
-        (effect.fileId === path || effect.path === path || concerns(effect, file.name ?? "")),
+        (effect.fileId === path ||
+          effect.path === path ||
+          concerns(effect, file.name ?? "") ||
+          (!file.reader && mayMove(effect, path))),
     ),
   };
+}
+
+/** A POSIX session renames above open files, and over them. */
+function mayMove({ posix, directory, targetPath, targetFileId }: v1.IEffectRecord, fileId: string): boolean {
+  return !!posix && !!targetPath && (!!directory || targetFileId === fileId);
 }
 
 function holdersOf(state: StateView, share: string, file: string): v1.IStateAnswer {

@@ -261,6 +261,7 @@ export class Channel implements SessionChannel {
       session,
       channel: this,
       ingress: scope.ingress,
+      expected: session.record.posix ? request.expected : null,
       request: context?.request ?? null,
       channelSequence: (context?.channelSequence ?? 0) & 0xffff,
       replay: context?.replay ?? false,

@@ -12,6 +12,7 @@ import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { ReportedSize } from "../vfs/reported-size.js";
 import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
+import { DirectoryIndex } from "./files/directory-index.js";
 import { EffectRuns } from "./effects/table.js";
 import type { KnownWorkspaces } from "./effects/workspace.js";
 import { DeferredCommands } from "./commit/queue.js";
@@ -94,6 +95,7 @@ export class NodeCore {
   readonly delegations = new Delegations(this);
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
+  private readonly directoryIndexes = new Map<string, DirectoryIndex>();
   private readonly writeGates = new Map<string, KernelGate>();
   private readonly takeoverGates = new Map<string, KernelGate>();
   /** Bytes of all writes that wait or run. */
@@ -160,6 +162,12 @@ export class NodeCore {
     const directory = this.options.shares.get(share)?.nodeDirectory?.() ?? "";
     known.home = directory !== "" && this.has("nodeDirectories") ? directory : "";
     return known;
+  }
+
+  directoryIndexOf(share: string): DirectoryIndex {
+    const index = this.directoryIndexes.get(share) ?? new DirectoryIndex();
+    this.directoryIndexes.set(share, index);
+    return index;
   }
 
   /** Each share has its own, so that one that hangs holds up no other. */

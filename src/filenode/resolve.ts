@@ -6,16 +6,19 @@ import type { Ingress } from "../access/exposure.js";
 import type { Identity } from "../auth/identity.js";
 import type { Trail } from "../runtime/audit.js";
 import type { OpenDirectory, StatOptions, Vfs, VfsStat } from "../vfs/api.js";
+import { asPosix } from "../vfs/as-posix.js";
 import { rejectReservedAlias } from "../vfs/paths.js";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { v1 } from "../wire/index.js";
 import type { ShareRight } from "./api.js";
 import type { NodeCore } from "./core.js";
 import type { OwnedSession } from "./sessions/sessions.js";
 import { access } from "../wire/access.js";
 import { Permissions } from "./acls.js";
 import type { Lookup } from "./files/case-index.js";
-import { findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
+import { findingExpected } from "./files/expected.js";
+import { type Find, findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
 import { isInSnapshot, isRoot, streamsDirectory } from "../wire/paths.js";
@@ -30,6 +33,8 @@ export interface Caller {
   readonly directories: OpenDirectory[];
   /** Present if the call is audited. */
   readonly trail?: Trail | undefined;
+  /** The ids that the request's paths have to lead to. */
+  readonly expected?: v1.IExpectedFiles | null | undefined;
 }
 
 /** How a request names a file. */
@@ -52,6 +57,8 @@ export interface Wanted {
   readonly replaces?: boolean;
   /** Access that the caller has to an existing file whatever its ACL says. */
   readonly holds?: ((path: string) => Promise<number>) | undefined;
+  /** The path is the request's `targetPath`. */
+  readonly isTarget?: boolean;
   /** The path may be the share's root. */
   readonly allowsRoot?: boolean;
   /** The path may name a stream. */
@@ -85,7 +92,7 @@ export interface Resolved {
 }
 
 /**
- * Throws OBJECT_NAME_INVALID, UNKNOWN_SHARE, ACCESS_DENIED, or OBJECT_PATH_NOT_FOUND if the parent is missing.
+ * Throws OBJECT_NAME_INVALID, UNKNOWN_SHARE, ACCESS_DENIED, STALE_FILE_ID, or OBJECT_PATH_NOT_FOUND if the parent is missing.
  * `beside`: an earlier result for the same share, whose directory is used where it helps.
  */
 export async function resolve(
@@ -97,7 +104,9 @@ export async function resolve(
 ): Promise<Resolved> {
   const share = request.share ?? "";
   const asked = request.path ?? "";
-  const features = core.featuresOf(share);
+  const { posix } = caller.session.record;
+  // A POSIX session has no streams, snapshots or case variants, and follows no link.
+  const features = posix ? {} : core.featuresOf(share);
   const { file, stream } = parsePath(
     asked,
     wanted.allowsStream ? features : copyOf(features, { streams: false }),
@@ -107,7 +116,14 @@ export async function resolve(
   if ((stream !== null || isInSnapshot(file)) && !core.has("streams"))
     throw notUpgraded(share, "streams or snapshots");
   if (isInSnapshot(file) && wanted.use === "write" && !wanted.opens) throw writeProtected(asked);
-  const named = { share, asked, file, ignoreCase: !!request.ignoreCase, start: beside?.vfs ?? root };
+  const start = beside?.vfs ?? root;
+  const named = {
+    share,
+    asked,
+    file,
+    ignoreCase: !posix && !!request.ignoreCase,
+    start: posix ? asPosix(start) : start,
+  };
   if (stream === null) return resolveFile(core, caller, named, wanted, followsLink(wanted));
   return resolveStream(
     core,
@@ -134,10 +150,11 @@ async function resolveFile(
   const options = core.aclMode(share) === "off" ? undefined : { withDescriptor: true };
   const find = ignoreCase
     ? (path: string) => core.caseIndex.find(start, path, lookupFor(core, caller, share, wanted, options))
-    : findingExactly(start, options);
+    : findingExactlyFor(caller, wanted, start, options);
+  const follows = core.featuresOf(share).followSymlinks && !caller.session.record.posix;
   await rejectReservedAlias(start, file);
   for (let tries = 1; ; tries++) {
-    const { path, stat, parent, link }: Followed = await (core.featuresOf(share).followSymlinks
+    const { path, stat, parent, link }: Followed = await (follows
       ? followLinks(find, file, followsLast)
       : find(file));
     caller.directories.push(parent);
@@ -157,6 +174,19 @@ async function resolveFile(
       if (!isGone || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+function findingExactlyFor(
+  { expected }: Caller,
+  { isTarget }: Wanted,
+  vfs: Vfs,
+  options?: StatOptions,
+): Find {
+  const fileId = (isTarget ? "" : expected?.fileId) ?? "";
+  const directoryId = (isTarget ? expected?.targetDirectoryId : expected?.directoryId) ?? "";
+  return fileId || directoryId
+    ? findingExpected(vfs, { fileId, directoryId }, options)
+    : findingExactly(vfs, options);
 }
 
 function lookupFor(

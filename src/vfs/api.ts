@@ -28,6 +28,28 @@ export interface VfsStat {
   readonly link?: { readonly target: string; readonly fileId: string } | null;
   /** See `StatOptions.withDescriptor`. Null: it has none. Absent: it was not read. */
   readonly descriptor?: Uint8Array | null;
+  /** See `StatOptions.posix`. */
+  readonly posix?: PosixStat;
+}
+
+/** What stat(2) tells beyond `VfsStat`. Mode, uid and gid are the labels, where a file has them. */
+export interface PosixStat {
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  readonly inode: bigint;
+  readonly changedNs: bigint;
+  readonly accessedMs: number;
+  readonly accessedTicks: number;
+  readonly usedBytes: number;
+  readonly symlink: boolean;
+}
+
+/** Mode, uid and gid as a POSIX session has set them. */
+export interface PosixLabels {
+  readonly mode?: number | undefined;
+  readonly uid?: number | undefined;
+  readonly gid?: number | undefined;
 }
 
 /** What a share offers besides files and directories. */
@@ -91,7 +113,12 @@ export interface VfsFile {
   close(): Promise<void>;
 }
 
-export interface StatOptions {
+export interface ListOptions {
+  /** For POSIX sessions: a symbolic link is an entry of its own, and each stat has `posix`. */
+  readonly posix?: boolean;
+}
+
+export interface StatOptions extends ListOptions {
   /** What metadata.ts keeps may be left out, which saves a system call. */
   readonly bare?: boolean;
   /** The caller will need the security descriptor. It may come with the stat, which saves waiting for the storage once. */
@@ -125,6 +152,10 @@ export interface Vfs {
   /** A rename that never replaces. False: it was not done, for any reason, such as storage that has no such call. */
   renameNew?(from: string, to: string): Promise<boolean>;
   unlink(path: string): Promise<void>;
+  /** Creates a symbolic link exclusively; `target` is any text. Durable only after `syncDirectory`. */
+  symlink?(path: string, target: string): Promise<void>;
+  /** The text of a symbolic link; INVALID_PARAMETER for anything else. */
+  readLink?(path: string): Promise<string>;
   /** `mode`: the most that it allows; the umask or the ACL of its parent may allow less. */
   makeDirectory(path: string, mode?: number): Promise<void>;
   removeDirectory(path: string): Promise<void>;
@@ -133,19 +164,24 @@ export interface Vfs {
     path: string,
     after: string,
     limit: number,
+    options?: ListOptions,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }>;
   /**
    * All names of a directory in parts, in no order, without those that Holdfast keeps for itself. No part is
    * large.
    */
-  names(path: string): AsyncIterable<readonly string[]>;
+  names(path: string, options?: ListOptions): AsyncIterable<readonly string[]>;
   /**
    * For error messages: the first few entries of a directory that `names` omits because a share does not
    * serve them.
    */
   unlisted(path: string): Promise<readonly string[]>;
   /** The stats of names in one directory, in their order; null: gone, or not served. */
-  statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]>;
+  statAll(
+    path: string,
+    names: readonly string[],
+    options?: ListOptions,
+  ): Promise<readonly (VfsStat | null)[]>;
   /** The names in the directory are on stable storage when it resolves. */
   syncDirectory(path: string): Promise<void>;
   /**
@@ -206,4 +242,11 @@ export interface VfsAttributes extends FileAttributes {
   /** Stored with the DOS attributes. */
   readonly createdMs?: number;
   readonly createdTicks?: number;
+  /**
+   * Kept where the storage can; a file without its owner's write bit is read-only. If this is present, even empty, the path may
+   * be a symbolic link, which keeps only times.
+   */
+  readonly labels?: PosixLabels;
+  /** NOT_SUPPORTED unless the uid and gid of `labels` can be kept. */
+  readonly needsOwner?: boolean;
 }

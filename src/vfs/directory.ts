@@ -14,3 +14,18 @@ export function readDescriptor(vfs: Vfs, path: string): Promise<Uint8Array | nul
     new HoldfastError(ErrorCode.NOT_SUPPORTED, "the storage of this share cannot keep ACLs"),
   );
 }
+
+/** Throws NOT_SUPPORTED where the storage has no symbolic links. */
+export function makeSymlink(vfs: Vfs, path: string, target: string): Promise<void> {
+  return vfs.symlink?.(path, target) ?? noSymlinks();
+}
+
+export function readLink(vfs: Vfs, path: string): Promise<string> {
+  return vfs.readLink?.(path) ?? noSymlinks();
+}
+
+function noSymlinks(): Promise<never> {
+  return Promise.reject(
+    new HoldfastError(ErrorCode.NOT_SUPPORTED, "the storage of this share has no symbolic links"),
+  );
+}

@@ -2,6 +2,7 @@
  * The one owner of what Holdfast keeps about a file besides its content and stat:
  *
  * - DOS attributes and the creation time, in the extended attribute `user.holdfast.marks`. They follow the inode.
+ * - Mode, uid and gid of POSIX sessions (posix-labels.ts), in `user.holdfast.posix`.
  * - The id of its named streams (streams.ts), in `user.holdfast.streams`.
  * - What Samba left in `user.DOSATTRIB` and `user.DosStream.*`. It is only read.
  * - The security descriptor, in Samba's attribute `user.NTACL`. It follows the inode too.
@@ -63,6 +64,8 @@ export interface InodeMetadata {
   readLater(path: string): Promise<DosInfo>;
   /** Of the file that is open under this name; what `change` does not name stays. Storage without attributes goes on without. */
   change(name: string, change: Partial<DosInfo>): Promise<void>;
+  /** The same for the read-only attribute of a file whose mode lets the node write. */
+  markReadOnly(name: string, readOnly: boolean): Promise<void>;
   /** No link is followed. Null: it has none. */
   readDescriptor(path: string): Promise<Uint8Array | null>;
   writeDescriptor(name: string, value: Uint8Array): Promise<void>;
@@ -75,7 +78,7 @@ export async function inodeMetadata(readsSamba = false): Promise<InodeMetadata |
 }
 
 /** The node may not read the file, the file has gone, or the value is in no format of ours. */
-const UNREADABLE: ReadonlySet<string> = new Set(["EACCES", "EPERM", "ENOENT", "ERANGE"]);
+export const UNREADABLE: ReadonlySet<string> = new Set(["EACCES", "EPERM", "ENOENT", "ERANGE"]);
 
 function orNone(error: unknown): DosInfo {
   if (UNREADABLE.has(errnoOf(error))) return NO_DOS_INFO;
@@ -88,6 +91,14 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
     return own === null && readsSamba
       ? decodeSambaDosInfo(await system[how](path, SAMBA_NAME, SAMBA_BYTES_MAX))
       : decoded(own);
+  };
+  const update = async (name: string, change: (before: DosInfo) => Partial<DosInfo>) => {
+    const before = await readBy("get", name).catch(orNone);
+    const wanted = { ...before, ...change(before) };
+    if (encoded(wanted).equals(encoded(before))) return;
+    await storeAttribute(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
+      if (!isUnsupported(error)) throw error;
+    });
   };
   return {
     read(path) {
@@ -102,15 +113,12 @@ function metadataIn(system: ExtendedAttributes, readsSamba: boolean): InodeMetad
     readLater: (path) => readBy("getOwn", path).catch(orNone),
     readDescriptor: async (path) =>
       (await readLarge(system, path, NTACL)) ?? (await readLarge(system, path, SAMBA_NTACL)),
-    writeDescriptor: (name, value) => store(system, name, NTACL, Buffer.from(value)),
-    async change(name, change) {
-      const before = await readBy("get", name).catch(orNone);
-      const wanted = { ...before, ...change };
-      if (encoded(wanted).equals(encoded(before))) return;
-      await store(system, name, NAME, encoded(wanted)).catch((error: unknown) => {
-        if (!isUnsupported(error)) throw error;
-      });
-    },
+    writeDescriptor: (name, value) => storeAttribute(system, name, NTACL, Buffer.from(value)),
+    change: (name, change) => update(name, () => change),
+    markReadOnly: (name, readOnly) =>
+      update(name, ({ marks }) => ({
+        marks: readOnly ? marks | Attribute.READ_ONLY : marks & ~Attribute.READ_ONLY,
+      })),
   };
 }
 
@@ -121,7 +129,7 @@ const ATTRIBUTES_BYTES_MIN = 512;
 const EXT4_MAGIC = 0xef53;
 
 /** Sets an attribute. Storage limits those of one file, and reports that with the errno of a full disk, among others. */
-async function store(
+export async function storeAttribute(
   system: ExtendedAttributes,
   name: string,
   attribute: string,
@@ -271,7 +279,7 @@ export async function streamsAttribute(): Promise<StreamsAttribute | null> {
   const write = (name: string, { id, owner }: StreamsLink, onlyNew: boolean) => {
     const value = Buffer.alloc(STREAMS_BYTES, id, "hex");
     value.writeBigUInt64LE(BigInt.asUintN(64, owner), 16);
-    return store(system, name, STREAMS_NAME, value, onlyNew);
+    return storeAttribute(system, name, STREAMS_NAME, value, onlyNew);
   };
   const unreadable = (error: unknown) =>
     errnoOf(error) !== "ENOENT" && UNREADABLE.has(errnoOf(error)) ? null : Promise.reject(error);

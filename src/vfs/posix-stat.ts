@@ -38,7 +38,7 @@ export function floorOf(value: bigint, unit: bigint): bigint {
 }
 
 /** What is beyond the millisecond, as Windows counts it. */
-function ticksOf(ns: bigint): number {
+export function ticksOf(ns: bigint): number {
   return Number((ns - floorOf(ns, NS_PER_MS) * NS_PER_MS) / NS_PER_TICK);
 }
 

@@ -1,8 +1,21 @@
 import { type BigIntStats, constants } from "node:fs";
-import { chmod, link, lstat, mkdir, readFile, rename, rmdir, statfs, unlink } from "node:fs/promises";
+import {
+  chmod,
+  link,
+  lstat,
+  mkdir,
+  readFile,
+  readlink,
+  rename,
+  rmdir,
+  statfs,
+  symlink,
+  unlink,
+} from "node:fs/promises";
 import { copyOf } from "../wire/copy.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type {
+  ListOptions,
   OpenDirectory,
   OpenOptions,
   StatOptions,
@@ -12,7 +25,7 @@ import type {
   VfsSpace,
   VfsStat,
 } from "./api.js";
-import { EFFECTS_DIRECTORY, RESERVED_PREFIX } from "./paths.js";
+import { EFFECTS_DIRECTORY, parentOf, RESERVED_PREFIX } from "./paths.js";
 import type { OwnedStat } from "./permissions.js";
 import { type Mount, mountWith } from "./shares/mounts.js";
 import { copyContent } from "./direct-io.js";
@@ -27,6 +40,7 @@ import { fullSync, O_PATH, openFd, statFd, withFd } from "./posix-calls.js";
 import { errnoOf } from "../wire/errno.js";
 import { fileError, placeOf } from "./posix-errors.js";
 import { PosixFile, SyncGuard } from "./posix-file.js";
+import { isReadOnlyMode, readLabels, setLabels, withPosix } from "./posix-labels.js";
 import { toVfsStat } from "./posix-stat.js";
 import { checkKind, linkRejected, PosixWalk } from "./posix-walk.js";
 import { isFile, servedName, servedNames } from "./served-names.js";
@@ -89,10 +103,9 @@ export class PosixVfs implements Vfs {
     try {
       return await this.lookup(path, what, async (name) => {
         const stats = await lstat(name, { bigint: true });
-        checkKind(stats, this.walk.device, what);
-        const plain = toVfsStat(stats);
+        checkKind(stats, this.walk.device, what, options?.posix);
         const [marked, descriptor] = await Promise.all([
-          options?.bare ? plain : this.withMetadata(name, plain),
+          this.withMetadata(name, stats, options),
           // After a failure the caller asks again, and gets the error.
           options?.withDescriptor ? this.extended?.readDescriptor(name).catch(() => undefined) : undefined,
         ]);
@@ -173,6 +186,15 @@ export class PosixVfs implements Vfs {
     return this.at(path, `delete ${path}`, unlink);
   }
 
+  symlink(path: string, target: string): Promise<void> {
+    this.guard.check();
+    return this.at(path, `symlink ${path}`, (name) => symlink(target, name));
+  }
+
+  readLink(path: string): Promise<string> {
+    return this.at(path, `read the link ${path}`, (name) => readlink(name));
+  }
+
   async makeDirectory(path: string, mode = 0o777): Promise<void> {
     this.guard.check();
     await this.at(path, `mkdir ${path}`, (name) => mkdir(name, path === EFFECTS_DIRECTORY ? 0o700 : mode));
@@ -186,19 +208,29 @@ export class PosixVfs implements Vfs {
   setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
     this.guard.check();
     const what = `set attributes of ${path}`;
-    return this.pinned(path, what, async (name, stats) => {
+    const { labels } = attributes;
+    const setsTimes = attributes.accessedMs !== undefined || attributes.modifiedMs !== undefined;
+    const set = async (name: string, stats: BigIntStats) => {
+      if (stats.isSymbolicLink()) {
+        if (setsTimes) await this.setTimes(name, attributes);
+        // A link cannot be opened for an fsync.
+        return this.syncDirectory(parentOf(path));
+      }
       if (attributes.descriptor !== undefined)
         await this.metadata().writeDescriptor(name, attributes.descriptor);
       const change = changeOf(attributes);
       if (Object.keys(change).length > 0) await this.extended?.change(name, change);
       if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
-      if (attributes.accessedMs !== undefined || attributes.modifiedMs !== undefined)
-        await setTimesIfOwner(name, () => this.setTimes(name, attributes));
+      if (labels !== undefined) await setLabels(await extendedAttributes(), name, stats, attributes);
+      if (labels?.mode !== undefined && stats.isFile())
+        await this.extended?.markReadOnly(name, isReadOnlyMode(labels.mode));
+      if (setsTimes) await setTimesIfOwner(name, () => this.setTimes(name, attributes));
       // Last, since the storage may have rounded the time.
       if (attributes.archived) await this.extended?.change(name, { archived: await versionAt(name) });
       await this.syncNamed(name, what);
-    });
+    };
+    return this.pinned(path, what, set, labels !== undefined);
   }
 
   descriptor(path: string): Promise<Uint8Array | null> {
@@ -233,14 +265,14 @@ export class PosixVfs implements Vfs {
     );
   }
 
-  list(path: string, after: string, limit: number): ReturnType<Vfs["list"]> {
-    return page(this.names(path), after, limit);
+  list(path: string, after: string, limit: number, options?: ListOptions): ReturnType<Vfs["list"]> {
+    return page(this.names(path, options), after, limit);
   }
 
-  async *names(path: string): AsyncGenerator<readonly string[]> {
+  async *names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
     const entries = await this.entries(path);
     try {
-      for await (const names of servedNames(entries, this.options.listsLinks))
+      for await (const names of servedNames(entries, options?.posix || this.options.listsLinks))
         yield this.snapshots.listed(path, names);
     } catch (error) {
       throw fileError(error, placeOf(path));
@@ -270,23 +302,36 @@ export class PosixVfs implements Vfs {
     return this.inDirectory(path, placeOf(path), (directory) => openEntries(directory, this.walk.isLocal));
   }
 
-  statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
+  statAll(
+    path: string,
+    names: readonly string[],
+    options?: ListOptions,
+  ): Promise<readonly (VfsStat | null)[]> {
     return this.inDirectory(path, placeOf(path), async (directory) => {
       const stats = await (names.length > (this.stats.isReady ? 1 : FEW)
-        ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba)
-        : this.statEach(directory, names));
+        ? this.stats.ask(directory, names, this.walk.device, this.options.readsSamba, options?.posix)
+        : this.statEach(directory, names, options));
       // One entry that fails is left out. If the directory cannot be searched, or its mount has failed, it must not pass for empty.
       if (stats.includes(null)) await lstat(directory);
-      return stats;
+      // A client may have chosen the names.
+      const listed = this.snapshots.listed(path, names);
+      if (listed.length === names.length) return stats;
+      return stats.map((stat, i) => (listed.includes(names[i] ?? "") ? stat : null));
     });
   }
 
   /** One after the other: a call into a share counts as one thread of the pool. */
-  private async statEach(directory: string, names: readonly string[]): Promise<(VfsStat | null)[]> {
+  private async statEach(
+    directory: string,
+    names: readonly string[],
+    options?: ListOptions,
+  ): Promise<(VfsStat | null)[]> {
     const stats: (VfsStat | null)[] = [];
     for (const name of names) {
-      const stat = await servedStat(`${directory}/${name}`, this.walk.device);
-      stats.push(stat && (await this.withMetadata(`${directory}/${name}`, stat).catch(() => stat)));
+      const at = `${directory}/${name}`;
+      const found = await servedStat(at, this.walk.device, options?.posix);
+      const read = (bare: boolean) => found && this.withMetadata(at, found, { ...options, bare });
+      stats.push(await Promise.resolve(read(false)).catch(() => read(true)));
     }
     return stats;
   }
@@ -352,8 +397,13 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  private async withMetadata(name: string, stat: VfsStat): Promise<VfsStat> {
-    return this.extended === null ? stat : withDosInfo(stat, await this.extended.readLater(name));
+  private withMetadata(name: string, stats: BigIntStats, options?: StatOptions): VfsStat | Promise<VfsStat> {
+    const plain = toVfsStat(stats);
+    if (options?.bare || this.extended === null) return options?.posix ? withPosix(plain, stats, {}) : plain;
+    const marked = this.extended.readLater(name).then((info) => withDosInfo(plain, info));
+    if (!options?.posix) return marked;
+    const labels = extendedAttributes().then((system) => readLabels(system, name));
+    return Promise.all([marked, labels]).then(([stat, read]) => withPosix(stat, stats, read));
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {
@@ -384,11 +434,16 @@ export class PosixVfs implements Vfs {
   }
 
   /** The same for calls that would follow a link at the end of a path: they get the very inode that was checked. */
-  pinned<T>(path: string, what: string, use: (name: string, stats: BigIntStats) => Promise<T>): Promise<T> {
+  pinned<T>(
+    path: string,
+    what: string,
+    use: (name: string, stats: BigIntStats) => Promise<T>,
+    allowsLink = false,
+  ): Promise<T> {
     return this.at(path, what, (name) =>
       withFd(openFd(name, O_PATH | constants.O_NOFOLLOW), async (fd) => {
         const stats = await statFd(fd);
-        checkKind(stats, this.walk.device, what);
+        checkKind(stats, this.walk.device, what, allowsLink);
         return use(`/proc/self/fd/${fd}`, stats);
       }),
     );
@@ -426,11 +481,11 @@ const FEW = 16;
 /** Things that `unlisted` tells of. */
 const UNLISTED_SHOWN = 3;
 
-async function servedStat(name: string, device: bigint): Promise<VfsStat | null> {
+async function servedStat(name: string, device: bigint, allowsLink?: boolean): Promise<BigIntStats | null> {
   try {
     const stats = await lstat(name, { bigint: true });
-    checkKind(stats, device, name);
-    return toVfsStat(stats);
+    checkKind(stats, device, name, allowsLink);
+    return stats;
   } catch {
     return null;
   }

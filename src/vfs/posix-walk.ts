@@ -306,9 +306,9 @@ export function linkRejected(what: string, component: string): HoldfastError {
 }
 
 /** Throws unless the thing is a regular file or a directory of the share's own file system. */
-export function checkKind(stats: BigIntStats, device: bigint, what: string): void {
-  if (stats.isSymbolicLink()) throw linkRejected(what, "it");
-  if (!stats.isFile() && !stats.isDirectory())
+export function checkKind(stats: BigIntStats, device: bigint, what: string, allowsLink = false): void {
+  if (stats.isSymbolicLink() && !allowsLink) throw linkRejected(what, "it");
+  if (!stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink())
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
       `${what}: it is a device, pipe or socket, which a share does not serve`,

@@ -4,7 +4,7 @@
  */
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { isInSnapshot, SNAPSHOTS } from "../wire/paths.js";
-import type { Vfs, VfsFile, VfsStat } from "./api.js";
+import type { ListOptions, Vfs, VfsFile, VfsStat } from "./api.js";
 import { page } from "./sorted-parts.js";
 import { type Route, routedVfs } from "./routed-vfs.js";
 import type { Snapshots } from "./snapshot-list.js";
@@ -44,9 +44,9 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
   /** Its files would inherit from the share's root, and what was private then would be open. */
   const predatesAcls = async (root: string) =>
     (await readDescriptor(routed, root)) === null && (await readDescriptor(vfs, "")) !== null;
-  async function* names(path: string): AsyncGenerator<readonly string[]> {
+  async function* names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
     if (path === SNAPSHOTS) yield await snapshots.list();
-    else yield* routed.names(path);
+    else yield* routed.names(path, options);
   }
   return {
     ...routed,
@@ -57,10 +57,10 @@ export function withSnapshots(vfs: Vfs, snapshots: Snapshots, openSnapshot: Open
       if (isInSnapshot(path) && (await predatesAcls(path.split("/", 2).join("/")))) return UNREADABLE;
       return readDescriptor(routed, path);
     },
-    list: (path, after, limit) =>
-      path === SNAPSHOTS ? page(names(path), after, limit) : routed.list(path, after, limit),
-    async statAll(path, entries) {
-      if (!isInSnapshot(path)) return vfs.statAll(path, entries);
+    list: (path, after, limit, options) =>
+      path === SNAPSHOTS ? page(names(path), after, limit) : routed.list(path, after, limit, options),
+    async statAll(path, entries, options) {
+      if (!isInSnapshot(path)) return vfs.statAll(path, entries, options);
       if (path !== SNAPSHOTS)
         return (await routed.statAll(path, entries)).map((each) => inSnapshot(path, each));
       const stats = [];

@@ -1,6 +1,6 @@
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
-import type { Vfs, VfsFile } from "./api.js";
-import { openDirectory, readDescriptor } from "./directory.js";
+import type { ListOptions, Vfs, VfsFile } from "./api.js";
+import { makeSymlink, openDirectory, readDescriptor, readLink } from "./directory.js";
 
 /** "lookup" reads names or attributes, "read" content. A "sync" or "close" changes nothing that others see. */
 export type CallKind = "lookup" | "read" | "change" | "sync" | "close";
@@ -35,12 +35,15 @@ export function forwardingVfs(
     rename: (from, to) => between(from, to, (vfs, a, b) => vfs.rename(a, b)),
     renameNew: (from, to) => between(from, to, (vfs, a, b) => vfs.renameNew?.(a, b) ?? NOT_DONE),
     unlink: (path) => at(path, "change", (vfs, stored) => vfs.unlink(stored)),
+    symlink: (path, target) => at(path, "change", (vfs, stored) => makeSymlink(vfs, stored, target)),
+    readLink: (path) => at(path, "lookup", readLink),
     makeDirectory: (path, mode) => at(path, "change", (vfs, stored) => vfs.makeDirectory(stored, mode)),
     removeDirectory: (path) => at(path, "change", (vfs, stored) => vfs.removeDirectory(stored)),
-    list: (path, after, limit) => at(path, "lookup", (vfs, stored) => vfs.list(stored, after, limit)),
-    names: (path) => namesInParts(at, path),
+    list: (path, after, limit, options) =>
+      at(path, "lookup", (vfs, stored) => vfs.list(stored, after, limit, options)),
+    names: (path, options) => namesInParts(at, path, options),
     unlisted: (path) => at(path, "lookup", (vfs, stored) => vfs.unlisted(stored)),
-    statAll: (path, names) => at(path, "read", (vfs, stored) => vfs.statAll(stored, names)),
+    statAll: (path, names, options) => at(path, "read", (vfs, stored) => vfs.statAll(stored, names, options)),
     syncDirectory: (path) => at(path, "sync", (vfs, stored) => vfs.syncDirectory(stored)),
     prepareSync: (path) => at(path, "lookup", (vfs, stored) => vfs.prepareSync?.(stored) ?? NOT_DONE),
     setAttributes: (path, values) => at(path, "change", (vfs, stored) => vfs.setAttributes(stored, values)),
@@ -54,9 +57,14 @@ export function forwardingVfs(
 const NOT_DONE = Promise.resolve(false);
 
 /** Each part is a call of its own. The first opens the directory, in which the others go on. */
-async function* namesInParts(at: Route, path: string): AsyncGenerator<readonly string[]> {
+async function* namesInParts(
+  at: Route,
+  path: string,
+  options?: ListOptions,
+): AsyncGenerator<readonly string[]> {
   let parts: AsyncIterator<readonly string[]> | undefined;
-  const next = (vfs: Vfs, stored: string) => (parts ??= vfs.names(stored)[Symbol.asyncIterator]()).next();
+  const next = (vfs: Vfs, stored: string) =>
+    (parts ??= vfs.names(stored, options)[Symbol.asyncIterator]()).next();
   try {
     for (let part; !(part = await at(path, "lookup", next)).done; ) yield part.value;
   } finally {
@@ -83,17 +91,17 @@ export function routedVfs(
       }),
     );
   // In one call: what a route opens ends with that.
-  const routedNames = (path: string) =>
+  const routedNames = (path: string, options?: ListOptions) =>
     route(path, "lookup", async (there, stored) => {
       const parts = [];
-      for await (const part of there.names(stored)) parts.push(part);
+      for await (const part of there.names(stored, options)) parts.push(part);
       return parts;
     });
   return Object.assign(forwardingVfs(at, between), {
     renameNew: (from, to) => (!isRouted(from) && !isRouted(to) && vfs.renameNew?.(from, to)) || NOT_DONE,
     prepareSync: (path) => (!isRouted(path) && vfs.prepareSync?.(path)) || NOT_DONE,
-    async *names(path) {
-      yield* isRouted(path) ? await routedNames(path) : vfs.names(path);
+    async *names(path, options) {
+      yield* isRouted(path) ? await routedNames(path, options) : vfs.names(path, options);
     },
     async openDirectory(path) {
       const directory = await openDirectory(vfs, isRouted(path) ? "" : path);

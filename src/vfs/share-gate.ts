@@ -97,7 +97,7 @@ class ShareGate {
       (path, file) => this.file(path, file),
     );
     view.stat = (path, options) => {
-      const isShared = start.open === null && !options?.bare && !options?.withDescriptor;
+      const isShared = start.open === null && !options?.bare && !options?.withDescriptor && !options?.posix;
       const waiting = isShared ? this.waitingStats.get(path) : undefined;
       if (waiting !== undefined) return waiting;
       let hasBegun = false;
@@ -109,9 +109,9 @@ class ShareGate {
       if (isShared && !hasBegun) this.waitingStats.set(path, stat);
       return stat;
     };
-    view.statAll = (path, names) =>
+    view.statAll = (path, names, options) =>
       byName("read", path, async (vfs) => {
-        const stats = await vfs.statAll(path, names);
+        const stats = await vfs.statAll(path, names, options);
         // A listing omits entries whose stat fails. On a failed mount that would be an empty directory.
         if (stats.includes(null)) await this.checkMount();
         return this.root.numbersAlone() ? stats.map((stat) => stat && this.withAgreedId(stat)) : stats;

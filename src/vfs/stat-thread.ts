@@ -10,6 +10,7 @@ export interface StatQuestion {
   /** Of the share: what lies on another one is not served. */
   readonly device: bigint;
   readonly readsSamba: boolean;
+  readonly posix: boolean;
 }
 
 /** The stats, in the order of the request. */
@@ -35,13 +36,14 @@ export class StatThread {
     names: readonly string[],
     device: bigint,
     readsSamba = false,
+    posix = false,
   ): Promise<readonly (VfsStat | null)[]> {
     return this.gate.run(
       () => {},
       async () => {
         const [worker = this.start()] = this.idle;
         this.idle.delete(worker);
-        const stats = await responseOf(worker, { directory, names, device, readsSamba });
+        const stats = await responseOf(worker, { directory, names, device, readsSamba, posix });
         this.idle.add(worker);
         return stats;
       },

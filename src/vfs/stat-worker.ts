@@ -3,29 +3,34 @@
  * third of what the same calls cost there, and holds up no other call, however long the share takes to
  * respond.
  */
-import { lstatSync } from "node:fs";
+import { type BigIntStats, lstatSync } from "node:fs";
 import { parentPort } from "node:worker_threads";
-import type { VfsStat } from "./api.js";
+import { extendedAttributes } from "./extended-attributes.js";
 import { inodeMetadata, withDosInfo } from "./metadata.js";
+import { readLabelsSync, withPosix } from "./posix-labels.js";
 import { toVfsStat } from "./posix-stat.js";
 import type { StatResponse, StatQuestion } from "./stat-thread.js";
 
 parentPort?.on("message", (question: StatQuestion) => void statAll(question));
 
-async function statAll({ directory, names, device, readsSamba }: StatQuestion): Promise<void> {
+async function statAll({ directory, names, device, readsSamba, posix }: StatQuestion): Promise<void> {
   const metadata = await inodeMetadata(readsSamba);
-  const stats = names.map((name) => {
-    const stat = statOf(`${directory}/${name}`, device);
-    return stat && metadata ? withDosInfo(stat, metadata.read(`${directory}/${name}`)) : stat;
+  const system = await extendedAttributes();
+  const stats = names.map((entry) => {
+    const name = `${directory}/${entry}`;
+    const found = statOf(name, device, posix);
+    if (found === null) return null;
+    const stat = metadata ? withDosInfo(toVfsStat(found), metadata.read(name)) : toVfsStat(found);
+    return posix ? withPosix(stat, found, readLabelsSync(system, name)) : stat;
   });
   parentPort?.postMessage({ stats } satisfies StatResponse);
 }
 
-function statOf(name: string, device: bigint): VfsStat | null {
+function statOf(name: string, device: bigint, allowsLink: boolean): BigIntStats | null {
   try {
     const stats = lstatSync(name, { bigint: true });
-    const served = (stats.isFile() || stats.isDirectory()) && stats.dev === device;
-    return served ? toVfsStat(stats) : null;
+    const isServed = stats.isFile() || stats.isDirectory() || (allowsLink && stats.isSymbolicLink());
+    return isServed && stats.dev === device ? stats : null;
   } catch {
     return null;
   }

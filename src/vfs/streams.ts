@@ -53,18 +53,19 @@ function streamsVfs(vfs: Vfs, store: StreamStore): Vfs {
       const ofFile = stat === null || file === null || !isRouted(path) ? null : await vfs.stat(file);
       return stat && ofFile ? asStreamOf(ofFile, stat) : stat;
     },
-    list: (path, after, limit) => orEmpty(path, routed.list(path, after, limit), { names: [], more: false }),
-    async *names(path) {
+    list: (path, after, limit, options) =>
+      orEmpty(path, routed.list(path, after, limit, options), { names: [], more: false }),
+    async *names(path, options) {
       try {
-        yield* routed.names(path);
+        yield* routed.names(path, options);
       } catch (error) {
         if (!isRouted(path) || !isAbsent(error)) throw error;
       }
     },
-    statAll: (path, names) =>
+    statAll: (path, names, options) =>
       orEmpty(
         path,
-        routed.statAll(path, names),
+        routed.statAll(path, names, options),
         names.map(() => null),
       ),
     setAttributes(path, attributes) {

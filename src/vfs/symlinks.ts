@@ -78,8 +78,12 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     call.catch(async (error: unknown) => ((await linkAt(path)) === null ? Promise.reject(error) : instead()));
   return {
     ...plain,
-    stat: (path, options) => orLink(path, plain.stat(path, options), () => statLink(path)),
-    async statAll(path, names) {
+    stat: (path, options) =>
+      options?.posix
+        ? plain.stat(path, options)
+        : orLink(path, plain.stat(path, options), () => statLink(path)),
+    async statAll(path, names, options) {
+      if (options?.posix) return plain.statAll(path, names, options);
       const stats = [...(await plain.statAll(path, names))];
       for (const [i, name] of names.entries()) {
         if (stats[i] !== null) continue;
@@ -89,11 +93,11 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
       return stats;
     },
     // A link to a directory is deleted like an empty directory; what it leads to stays.
-    list: (path, after, limit) =>
-      orLink(path, plain.list(path, after, limit), () => ({ names: [], more: false })),
-    async *names(path) {
+    list: (path, after, limit, options) =>
+      orLink(path, plain.list(path, after, limit, options), () => ({ names: [], more: false })),
+    async *names(path, options) {
       try {
-        yield* plain.names(path);
+        yield* plain.names(path, options);
       } catch (error) {
         if ((await linkAt(path)) === null) throw error;
       }

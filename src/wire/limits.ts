@@ -159,6 +159,10 @@ export const limits = {
   nfsListedNamesMax: 1_000_000,
   /** Entries in one page of a listing. */
   pageMax: 1_000,
+  /** The same with names alone: so many of the longest fit into a message. */
+  namesPageMax: 15_000,
+  /** Directories of one share that a node knows to be in its index. Beyond, it reads their entries again. */
+  indexedDirectoriesKeptMax: 100_000,
   /** WebDAV: connections of a node. */
   davConnectionsMax: 4_096,
   /** WebDAV: a request's body of XML, its elements, and how deep they stand in each other. */

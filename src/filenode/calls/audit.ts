@@ -80,6 +80,9 @@ function actionOf(request: v1.IFileRequest, response: v1.IFileResponse): string 
   if (request.stage?.files?.length) return response.error ? "write" : null;
   // A client that did not get the content opens the file next.
   if (request.fetch) return response.error || response.fetched?.whole ? "open-read" : null;
+  if (request.setAttributes)
+    return (request.setAttributes.size ?? null) === null ? "set-attributes" : "truncate";
+  if (request.symlink) return "symlink";
   if (request.remove) return "delete";
   if (request.makeDirectory) return "mkdir";
   if (request.rename) return "rename";

@@ -13,6 +13,9 @@ import { listCall } from "./list.js";
 import { ackLeaseCall, lockCall, posixLockCall, testLockCall } from "./lock.js";
 import { downgradeCall } from "./downgrade.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
+import { setAttributesCall } from "./posix-attributes.js";
+import { locateCall, symlinkCall, withoutHiddenNames } from "./posix-names.js";
+import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
 import { closeCall, syncForClose } from "./close.js";
 import { openCall } from "./open.js";
@@ -32,11 +35,17 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
   call.session.running.begin();
   call.counted.push(call.session.running);
   try {
-    return await run(core, call, authorize(core, call, request));
+    return await (call.session.record.posix ? runPosix : run)(core, call, authorize(core, call, request));
   } finally {
     closeDirectories(call);
     call.session.running.end();
   }
+}
+
+async function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
+  if (request.write || request.read) return run(core, call, request);
+  const share = targetOf(call.session, call.channel, request)?.share ?? "";
+  return withoutHiddenNames(core, share, await run(core, call, request));
 }
 
 function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {
@@ -58,7 +67,14 @@ function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Repl
   const { rename, link, put } = request;
   if (rename) return recordedIfRejected(core, call, () => renameCall(core, call, rename));
   if (request.remove?.tree) return removeTreeCall(core, call, request.remove);
-  if (request.remove) return removeCall(core, call, request.remove);
+  const { remove, setAttributes } = request;
+  // A removal that is replayed does not find the file that it expects.
+  if (remove && call.expected) return recordedIfRejected(core, call, () => removeCall(core, call, remove));
+  if (remove) return removeCall(core, call, remove);
+  if (setAttributes)
+    return recordedIfRejected(core, call, () => setAttributesCall(core, call, setAttributes));
+  if (request.symlink) return symlinkCall(core, call, request.symlink);
+  if (request.locate) return locateCall(core, call, request.locate);
   if (request.makeDirectory) return makeDirectoryCall(core, call, request.makeDirectory);
   if (link) return recordedIfRejected(core, call, () => linkCall(core, call, link));
   if (request.flush) return flushCall(core, call, request.flush);

@@ -33,6 +33,7 @@ export interface EffectRequest {
   readonly directory?: boolean;
   readonly description?: Uint8Array;
   readonly attributes?: number;
+  readonly posixAttributes?: Uint8Array;
   /** See `EffectRecord.descriptor`. */
   readonly descriptor?: Uint8Array | null | undefined;
   /** Of a call by path: the client's directory lease, which this call does not break. */
@@ -167,6 +168,7 @@ function effectRecord(call: Call, requested: EffectRequest): v1.IEffectRecord {
     directory: requested.directory ?? false,
     description: requested.description ?? null,
     attributes: requested.attributes ?? null,
+    posixAttributes: requested.posixAttributes ?? null,
     descriptor: requested.descriptor ?? null,
     parentKey: requested.parentKey ?? null,
     begunRevision: requested.seenRevision ?? 0,

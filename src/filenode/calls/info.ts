@@ -4,14 +4,14 @@ import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
-import { resolve, resolveShare } from "../resolve.js";
+import { permissionsOn, resolve, type Resolved, resolveShare } from "../resolve.js";
 import { fileInfo, observed } from "../files/handles.js";
 import { checkDeletable } from "../../vfs/permissions.js";
 import { modeOf } from "../commit/policy.js";
 import { deletePendingCommitted } from "../commit/sole.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, needFeature, onHandle, position, type Reply, executeToEnd } from "./call.js";
-import { effectCall } from "./effect.js";
+import { effectCall, untilNotOvertaken } from "./effect.js";
 import { statOfHandle } from "./open-reply.js";
 import { needAccess } from "./handle-access.js";
 import { allocate, setSparse } from "./sparse.js";
@@ -19,7 +19,11 @@ import { blockAllWrites, withWriteBarrier } from "./barrier.js";
 import { descriptorFor, setSecurity } from "./security.js";
 import { setWriteTime } from "./write-time.js";
 import { atPath, mustLocate } from "../files/locate.js";
-import type { HandleCall } from "../../access/table.js";
+import { type HandleCall, WRITES_DATA } from "../../access/table.js";
+import { mapGeneric } from "../../acl/rights.js";
+import type { VfsStat } from "../../vfs/api.js";
+import { readLink } from "../../vfs/directory.js";
+import { isElsewhere } from "../files/expected.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -31,13 +35,21 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
       const { path, stat } = await mustLocate(core, handle);
       const info = fileInfo(path, stat);
       info.deletePending = await isDeletePending(core, handle);
-      if (!request.descriptor) return { stat: { info } };
       const { share, vfs } = handle;
+      const reply: v1.IStatReply = { info };
+      if (request.maximalAccess)
+        reply.maximalAccess = await maximalAccess(core, call, { share, vfs, path }, stat);
+      if (!request.descriptor) return { stat: reply };
       const read = (path: string) => descriptorFor(core, call, { share, vfs, path }, stat.directory, parts);
-      return { stat: { info, descriptor: await atPath(core, handle, read) } };
+      return { stat: { ...reply, descriptor: await atPath(core, handle, read) } };
     };
     return onHandle(core, call, handle, parts & ~Part.SACL ? "readAcl" : "stat", query, !!request.modifying);
   }
+  if (!call.session.record.posix) return statByPath(core, call, request);
+  return untilNotOvertaken(core, call, () => statByPath(core, call, request));
+}
+
+async function statByPath(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
   core.admit(call.session);
   const needed =
     (request.descriptor ? access.readControl : 0) | (request.needsAccess ?? 0) | access.readAttributes;
@@ -51,8 +63,48 @@ export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequ
   const reply: v1.IStatReply = { info: fileInfo(resolved.link ?? resolved.path, stat) };
   if (resolved.link !== undefined) reply.info = { ...reply.info, link: true, realPath: resolved.path };
   if (request.descriptor) reply.descriptor = await descriptorFor(core, call, resolved, stat.directory);
+  if (request.maximalAccess) reply.maximalAccess = await maximalAccess(core, call, resolved, stat);
+  const { share, vfs, path } = resolved;
+  if (stat.posix?.symlink && request.linkTarget) reply.linkTarget = await linkTarget(resolved, stat);
+  if (
+    stat.posix &&
+    stat.directory &&
+    (await core.directoryIndexOf(share).add(vfs, [{ path, stat }])).size > 0
+  )
+    throw changedMeanwhile(path);
   core.admitReply(call.session);
   return { stat: reply };
+}
+
+export function changedMeanwhile(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.NOT_READY, `${path} changed meanwhile`, { retryAfterMs: 1 });
+}
+
+/** Another link may have taken the name since the stat. */
+async function linkTarget({ vfs, path }: Resolved, { fileId }: VfsStat): Promise<string> {
+  const [text] = await Promise.allSettled([readLink(vfs, path)]);
+  const now = await vfs
+    .stat(path, { bare: true })
+    .catch((error: unknown) => (isElsewhere(error) ? null : Promise.reject(error)));
+  if (now?.fileId !== fileId) throw changedMeanwhile(path);
+  if (text.status === "rejected") throw text.reason;
+  return text.value;
+}
+
+/** What an open with MAXIMUM_ALLOWED would be granted. */
+async function maximalAccess(
+  core: NodeCore,
+  call: Call,
+  place: Pick<Resolved, "share" | "vfs" | "path">,
+  { directory, readOnly, descriptor: stored }: VfsStat,
+): Promise<number> {
+  const { share, path } = place;
+  const permissions = core.aclMode(share) === "off" ? null : await permissionsOn(core, call, place);
+  const rights =
+    (await permissions?.rightsTo({ path, directory, stored }, access.maximumAllowed)) ?? access.all;
+  if (core.rightOf(core.identityOf(call.session), share) !== "write")
+    return rights & mapGeneric(access.genericRead | access.genericExecute);
+  return readOnly ? rights & ~WRITES_DATA : rights;
 }
 
 /** Any handle of the file, at any node, may have set delete pending. */

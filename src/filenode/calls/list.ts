@@ -1,12 +1,19 @@
+import type { Vfs, VfsStat } from "../../vfs/api.js";
+import { openDirectory } from "../../vfs/directory.js";
+import { isClientName, rejectReservedAlias } from "../../vfs/paths.js";
+import { unless } from "../../vfs/names.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { folded } from "../../wire/folded.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
 import type { NodeCore } from "../core.js";
 import { permissionsOn, resolve, type Resolved } from "../resolve.js";
+import { isElsewhere } from "../files/expected.js";
 import { entryInfo } from "../files/handles.js";
 import { type Call, handleOf, onHandle, type Reply } from "./call.js";
-import { missing } from "./info.js";
+import { untilNotOvertaken } from "./effect.js";
+import { changedMeanwhile, missing } from "./info.js";
 import { fileOfStream, isRoot, streamsDirectory } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 
@@ -28,12 +35,31 @@ export async function listCall(core: NodeCore, call: Call, request: v1.IListRequ
       atPath(core, handle, list),
     );
   }
+  if (!call.session.record.posix) return listByPath(core, call, request);
+  return untilNotOvertaken(core, call, () => listByPath(core, call, request));
+}
+
+async function listByPath(core: NodeCore, call: Call, request: v1.IListRequest): Promise<Reply> {
   core.admit(call.session);
   const wanted = { use: "read", access: access.readData, allowsRoot: true } as const;
   const resolved = await resolve(core, call, request, wanted);
   // A directory that appears now has not been authorized.
   if (resolved.permissions !== null && resolved.stat === null) missing(resolved.path);
-  return listDirectory(core, call, resolved, request);
+  const { share, path } = resolved;
+  const vfs = call.session.record.posix ? await openResolved(call, resolved) : resolved.vfs;
+  return listDirectory(core, call, { vfs, share, path }, request);
+}
+
+/** The share with that very directory open: another one may take its name at any time. */
+async function openResolved(call: Call, { vfs, path, stat }: Resolved): Promise<Vfs> {
+  if (!(stat ?? missing(path)).directory)
+    throw new HoldfastError(ErrorCode.NOT_A_DIRECTORY, `${path}: it is not a directory`);
+  const directory = await openDirectory(vfs, path).catch((error: unknown) => {
+    throw isElsewhere(error) ? changedMeanwhile(path) : error;
+  });
+  call.directories.push(directory);
+  if ((await directory.vfs.stat(path, { bare: true }))?.fileId !== stat?.fileId) throw changedMeanwhile(path);
+  return directory.vfs;
 }
 
 /** The named streams of an open file, or of the file that an open stream belongs to. */
@@ -54,24 +80,37 @@ async function listDirectory(
   { vfs, share, path }: Place,
   request: v1.IListRequest,
 ): Promise<Reply> {
-  const limit = Math.min(request.limit || limits.pageMax, limits.pageMax);
+  const hiding =
+    core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;
+  const entriesOf = async (names: readonly string[]): Promise<v1.IFileInfo[]> => {
+    if (request.namesOnly && hiding === null && !request.names?.length)
+      return names.map((name) => ({ name }));
+    const all = await vfs.statAll(path, names);
+    const stats = hiding === null ? all : await hiding.visible(path, names, all);
+    const isIndexed = call.session.record.posix && !request.namesOnly;
+    const shown = isIndexed ? await indexed(core, { vfs, share, path }, names, stats) : stats;
+    return shown.flatMap((stat, i) => {
+      const name = names[i] ?? "";
+      return stat === null ? [] : request.namesOnly ? { name } : entryInfo(name, stat);
+    });
+  };
+  if (request.names?.length) {
+    const entries = await entriesOf(await possibleNames(vfs, path, request.names));
+    core.admitReply(call.session);
+    return { list: { entries } };
+  }
+  const limitMax = request.namesOnly && hiding === null ? limits.namesPageMax : limits.pageMax;
+  const limit = Math.min(request.limit || limitMax, limitMax);
   // A client that does not use cached listings continues after its last entry: it needs one on each page but
   // the last.
   const kept = request.listing ? await core.listings.open(request.listing, vfs, share, path) : null;
-  const hiding =
-    core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;
-  const entries: v1.IFileInfo[] = [];
   // Without a kept listing, each page that the filter empties would read the directory again.
   const containing = kept === null ? "" : folded(request.containing ?? "");
   let after = request.after ?? "";
   for (;;) {
     const { names: read, more } = kept ? kept.names.page(after, limit) : await vfs.list(path, after, limit);
     const names = containing === "" ? read : read.filter((name) => folded(name).includes(containing));
-    const all = await vfs.statAll(path, names);
-    const stats = hiding === null ? all : await hiding.visible(path, names, all);
-    stats.forEach((stat, i) => {
-      if (stat !== null) entries.push(entryInfo(names[i] ?? "", stat));
-    });
+    const entries = await entriesOf(names);
     after = read.at(-1) ?? after;
     core.admitReply(call.session);
     if (more && (kept === null || hiding !== null) && entries.length === 0) continue;
@@ -80,4 +119,32 @@ async function listDirectory(
     if (!more && kept !== null) core.listings.close(kept.id);
     return { list: { entries, more, after, listing: kept?.id ?? 0 } };
   }
+}
+
+function below(directory: string, name: string): string {
+  return directory === "" ? name : `${directory}/${name}`;
+}
+
+/** Of the names that a client has chosen, those that a listing could have. */
+async function possibleNames(vfs: Vfs, directory: string, asked: readonly string[]): Promise<string[]> {
+  if (asked.length > limits.pageMax)
+    throw new HoldfastError(ErrorCode.LIMIT_EXCEEDED, `a listing takes at most ${limits.pageMax} names`);
+  const names: string[] = [];
+  for (const name of asked.filter(isClientName))
+    if (await unless(ErrorCode.OBJECT_NAME_INVALID, rejectReservedAlias(vfs, below(directory, name))))
+      names.push(name);
+  return names;
+}
+
+/** The stats, once the directories among them can be located. One that has moved meanwhile is left out. */
+async function indexed(
+  core: NodeCore,
+  { vfs, share, path }: Place,
+  names: readonly string[],
+  stats: readonly (VfsStat | null)[],
+): Promise<readonly (VfsStat | null)[]> {
+  const pathOf = (i: number) => below(path, names[i] ?? "");
+  const directories = stats.flatMap((stat, i) => (stat?.directory ? { path: pathOf(i), stat } : []));
+  const moved = await core.directoryIndexOf(share).add(vfs, directories);
+  return moved.size === 0 ? stats : stats.map((stat, i) => (moved.has(pathOf(i)) ? null : stat));
 }

@@ -10,9 +10,10 @@ import type { OpenHandle } from "../sessions/sessions.js";
 import { type Call, handleOf, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
+import { labelsOfNew, needPosixSession } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
-import { fileOfStream } from "../../wire/paths.js";
+import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { atPath } from "../files/locate.js";
 import { quoted } from "../../wire/shell.js";
 
@@ -44,6 +45,7 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
       path,
       fileId: source?.fileId ?? "",
       directory: !!source?.directory,
+      symlink: !!source?.posix?.symlink,
     });
     return {
       kind: v1.EffectKind.EFFECT_RENAME,
@@ -57,8 +59,9 @@ export function renameCall(core: NodeCore, call: Call, request: v1.IRenameReques
   });
 }
 
-/** Gives an open file a second name. */
+/** Gives a second name to an open file, or in a POSIX session to what a path names. */
 export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
+  if (!request.handle && request.path) return linkByPath(core, call, request);
   const handle = handleOf(call.session, request.handle);
   if (fileOfStream(handle.path) !== null)
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${handle.path}: a stream has no hard links`);
@@ -73,6 +76,25 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
       seenRevision,
       ...(await newNameFor(core, call, handle, newName)),
     })),
+  );
+}
+
+/** As through a handle, it is for those who may write the file. */
+function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
+  needPosixSession(call, "a link by path");
+  const newName = newNameOf(core, call, request);
+  return byPath(
+    core,
+    call,
+    request,
+    { use: "write", access: access.writeData },
+    async ({ vfs, share, path, stat }) => {
+      const { fileId = "", directory = false, posix } = existing(call, path, stat) ?? {};
+      if (directory)
+        throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: a directory has one name only`);
+      const target = await newName({ vfs, share, path, fileId, directory, symlink: !!posix?.symlink });
+      return { kind: v1.EffectKind.EFFECT_LINK, share, path, fileId, ...target };
+    },
   );
 }
 
@@ -100,6 +122,8 @@ async function newNameFor(
 interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
   readonly fileId: string;
   readonly directory: boolean;
+  /** It has no descriptor of its own. */
+  readonly symlink?: boolean;
 }
 
 /** The part of an effect request that describes the new name, which is resolved again for each attempt. */
@@ -111,6 +135,8 @@ function newNameOf(
   const asked = request.targetPath ?? "";
   const replace = request.replace ?? false;
   return async (source) => {
+    if (isRemoved(source.path))
+      throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, "the file was removed");
     const named = { share: source.share, path: asked, ignoreCase: request.ignoreCase };
     const creates = source.directory ? "directory" : "file";
     const wanted = {
@@ -119,6 +145,7 @@ function newNameOf(
       access: replace ? access.delete : 0,
       creates,
       replaces: true,
+      isTarget: true,
     } as const;
     const { vfs, path, stat, permissions } = await resolve(core, call, named, wanted, source);
     if (fileOfStream(path) !== fileOfStream(source.path))
@@ -133,8 +160,14 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
-    const targetFileId = await targetOf(vfs, source, targetPath, target, replace);
-    const leaves = source.fileId !== "" && parentOf(targetPath) !== parentOf(source.path);
+    const targetFileId = await (call.session.record.posix ? posixTargetOf : targetOf)(
+      vfs,
+      source,
+      targetPath,
+      target,
+      replace,
+    );
+    const leaves = source.fileId !== "" && !source.symlink && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
       descriptor: leaves ? await permissions?.attributeIfInherited(source) : null,
@@ -167,6 +200,20 @@ async function targetOf(
       `${targetPath} is ${target.directory ? "a directory" : "read-only"}, which is not replaced`,
       { next: target.directory ? "remove it first" : "make it writable or remove it first" },
     );
+  return target.fileId;
+}
+
+/** The same as for rename(2): a file replaces a file, read-only or not, and a directory an empty directory. */
+async function posixTargetOf(
+  vfs: Vfs,
+  { share, path, fileId, directory }: Source,
+  targetPath: string,
+  target: VfsStat | null,
+  replace: boolean,
+): Promise<string> {
+  if (target === null || !replace || fileId === "") return target?.fileId ?? "";
+  if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
+  await checkRemovable(vfs, share, targetPath, target, directory);
   return target.fileId;
 }
 
@@ -213,7 +260,8 @@ export async function checkRemovable(
       stat.directory ? ErrorCode.FILE_IS_A_DIRECTORY : ErrorCode.NOT_A_DIRECTORY,
       `${path}: it is a ${stat.directory ? "directory" : "file"}`,
     );
-  if (stat.readOnly)
+  // In a POSIX session the mode of a file says nothing about its name.
+  if (stat.readOnly && stat.posix === undefined)
     throw new HoldfastError(ErrorCode.CANNOT_DELETE, `${path}: it is read-only`, {
       next: `holdfast files attrib --writable ${quoted(`${share}:/${path}`)}`,
     });
@@ -252,6 +300,7 @@ export async function makeDirectoryCall(
       directory: true,
       fileId: stat?.fileId ?? "",
       descriptor: await permissions?.attributeOfNew({ path, directory: true }),
+      ...labelsOfNew(call, request),
       ...(staged === null ? {} : { description: staged }),
     };
   });

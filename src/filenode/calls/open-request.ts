@@ -11,6 +11,7 @@ import { isInSnapshot } from "../../wire/paths.js";
 import type { Resolved, Wanted } from "../resolve.js";
 import type { NodeCore } from "../core.js";
 import { type Call, needFeature } from "./call.js";
+import { isSymlink, labelsOfNew } from "./posix-change.js";
 import { useOf } from "./rights.js";
 
 const { CREATE, OPEN, OPEN_IF, OVERWRITE, OVERWRITE_IF, SUPERSEDE } = v1.Disposition;
@@ -44,6 +45,7 @@ function accessNeeded(request: v1.IOpenRequest): number {
 export function checkDisposition({ path, link, stat }: Resolved, request: v1.IOpenRequest): void {
   const { deleteOnClose, fileAttributes, sparesMarked } = request;
   if (isInSnapshot(path) && (deleteOnClose || replacesContent(request))) throw writeProtected(path);
+  if (stat?.posix?.symlink && request.disposition !== CREATE) throw isSymlink(path);
   if (link !== undefined && deleteOnClose)
     throw new HoldfastError(
       ErrorCode.ACCESS_DENIED,
@@ -108,6 +110,7 @@ export function openCommand(
     maximalAccess: access.all,
     closeMyOrphans: request.closeMyOrphans ?? false,
     handleId,
+    ...labelsOfNew(call, request),
     ...(request.putsOnly && { putsOnly: true }),
   };
 }

@@ -38,6 +38,7 @@ const OWN_RESULT_CAUSES: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FILE_IS_A_DIRECTORY,
   ErrorCode.OBJECT_NAME_COLLISION,
   ErrorCode.PRECONDITION_FAILED,
+  ErrorCode.STALE_FILE_ID,
 ]);
 
 /**

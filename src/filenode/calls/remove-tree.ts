@@ -2,9 +2,10 @@ import { DirectoryRight } from "../../acl/rights.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
-import type { Vfs } from "../../vfs/api.js";
+import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import type { Caller, Resolved } from "../resolve.js";
+import { unindex } from "../files/directory-index.js";
 import { goneName } from "../effects/sweep.js";
 import { ensureEffectsDirectory } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
@@ -23,13 +24,18 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,
   );
   let removed: { readonly vfs: Vfs; readonly path: string; readonly home: string } | undefined;
+  const directories = new Map<string, string>();
   const reply = await byPath(core, call, request, DELETES, async (resolved) => {
     const { vfs, share, path, stat } = resolved;
     const there = existing(call, path, stat);
     if (there !== null) {
       await checkRemovable(vfs, share, path, there, true, true);
       const below: string[] = [];
-      const onEntry = call.trail && ((inside: string) => void below.push(inside.slice(path.length + 1)));
+      directories.set(path, there.fileId);
+      const onEntry = (inside: string, { directory, fileId }: VfsStat) => {
+        if (call.trail !== undefined) below.push(inside.slice(path.length + 1));
+        if (directory) directories.set(inside, fileId);
+      };
       if (isSubtree(there)) await checkRemovableBelow(core, call, resolved, onEntry);
       if (call.trail !== undefined) call.trail.below = below;
     }
@@ -47,7 +53,17 @@ export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRe
   // What is left of it goes with the next sweep.
   if (removed !== undefined)
     void removeFromWorkspaces(removed.vfs, removed.path, targetPath, removed.home).catch(() => undefined);
+  if (removed !== undefined) void unindexTree(removed.vfs, directories).catch(() => undefined);
   return reply;
+}
+
+/** By path, the top first. Nothing below a directory without an entry has one. */
+async function unindexTree(vfs: Vfs, directories: ReadonlyMap<string, string>): Promise<void> {
+  let isIndexed = false;
+  for (const [path, fileId] of directories) {
+    isIndexed = (await unindex(vfs, path, fileId)) || isIndexed;
+    if (!isIndexed) return;
+  }
 }
 
 /**
@@ -58,7 +74,7 @@ export function checkRemovableBelow(
   core: NodeCore,
   caller: Caller,
   { vfs, share, path: top, permissions }: Resolved,
-  onEntry?: (path: string) => void,
+  onEntry?: (path: string, stat: VfsStat) => void,
 ): Promise<void> {
   const denied = () => deniedBelow(top, core.identityOf(caller.session).name, "delete");
   const rightsTo = async (path: string, directory: boolean) =>
@@ -79,7 +95,7 @@ export function checkRemovableBelow(
       await (isChangeable ??= checkChangeable(vfs, path, directory));
       await checkRemovable(vfs, share, inside, stat, stat.directory, true);
       if (guardsFiles(directory)) await checkDeletable(vfs, inside, (await vfs.stat(inside)) ?? stat);
-      onEntry?.(inside);
+      onEntry?.(inside, stat);
       if (isSubtree(stat)) await walk(inside);
     });
   };

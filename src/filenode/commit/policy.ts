@@ -94,7 +94,11 @@ const POLICY: { readonly [O in keyof Operations]: (core: NodeCore, subject: Oper
     if (!core.has("earlyResponses") || handle?.commitState.respondsEarly === false) return "await";
     // The removal of a tree and a directory with staged files go on in the work directory.
     if (kind === EFFECT_RENAME) return parentOf(targetPath ?? "") === EFFECTS_DIRECTORY ? "await" : "defer";
-    return kind === EFFECT_DELETE || (kind === EFFECT_MKDIR && !description) ? "defer" : "await";
+    return kind === EFFECT_DELETE ||
+      kind === v1.EffectKind.EFFECT_SYMLINK ||
+      (kind === EFFECT_MKDIR && !description)
+      ? "defer"
+      : "await";
   },
 
   outcome(core, { session, record }) {

@@ -25,6 +25,20 @@ export function directoryAttributesOf(attributes: number): VfsAttributes {
     : { marks: dosAttributes };
 }
 
+/** The mode, uid and gid that an effect of a POSIX session sets; empty: it names none. */
+export function labelsOf({ posixAttributes }: Effect): VfsAttributes {
+  if (posixAttributes.length === 0) return {};
+  const { mode, uid, gid } = v1.SetAttributesRequest.decode(posixAttributes).posix ?? {};
+  return { labels: { mode: mode ?? undefined, uid: uid ?? undefined, gid: gid ?? undefined } };
+}
+
+/** Null: a new file needs nothing beyond what the storage gives it. */
+export function attributesOfNew(effect: Effect, directory: boolean): VfsAttributes | null {
+  if ((effect.attributes & KEPT_ATTRIBUTES) === 0)
+    return effect.posixAttributes.length > 0 ? labelsOf(effect) : null;
+  return { ...(directory ? directoryAttributesOf : attributesOf)(effect.attributes), ...labelsOf(effect) };
+}
+
 /** Sets attributes or times of the file that the intent named. */
 export async function setAttributes(vfs: Vfs, effect: Effect): Promise<EffectOutcome> {
   const stat = await expectIdentity(vfs, effect.path, effect.fileId, OPEN_FILE_REPLACED);

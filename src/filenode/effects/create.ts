@@ -1,11 +1,10 @@
 import { closing } from "../../runtime/closing.js";
-import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
-import { attributesOf } from "./attributes.js";
+import { attributesOfNew } from "./attributes.js";
 import { makeAsIn } from "./birth.js";
 import { collision, effectName, ensureEffectsDirectory, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
@@ -45,8 +44,8 @@ export async function makeOwnFile(
   await makeAsIn(vfs, effect.path, own, "file");
   crashPoint(made);
   await protectNew(vfs, own, effect);
-  if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
-    await vfs.setAttributes(own, attributesOf(effect.attributes));
+  const attributes = attributesOfNew(effect, false);
+  if (attributes !== null) await vfs.setAttributes(own, attributes);
   if (isSynced) await Promise.all([syncFile(vfs, own), vfs.syncDirectory(EFFECTS_DIRECTORY)]);
 }
 

@@ -8,11 +8,10 @@ import { closing } from "../../runtime/closing.js";
 import type { Vfs, VfsAttributes, VfsStat } from "../../vfs/api.js";
 import { collision, expectIdentity } from "../../vfs/names.js";
 import { parentOf } from "../../vfs/paths.js";
-import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { crashPoint } from "../crash-points.js";
-import { attributesOf, directoryAttributesOf } from "./attributes.js";
+import { attributesOfNew } from "./attributes.js";
 import { syncFile } from "./create.js";
 import {
   type Effect,
@@ -53,7 +52,7 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
       size: 0,
       directory,
       createAction: v1.CreateAction.CREATED,
-      stat: attributes === null ? stat : undefined,
+      stat: attributes === null && !effect.posix ? stat : undefined,
     };
   };
 
@@ -65,12 +64,6 @@ export async function createInPlace(vfs: Vfs, effect: Effect, how: EffectRun): P
   return closing(await vfs.create(effect.path), async (file) =>
     finish(await orOutcomeUnknown(effect, () => file.stat()), () => file.sync()),
   );
-}
-
-/** Null: it needs nothing beyond what the storage gives it. */
-function attributesOfNew(effect: Effect, directory: boolean): VfsAttributes | null {
-  if ((effect.attributes & KEPT_ATTRIBUTES) === 0) return null;
-  return (directory ? directoryAttributesOf : attributesOf)(effect.attributes);
 }
 
 async function setOrUndo(

@@ -1,6 +1,7 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
+import { asPosix } from "../../vfs/as-posix.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import { checkSyncable } from "../../vfs/permissions.js";
 import { afterRejection } from "./after-rejection.js";
@@ -8,6 +9,8 @@ import { setAttributes } from "./attributes.js";
 import { appendData, resolveAppend } from "./append.js";
 import { createFile } from "./create.js";
 import { canBeInPlace, createInPlace } from "./in-place.js";
+import { removeOpen, replaceOpen } from "./keep-open.js";
+import { createSymlink, setPosixAttributes } from "./posix.js";
 import { makeDirectory } from "./make-directory.js";
 import { continueOnCopy } from "./fence.js";
 import { effectName, effectOfName, removeTemporary, stagedName } from "../../vfs/names.js";
@@ -38,7 +41,7 @@ export type { EffectOutcome } from "./outcome.js";
  * version 5).
  */
 export async function performEffect(
-  vfs: Vfs,
+  share: Vfs,
   record: v1.IEffectRecord,
   data?: Uint8Array,
   how: EffectRun = "first",
@@ -46,6 +49,7 @@ export async function performEffect(
   inPlace = false,
 ): Promise<EffectOutcome> {
   const effect = new v1.EffectRecord(record) as Effect;
+  const vfs = effect.posix ? asPosix(share) : share;
   if (how !== "resolve") await checkSyncable(vfs, effect);
   if (inPlace && canBeInPlace(effect)) {
     if (how === "resolve") await orOutcomeUnknown(effect, () => removeTemporaryNames(vfs, effect));
@@ -202,13 +206,16 @@ function act(
     case v1.EffectKind.EFFECT_SUPERSEDE:
       return supersedeFile(vfs, effect, how);
     case v1.EffectKind.EFFECT_DELETE:
-      return deleteNamed(vfs, effect, how);
+      return effect.keepsOpen ? removeOpen(vfs, effect, how !== "resolve") : deleteNamed(vfs, effect, how);
     case v1.EffectKind.EFFECT_RENAME:
-      return renameNamed(vfs, effect, how);
+      if (!effect.keepsOpen) return renameNamed(vfs, effect, how);
+      return replaceOpen(vfs, effect, how !== "resolve", () => renameNamed(vfs, effect, how));
+    case v1.EffectKind.EFFECT_SYMLINK:
+      return createSymlink(vfs, effect, how);
     case v1.EffectKind.EFFECT_LINK:
       return linkNamed(vfs, effect);
     case v1.EffectKind.EFFECT_TRUNCATE:
-      return truncateFile(vfs, effect);
+      return (effect.posixAttributes.length > 0 ? setPosixAttributes : truncateFile)(vfs, effect);
     case v1.EffectKind.EFFECT_APPEND:
       return data === undefined ? resolveAppend(vfs, effect) : appendData(vfs, effect, data);
     case v1.EffectKind.EFFECT_FENCE:
@@ -216,7 +223,7 @@ function act(
     case v1.EffectKind.EFFECT_PUT:
       return isStaged(effect) ? putStaged(workspace, effect) : putSmall(workspace, effect, how, data);
     case v1.EffectKind.EFFECT_SET_ATTRIBUTES:
-      return setAttributes(vfs, effect);
+      return (effect.posixAttributes.length > 0 ? setPosixAttributes : setAttributes)(vfs, effect);
     case v1.EffectKind.EFFECT_HOLD:
       // What was made stands, and what was open has ended with its node.
       return Promise.resolve({ fileId: "", size: 0, directory: true });

@@ -1,10 +1,9 @@
-import { KEPT_ATTRIBUTES } from "../../wire/attributes.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
-import { directoryAttributesOf } from "./attributes.js";
+import { attributesOfNew } from "./attributes.js";
 import { birthplace, makeAsIn } from "./birth.js";
 import {
   collision,
@@ -43,8 +42,8 @@ export async function makeDirectory(vfs: Vfs, effect: Effect): Promise<EffectOut
   crashPoint("mkdir.temp");
   if (effect.description.length > 0) await protectStaged(vfs, own, effect);
   await protectNew(vfs, own, effect);
-  if ((effect.attributes & KEPT_ATTRIBUTES) !== 0)
-    await vfs.setAttributes(own, directoryAttributesOf(effect.attributes));
+  const attributes = attributesOfNew(effect, true);
+  if (attributes !== null) await vfs.setAttributes(own, attributes);
   const fileId = (await vfs.stat(own))?.fileId ?? "";
   await writeNote(vfs, note, fileId);
   crashPoint("mkdir.marked");

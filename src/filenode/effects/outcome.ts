@@ -13,6 +13,8 @@ export interface EffectOutcome {
   readonly createAction?: v1.CreateAction;
   /** Of an append that stands elsewhere than its intent says: an earlier attempt has put it there. */
   readonly offset?: number;
+  /** The hidden name of a file that has lost its name while it is open. */
+  readonly keptAt?: string;
   /** Of a new file or directory, if the effect has looked at it after its last change. It is not committed. */
   readonly stat?: VfsStat | undefined;
 }

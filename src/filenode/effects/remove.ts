@@ -2,6 +2,7 @@ import { ErrorCode } from "../../wire/errors.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
+import { unindex } from "../files/directory-index.js";
 import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { ensureEffectsDirectory, removeEmptyDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import type { Effect, EffectOutcome, EffectRun } from "./outcome.js";
@@ -24,6 +25,7 @@ export async function deleteNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   crashPoint("delete.unlinked");
   await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("delete.synced");
+  if (effect.directory) await unindex(vfs, effect.path, effect.fileId);
   return GONE;
 }
 

@@ -3,6 +3,7 @@ import type { Vfs, VfsStat } from "../../vfs/api.js";
 import { crashPoint } from "../crash-points.js";
 import { EFFECTS_DIRECTORY, parentOf } from "../../vfs/paths.js";
 import type { OwnedStat } from "../../vfs/permissions.js";
+import { reindex, unindex } from "../files/directory-index.js";
 import { birthplace, graveOf, removeBeside, unlinkName } from "./birth.js";
 import { collision, effectName, ensureEffectsDirectory, removeIfThere, unless } from "../../vfs/names.js";
 import { type Effect, type EffectOutcome, type EffectRun, outcomeClassOf } from "./outcome.js";
@@ -39,6 +40,10 @@ export async function renameNamed(vfs: Vfs, effect: Effect, how: EffectRun): Pro
   if (parentOf(effect.path) !== parentOf(effect.targetPath)) await vfs.syncDirectory(parentOf(effect.path));
   crashPoint("rename.synced");
   const now = ours(target) ? target : source;
+  if (now?.directory && parentOf(effect.targetPath) !== EFFECTS_DIRECTORY) {
+    if (effect.targetFileId !== "") await unindex(vfs, effect.targetPath, effect.targetFileId);
+    await reindex(vfs, { path: effect.targetPath, stat: now });
+  }
   return { fileId: effect.fileId, size: now?.size ?? 0, directory: now?.directory ?? false };
 }
 

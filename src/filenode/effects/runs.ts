@@ -349,6 +349,7 @@ function finishOf(record: v1.IEffectRecord, outcome: EffectOutcome): v1.IFinishE
     ...(record.handleId?.length && record.kind === v1.EffectKind.EFFECT_DELETE
       ? {} // The close that triggered it has stored its own response.
       : { outcome: v1.FileResponse.encode(effectReply(stands)).finish() }),
+    ...(outcome.keptAt ? { keptAt: outcome.keptAt } : {}),
     ...(outcome.createAction === undefined ? {} : { createAction: outcome.createAction }),
   };
 }

@@ -1,10 +1,11 @@
 import { Attribute } from "../../wire/attributes.js";
 import { errnoOf } from "../../wire/errno.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { v1 } from "../../wire/index.js";
+import { fromBigInt, v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { access } from "../../wire/access.js";
-import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import type { PosixStat, Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
+import { asPosix } from "../../vfs/as-posix.js";
 import type { NodeCore } from "../core.js";
 import { ABSENT } from "../../vfs/names.js";
 import { idKey } from "../ids.js";
@@ -30,7 +31,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
   else {
     if (handle !== undefined) dropHandle(core, handle);
     const file = core.files.take(record.share ?? "", record.fileId ?? "");
-    handle = new OpenHandle(session, record, vfs, file);
+    handle = new OpenHandle(session, record, session.record.posix ? asPosix(vfs) : vfs, file);
     session.handles.set(key, handle);
   }
   const { openFile } = handle;
@@ -302,6 +303,16 @@ export function entryInfo(name: string, stat: VfsStat): v1.IFileInfo {
     ...(stat.reservedBytes ? { reservedBytes: stat.reservedBytes } : {}),
     ...(stat.archived ? { archived: true } : {}),
     ...(stat.link ? { link: true } : {}),
+    ...(stat.posix ? { posix: posixInfo(stat.posix) } : {}),
+  };
+}
+
+function posixInfo({ inode, changedNs, accessedMs, accessedTicks, ...plain }: PosixStat): v1.IPosixInfo {
+  return {
+    ...plain,
+    inode: fromBigInt(inode),
+    changedNs: fromBigInt(changedNs < 0n ? 0n : BigInt.asUintN(64, changedNs)),
+    accessed: { ms: Math.max(0, accessedMs), beforeEpochMs: Math.max(0, -accessedMs), ticks: accessedTicks },
   };
 }
 

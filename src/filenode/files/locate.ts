@@ -7,9 +7,11 @@ import { ABSENT, OPEN_FILE_REPLACED } from "../../vfs/names.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { withoutBirth } from "../../wire/file-ids.js";
 import { v1 } from "../../wire/index.js";
+import { isBelow } from "../../wire/paths.js";
 import { sameBytes } from "../../wire/same-bytes.js";
 import { isSole } from "../commit/policy.js";
 import type { NodeCore } from "../core.js";
+import { hiddenNames, loserOf } from "../effects/keep-open.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
 /** A handle's record, and its share. */
@@ -38,15 +40,23 @@ export async function locate(core: NodeCore, { record, vfs }: Opened): Promise<L
     const { error, handles, effects } = await core.options.coordinator.query({ file });
     if (error) throw HoldfastError.fromDetail(error);
     const { path, changedRevision } = handles?.find(({ id }) => sameBytes(id, record.id)) ?? record;
-    const rename = effects?.find((each) => each.kind === v1.EffectKind.EFFECT_RENAME && each.path === path);
+    const rename = effects?.find((each) => pathsDuring(each, path ?? "").length > 0);
     // No rename has begun or ended since before the last stats.
     const now = `${changedRevision} ${rename?.id}`;
     if (now === known) return null;
     known = now;
     // In the order in which the file moves.
-    paths = rename ? [path ?? "", rename.targetPath ?? ""] : [path ?? ""];
+    paths = [path ?? "", ...(rename ? pathsDuring(rename, path ?? "") : [])];
   }
   throw renamedMeanwhile(record);
+}
+
+/** Where an effect without an outcome may have taken what was at `path`. */
+export function pathsDuring(effect: v1.IEffectRecord, path: string): string[] {
+  if (effect.keepsOpen && loserOf(effect).path === path) return hiddenNames(effect);
+  const from = effect.path ?? "";
+  const moves = effect.kind === v1.EffectKind.EFFECT_RENAME && (path === from || isBelow(path, from));
+  return moves ? [`${effect.targetPath}${path.slice(from.length)}`] : [];
 }
 
 /** The same; throws if the file is gone. */

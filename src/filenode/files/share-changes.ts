@@ -3,7 +3,7 @@ import { v1 } from "../../wire/index.js";
 import type { ChangeScope, ShareChange } from "../api.js";
 import type { DeferredCommands } from "../commit/queue.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
-import { fileOfStream } from "../../wire/paths.js";
+import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { ChangeListeners } from "./change-listeners.js";
 
 /** What the effects that change a directory do to the name in it. */
@@ -11,6 +11,7 @@ const ACTIONS = new Map<v1.EffectKind, ShareChange["action"]>([
   [v1.EffectKind.EFFECT_CREATE, "added"],
   [v1.EffectKind.EFFECT_MKDIR, "added"],
   [v1.EffectKind.EFFECT_LINK, "added"],
+  [v1.EffectKind.EFFECT_SYMLINK, "added"],
   [v1.EffectKind.EFFECT_DELETE, "removed"],
   [v1.EffectKind.EFFECT_RENAME, "renamed"],
   [v1.EffectKind.EFFECT_OVERWRITE, "modified"],
@@ -93,6 +94,7 @@ export class ShareChanges {
   }
 
   private tell(told: ShareChange | null, key = ""): void {
+    if (isRemoved(told?.path ?? "")) return;
     // Whatever happens to a stream modifies its file.
     const file = fileOfStream(told?.path ?? "");
     const change =

@@ -29,7 +29,9 @@ export function beginEffect(tx: Tx, command: Decoded<v1.IBeginEffect>): v1.IComm
   const given = orEmpty(command.effect, v1.EffectRecord);
   if (given.kind === v1.EffectKind.EFFECT_FOREIGN) return beginForeign(tx, command);
   if (given.kind === v1.EffectKind.EFFECT_HOLD) return beginHold(tx, command);
-  const known = given.kind !== v1.EffectKind.EFFECT_PUT || tx.has("puts");
+  const known =
+    (given.kind !== v1.EffectKind.EFFECT_PUT || tx.has("puts")) &&
+    (given.kind !== v1.EffectKind.EFFECT_SYMLINK || tx.has("posix"));
   if (v1.EffectKind[given.kind] === undefined || !known)
     return fail(ErrorCode.INVALID_ARGUMENT, `effect kind ${given.kind} is unknown`);
   const id = idOf(given.handleId);
@@ -74,7 +76,9 @@ function effectProblem(
     markUsed(tx, handle);
     return pathProblem("target path", given.targetPath);
   }
-  if (!given.path) return fail(ErrorCode.INVALID_ARGUMENT, "the effect names neither a handle nor a path");
+  const mayBeRoot = session.r.posix && given.kind === v1.EffectKind.EFFECT_SET_ATTRIBUTES;
+  if (!given.path && !mayBeRoot)
+    return fail(ErrorCode.INVALID_ARGUMENT, "the effect names neither a handle nor a path");
   return firstProblem(
     shareProblem(tx.store.share(given.share), given.share),
     pathProblem("path", given.path),

@@ -1,7 +1,7 @@
 import { ErrorCode } from "../../wire/errors.js";
 import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
-import { fileOfStream } from "../../wire/paths.js";
+import { fileOfStream, isRemoved } from "../../wire/paths.js";
 import { v1 } from "../../wire/index.js";
 import { EventKind } from "../events.js";
 import { bytesOf, type Id, idOf, shortHex } from "../ids.js";
@@ -65,7 +65,8 @@ export function closeHandle(
   const parentKey = parentKeyOf(tx, handle);
   if (wasOpen && !unmodified && mayHaveWritten(handle)) noteChanged(tx, handle);
   letGo(tx, handle);
-  const effect = wasOpen && DELETES[reason] ? deleteEffect(tx, handle, reason, parentKey) : null;
+  const effect =
+    wasOpen && (DELETES[reason] || isKept(handle)) ? deleteEffect(tx, handle, reason, parentKey) : null;
   entomb(tx, handle, effect, reason === "client" ? "" : text);
   report(tx, handle, reason, text);
   return effect;
@@ -120,7 +121,7 @@ function cancelLocksOf(tx: Tx, handle: HandleRow): void {
  */
 function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey: Id): EffectRow | null {
   const deletes = handle.extras?.deletes;
-  if (!deletes && !handle.deleteInitial && !handle.deleteSet) return null;
+  if (!deletes && !handle.deleteInitial && !handle.deleteSet && !isKept(handle)) return null;
   const { share } = handle;
   const path = deletes ? (fileOfStream(handle.path) ?? "") : handle.path;
   const file = {
@@ -132,6 +133,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
     .filter((other) => other !== handle && other.holds && other.fileId === file.fileId);
   const heir = [...others].sort(byHandleId)[0];
   if (heir !== undefined) {
+    if (isKept(heir)) return null;
     passDelete(tx, heir, parentKey);
     if (tx.has("deleteBreaksHandles")) recallHandles(tx, handle, file.fileId);
     return null;
@@ -155,6 +157,11 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
   });
   if (!byClient) tellOwner(tx, effect);
   return effect;
+}
+
+/** Its file has lost its name, and is kept only for its handles (semantics.md P7). */
+function isKept(handle: HandleRow): boolean {
+  return handle.session.r.posix && isRemoved(handle.path);
 }
 
 /** Clients that only cache a handle of a file that is to be deleted are asked to close it. */

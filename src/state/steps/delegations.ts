@@ -31,6 +31,8 @@ export function recallBeforeEffect(tx: Tx, fence: v1.IFence | null, effect: v1.I
   const isOpen = !!effect.handleId?.length || effect.kind === v1.EffectKind.EFFECT_FENCE;
   const names = [...(isOpen ? [] : [path]), ...(effect.targetPath ? [effect.targetPath] : [])];
   const directories = names.map(directoryOf);
+  // The directory that is replaced has to be empty.
+  if (effect.posix && effect.directory && effect.targetFileId) directories.push(effect.targetPath ?? "");
   const holders = directories.flatMap((directory) => delegated.at(share, directory));
   const moves = !!effect.directory && MOVES.has(effect.kind ?? 0);
   if (moves) holders.push(...delegated.at(share, path), ...delegated.below(share, path));

@@ -15,6 +15,7 @@ const { EFFECT_CREATE, EFFECT_DELETE, EFFECT_MKDIR, EFFECT_RENAME } = v1.EffectK
 const KINDS: ReadonlySet<v1.EffectKind> = new Set([
   EFFECT_CREATE,
   EFFECT_MKDIR,
+  v1.EffectKind.EFFECT_SYMLINK,
   EFFECT_RENAME,
   EFFECT_DELETE,
 ]);
@@ -30,6 +31,7 @@ export function allowEarly(tx: Tx, { r }: EffectRow, parentKey = r.parentKey): v
       !isAwaited(tx, r.share, path) &&
       // Other handles learn of a new path from the outcome.
       handles.paths.at(r.share, path).every(({ id }) => id === idOf(r.handleId)) &&
+      !(r.posix && handles.paths.hasBelow(r.share, path)) &&
       // A new owner has to find the directory.
       !mayBeDeleted(tx, r.share, parent) &&
       // The outcome would send a lease break.

@@ -58,7 +58,11 @@ function before(tx: Tx, next: v1.IEffectRecord): EffectRow | null {
       if (effectsConflict(effect.r.kind, kind)) return effect;
     }
     if (!next.directory) continue;
-    for (const effect of effects.below(share, path)) if (effectReach(effect.r.kind).name) return effect;
+    for (const effect of effects.below(share, path)) {
+      // Elsewhere a change of data has a handle, and that keeps the directories above it in place.
+      const isMoved = (next.posix || effect.r.posix) && effectReach(kind).name;
+      if (effectReach(effect.r.kind).name || isMoved) return effect;
+    }
   }
   if (!next.fileId) return null;
   for (const effect of effects.ofFile(share, next.fileId)) {

@@ -34,6 +34,7 @@ import { deferDelete, isPendingElsewhere, openStreams } from "./streams.js";
 import { appendMark, changedSince, flushedSince, writeMark } from "./names.js";
 import { byHandleId } from "./order.js";
 import { park } from "./parking.js";
+import { followsDirectory, keepOpen, mayResize } from "./posix-names.js";
 import { mayPut } from "./putting.js";
 import { recallForEffect } from "./sole.js";
 import { earlierOffsets } from "./taken-back.js";
@@ -70,7 +71,8 @@ const RULES: Record<v1.EffectKind, Rule> = {
   [v1.EffectKind.EFFECT_LINK]: mayLink,
   [v1.EffectKind.EFFECT_TRUNCATE]: mayChangeData,
   [v1.EffectKind.EFFECT_APPEND]: mayChangeData,
-  [v1.EffectKind.EFFECT_MKDIR]: mayMakeDirectory,
+  [v1.EffectKind.EFFECT_MKDIR]: mayMakeName,
+  [v1.EffectKind.EFFECT_SYMLINK]: mayMakeName,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: mayChangeAttributes,
   [v1.EffectKind.EFFECT_FENCE]: mayFence,
   [v1.EffectKind.EFFECT_PUT]: mayPut,
@@ -221,6 +223,8 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
   const target = effect.targetPath ?? "";
   if (target === "") return reject(ErrorCode.INVALID_ARGUMENT, "a rename needs a target path");
   if (target === effect.path) return "done";
+  // Two links of one file both stay.
+  if (effect.posix && effect.replace && effect.fileId && effect.fileId === effect.targetFileId) return "done";
   const rights = needs(attempt, Access.delete, "delete, which a rename needs");
   if (rights !== null) return rights;
   const marked = tx.store.handles.paths
@@ -284,7 +288,7 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const below = tx.store.handles.paths
     .below(effect.share ?? "", effect.path ?? "")
-    .filter((other) => other.holds)
+    .filter((other) => other.holds && !followsDirectory(effect, other))
     .sort(byHandleId)
     .filter((other) => !closeForgotten(tx, other));
   if (below.length === 0) return null;
@@ -294,7 +298,14 @@ function noneBelow(tx: Tx, attempt: EffectAttempt): Step {
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }
-  return reject(ErrorCode.ACCESS_DENIED, `${where(effect)}: files below are open`);
+  const isRmdir = effect.posix && effect.kind === v1.EffectKind.EFFECT_DELETE;
+  const code = isRmdir ? ErrorCode.DIRECTORY_NOT_EMPTY : inUse(effect);
+  return reject(code, `${where(effect)}: files below are open`);
+}
+
+/** POSIX tells a file in use from a lack of rights. */
+function inUse(effect: v1.IEffectRecord): ErrorCode {
+  return effect.posix ? ErrorCode.SHARING_VIOLATION : ErrorCode.ACCESS_DENIED;
 }
 
 function canGiveUp(tx: Tx, other: HandleRow, actor: Actor): boolean {
@@ -321,14 +332,15 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
   if (effect.targetFileId && !effect.replace)
     return reject(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
   const open = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
-  if (open.length === 0) return null;
-  const stuck = open.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
+  if (open.length === 0 || keepOpen(effect, open)) return null;
+  const inWay = open.filter((other) => !(effect.posix && other.session.r.posix));
+  const stuck = inWay.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
-    const leases = new Set(open.flatMap((other) => tx.store.leases.of(other) ?? []));
+    const leases = new Set(inWay.flatMap((other) => tx.store.leases.of(other) ?? []));
     const waiting = [...leases].filter((lease) => breakOne(tx, lease, "share-conflict"));
     if (waiting.length > 0) return { waitFor: waitingText(waiting) };
   }
-  return reject(ErrorCode.ACCESS_DENIED, `${text} is open`);
+  return reject(inUse(effect), `${text} is open`);
 }
 
 function mayLink(tx: Tx, attempt: EffectAttempt): Step | "done" {
@@ -360,20 +372,31 @@ function mayDelete(tx: Tx, attempt: EffectAttempt): Step | "done" {
   }
   const waiting = breaks(tx, attempt, "delete");
   if (waiting !== null) return waiting;
-  const heir = holders.filter((other) => other.holds).sort(byHandleId)[0];
+  const open = holders.filter((other) => other.holds).sort(byHandleId);
+  const [heir] = open;
   if (heir === undefined) return deferDelete(tx, share, path, effect).length > 0 ? "done" : null;
+  if (keepOpen(effect, [...open, ...openStreams(tx, share, path)])) return null;
   passDelete(tx, heir, idOf(effect.parentKey));
   return "done";
 }
 
 function mayChangeData(tx: Tx, attempt: EffectAttempt): Step {
-  if (attempt.handle === null) return reject(ErrorCode.INVALID_ARGUMENT, "data is changed through a handle");
-  const append = attempt.effect.kind === v1.EffectKind.EFFECT_APPEND;
+  const { effect, handle } = attempt;
+  const append = effect.kind === v1.EffectKind.EFFECT_APPEND;
+  const resizes = effect.posix && !append;
+  if (handle === null && !resizes)
+    return reject(ErrorCode.INVALID_ARGUMENT, "data is changed through a handle");
   const rights = Access.writeData | (append ? Access.appendData : 0);
-  return needs(attempt, rights, "write") ?? breaks(tx, attempt, "write");
+  return (
+    needs(attempt, rights, "write") ??
+    (resizes ? mayResize(tx, effect, handle, actorOf(attempt)) : null) ??
+    breaks(tx, attempt, "write")
+  );
 }
 
 function mayChangeAttributes(tx: Tx, attempt: EffectAttempt): Step {
+  // As for chmod(2), no open stands for the right: the file node has checked it.
+  if (attempt.effect.posix && attempt.effect.posixAttributes?.length) return null;
   if (attempt.handle === null)
     return reject(ErrorCode.INVALID_ARGUMENT, "attributes are changed through a handle");
   // A handle that may write may also set the sparse attribute (semantics.md F7).
@@ -403,7 +426,7 @@ function mayFence(tx: Tx, attempt: EffectAttempt): Step {
   return reject(ErrorCode.SHARING_VIOLATION, `${where(effect)} is open in session ${other.session.r.id} too`);
 }
 
-function mayMakeDirectory(tx: Tx, attempt: EffectAttempt): Step {
+function mayMakeName(tx: Tx, attempt: EffectAttempt): Step {
   const { effect } = attempt;
   const there = tx.store.handles.paths.at(effect.share ?? "", effect.path ?? "");
   if (effect.fileId || there.some((other) => other.holds))
@@ -428,6 +451,8 @@ export function effectOf(
     handedOver: 0,
     expiry: false,
     early: false,
+    posix: session.r.posix,
+    keepsOpen: false,
     parentKey: handle === null ? given.parentKey : bytesOf(parentKeyOf(tx, handle)),
   });
   if (command.request) effect.request = { ...command.request };

@@ -1,6 +1,6 @@
 import { decodeCommand } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
-import { isBelow } from "../../wire/paths.js";
+import { isBelow, isRemoved } from "../../wire/paths.js";
 import { EventKind } from "../events.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { EffectRow } from "../tables/records.js";
@@ -9,7 +9,7 @@ import { noteChangedBy } from "./changes.js";
 import { buryTombstone, closeHandle } from "./closing.js";
 import { BULK_CLOSES } from "./bulk-close.js";
 import { handleOfEffect } from "./effects.js";
-import { dropEffect } from "./effect-rows.js";
+import { addEffect, dropEffect, tellOwner } from "./effect-rows.js";
 import { presentFileId } from "./file-ids.js";
 import { endHold } from "../legacy/directory-hold.js";
 import { appendMark, noteLinked, noteNameChange, noteNameChangeBy } from "./names.js";
@@ -32,6 +32,7 @@ const FINISHERS: Record<v1.EffectKind, Finisher> = {
   [v1.EffectKind.EFFECT_TRUNCATE]: finishChange,
   [v1.EffectKind.EFFECT_APPEND]: finishAppend,
   [v1.EffectKind.EFFECT_MKDIR]: finishName,
+  [v1.EffectKind.EFFECT_SYMLINK]: finishName,
   [v1.EffectKind.EFFECT_SET_ATTRIBUTES]: finishChange,
   [v1.EffectKind.EFFECT_FENCE]: finishFence,
   [v1.EffectKind.EFFECT_PUT]: finishPut,
@@ -157,6 +158,7 @@ function finishCreate(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
 function finishDelete(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.ICommandResult {
   const r = effect.r;
   noteNameChangeBy(tx, effect, r.path, r.directory);
+  followKept(tx, effect, r.path, r.fileId, outcome.keptAt ?? "");
   const handle = handleOfEffect(tx, effect);
   noteChangedBy(tx, effect, r.path);
   if (handle?.state !== v1.HandleState.HANDLE_CLOSING) return plainDone(tx, effect, outcome);
@@ -220,19 +222,13 @@ function finishRename(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
   const { handles, leases } = tx.store;
   noteNameChangeBy(tx, effect, r.path, r.directory);
   noteNameChange(tx, r.share, r.targetPath, r.directory);
+  followKept(tx, effect, r.targetPath, r.targetFileId, outcome.keptAt ?? "");
   const moved = [...handles.paths.at(r.share, r.path), ...handles.paths.below(r.share, r.path)];
   // Sorted: indexes may hold rows in another order after a load, and events are in the order of this loop.
   for (const handle of moved.sort(byHandleId)) {
     if (handle.path === r.path && r.fileId !== "" && handle.fileId !== "" && handle.fileId !== r.fileId)
       continue;
-    handles.repath(handle, newPath(handle.path, r.path, r.targetPath));
-    tx.touchHandle(handle);
-    tx.emitHandle(
-      EventKind.handleRenamed,
-      handle.ownerNode,
-      handle,
-      `${r.share}:${handle.path} is its new path`,
-    );
+    repath(tx, handle, newPath(handle.path, r.path, r.targetPath));
   }
   for (const lease of [...leases.paths.at(r.share, r.path), ...leases.paths.below(r.share, r.path)]) {
     leases.repath(lease, newPath(lease.r.path, r.path, r.targetPath));
@@ -243,6 +239,28 @@ function finishRename(tx: Tx, effect: EffectRow, outcome: v1.IFinishEffect): v1.
   tx.wake(r.share, r.path, r.fileId);
   tx.wake(r.share, r.targetPath, r.targetFileId);
   return plainDone(tx, effect, outcome);
+}
+
+function repath(tx: Tx, handle: HandleRow, path: string): void {
+  tx.store.handles.repath(handle, path);
+  tx.touchHandle(handle);
+  tx.emitHandle(EventKind.handleRenamed, handle.ownerNode, handle, `${handle.share}:${path} is its new path`);
+}
+
+/** The handles of a file that has lost the name `path` go on with its hidden one. If all have closed meanwhile, it is deleted now. */
+function followKept(tx: Tx, { r }: EffectRow, path: string, fileId: string, keptAt: string): void {
+  if (!r.keepsOpen || !isRemoved(keptAt)) return;
+  const { handles, leases } = tx.store;
+  const { share, sessionId, owner, ownerIncarnation } = r;
+  const open = handles.paths.at(share, path).filter((handle) => handle.holds && handle.fileId === fileId);
+  for (const handle of open.sort(byHandleId)) repath(tx, handle, keptAt);
+  for (const lease of [...leases.paths.at(share, path)]) {
+    leases.repath(lease, keptAt);
+    tx.store.touch(lease);
+  }
+  if (open.length > 0) return;
+  const removal = { kind: v1.EffectKind.EFFECT_DELETE, share, path: keptAt, fileId, expiry: true };
+  tellOwner(tx, addEffect(tx, { ...removal, sessionId, owner, ownerIncarnation }));
 }
 
 function newPath(path: string, from: string, to: string): string {

@@ -101,6 +101,7 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
     key: effect.key,
     attributes: effect.attributes,
     request: command.request ?? null,
+    ...(effect.posixAttributes.length ? { posixAttributes: effect.posixAttributes } : {}),
     ...(named ? { parentKey: effect.parentKey } : {}),
   }).finish();
 }

@@ -147,6 +147,9 @@ function perform(
     attributes: command.fileAttributes,
     descriptor: command.descriptor,
   };
+  if (session.r.posix) record.posix = true;
+  if (session.r.posix && outcome.effect === v1.EffectKind.EFFECT_CREATE)
+    record.posixAttributes = command.posixAttributes;
   if (command.request) record.request = { ...command.request };
   const effect = addEffect(tx, record);
   handle.effectId = effect.r.id;

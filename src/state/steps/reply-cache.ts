@@ -56,7 +56,9 @@ export function onceOnly(
   const slot = session.slots?.get(number);
   if (slot !== undefined && sequence <= slot.sequence) {
     if (sequence < slot.sequence) return misordered(number, sequence, slot);
-    if (slot.digest !== digest) return mismatch(session, number, sequence);
+    // A client that knows files by id sends a call that was set back with the path that its file has now.
+    const mayDiffer = session.r.posix && !slot.underWay && slot.result === null;
+    if (slot.digest !== digest && !mayDiffer) return mismatch(session, number, sequence);
     if (slot.underWay || slot.result !== null) return repeat(tx, slot);
   } else if (slot?.underWay) {
     return misordered(number, sequence, slot);

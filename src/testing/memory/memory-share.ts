@@ -1,4 +1,5 @@
 import type { Random } from "../../runtime/api.js";
+import type { PosixLabels } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
 /** A file or directory of the memory share. Hard links are several names of one. */
@@ -19,6 +20,13 @@ export interface MemoryInode {
   createdMs: number;
   createdTicks: number;
   links: number;
+  readonly number: number;
+  /** Stands for ctime: the share's count of changes at its last one. */
+  changed: number;
+  accessedMs?: number;
+  labels?: PosixLabels;
+  /** Of a symbolic link. */
+  target?: string;
 }
 
 /** One change of content that no sync has covered. */
@@ -42,6 +50,7 @@ interface NameChange {
 export class MemoryShare {
   readonly root: MemoryInode;
   private nextInode = 1;
+  private changes = 0;
   private journal: NameChange[] = [];
   /** Writes of which a loss of power has left a part. */
   tornWrites = 0;
@@ -53,7 +62,9 @@ export class MemoryShare {
   newInode(directory: boolean): MemoryInode {
     const now = this.wallMs();
     return {
+      number: this.nextInode,
       fileId: `m${this.nextInode++}`,
+      changed: ++this.changes,
       names: directory ? new Map() : null,
       data: new Uint8Array(0),
       durable: new Uint8Array(0),
@@ -67,6 +78,10 @@ export class MemoryShare {
       createdTicks: 0,
       links: 0,
     };
+  }
+
+  touch(inode: MemoryInode | null | undefined): void {
+    if (inode) inode.changed = ++this.changes;
   }
 
   usedBytes(): number {
@@ -83,6 +98,7 @@ export class MemoryShare {
     const before = names.get(name);
     const put = (value: MemoryInode | undefined | null) => {
       const present = names.get(name);
+      for (const changed of [directory, present, value]) this.touch(changed);
       if (present !== undefined) present.links -= 1;
       if (value === undefined || value === null) names.delete(name);
       else {
@@ -109,6 +125,7 @@ export class MemoryShare {
   write(inode: MemoryInode, change: MemoryWrite): void {
     inode.data = applied(inode.data, change);
     inode.unsynced.push(change);
+    this.touch(inode);
     inode.modifiedMs = this.wallMs();
     inode.archived = false;
     inode.modifiedTicks = 0;

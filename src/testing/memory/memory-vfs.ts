@@ -1,5 +1,16 @@
-import type { ByteRange, Vfs, VfsAttributes, VfsFile, VfsSpace, VfsStat } from "../../vfs/api.js";
+import type {
+  ByteRange,
+  ListOptions,
+  PosixLabels,
+  Vfs,
+  VfsAttributes,
+  VfsFile,
+  VfsSpace,
+  VfsStat,
+} from "../../vfs/api.js";
 import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
+import { isReadOnlyMode, shownMode, storedMode } from "../../vfs/posix-labels.js";
+import { linkRejected } from "../../vfs/posix-walk.js";
 import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { type MemoryInode, type MemoryShare, namesOf } from "./memory-share.js";
@@ -45,10 +56,11 @@ export class MemoryVfs implements Vfs {
     private readonly faults: MemoryFaults = () => {},
   ) {}
 
-  async stat(path: string): Promise<VfsStat | null> {
+  async stat(path: string, options?: ListOptions): Promise<VfsStat | null> {
     return this.run("stat", path, () => {
       const inode = this.find(path);
-      return inode === undefined ? null : statOf(inode);
+      if (inode !== undefined && !isShown(inode, options)) throw linkRejected(path, "it");
+      return inode === undefined ? null : statOf(inode, options);
     });
   }
 
@@ -57,6 +69,7 @@ export class MemoryVfs implements Vfs {
       const inode = this.must(path);
       if (inode.names !== null)
         throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `open ${path}: it is a directory`);
+      if (!isShown(inode)) throw linkRejected(path, "it");
       return this.file(inode, path, options.write);
     });
   }
@@ -103,6 +116,21 @@ export class MemoryVfs implements Vfs {
     });
   }
 
+  symlink(path: string, target: string): Promise<void> {
+    return this.run("create", path, () => {
+      const data = Buffer.from(target);
+      this.addName(path, Object.assign(this.share.newInode(false), { target, mode: 0o777, data }));
+    });
+  }
+
+  readLink(path: string): Promise<string> {
+    return this.run("stat", path, () => {
+      const { target } = this.must(path);
+      if (target !== undefined) return target;
+      throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: it is no symbolic link`);
+    });
+  }
+
   makeDirectory(path: string): Promise<void> {
     return this.run("makeDirectory", path, () => this.addName(path, this.share.newInode(true)));
   }
@@ -118,6 +146,9 @@ export class MemoryVfs implements Vfs {
   setAttributes(path: string, attributes: VfsAttributes): Promise<void> {
     return this.run("setAttributes", path, () => {
       const inode = this.must(path);
+      this.share.touch(inode);
+      if (attributes.labels !== undefined && inode.target === undefined) label(inode, attributes.labels);
+      if (attributes.accessedMs !== undefined) inode.accessedMs = attributes.accessedMs;
       if (attributes.readOnly !== undefined) inode.readOnly = attributes.readOnly;
       if (attributes.descriptor !== undefined) inode.descriptor = attributes.descriptor.slice();
       if (attributes.marks !== undefined) inode.marks = attributes.marks;
@@ -142,6 +173,7 @@ export class MemoryVfs implements Vfs {
     return this.run("setAttributes", path, () => {
       this.must(path).mode = this.must(from).mode;
       this.must(path).marks = this.must(from).marks;
+      this.must(path).labels = this.must(from).labels ?? {};
       this.must(path).descriptor = this.must(from).descriptor;
       return true;
     });
@@ -159,25 +191,33 @@ export class MemoryVfs implements Vfs {
     path: string,
     after: string,
     limit: number,
+    options?: ListOptions,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
-    return page(this.names(path), after, limit);
+    return page(this.names(path, options), after, limit);
   }
 
-  async *names(path: string): AsyncGenerator<readonly string[]> {
-    const names = await this.run("list", path, () => [...namesOf(this.directory(path)).keys()]);
+  async *names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
+    const names = await this.run("list", path, () =>
+      [...namesOf(this.directory(path))].flatMap(([name, inode]) => (isShown(inode, options) ? [name] : [])),
+    );
     yield names.filter((name) => !name.startsWith(RESERVED_PREFIX));
   }
 
-  unlisted(_path: string): Promise<readonly string[]> {
-    return Promise.resolve([]);
+  async unlisted(path: string): Promise<readonly string[]> {
+    const links = [...(this.find(path)?.names ?? [])].filter(([, inode]) => !isShown(inode));
+    return links.map(([name]) => `the link ${JSON.stringify(name)}`);
   }
 
-  statAll(path: string, names: readonly string[]): Promise<readonly (VfsStat | null)[]> {
+  statAll(
+    path: string,
+    names: readonly string[],
+    options?: ListOptions,
+  ): Promise<readonly (VfsStat | null)[]> {
     return this.run("stat", path, () => {
       const directory = namesOf(this.directory(path));
       return names.map((name) => {
         const inode = directory.get(name);
-        return inode === undefined ? null : statOf(inode);
+        return inode === undefined || !isShown(inode, options) ? null : statOf(inode, options);
       });
     });
   }
@@ -223,6 +263,7 @@ export class MemoryVfs implements Vfs {
       },
       setAttributes: (attributes) =>
         this.run("setAttributes", path, () => {
+          this.share.touch(inode);
           inode.mode = attributes.mode ?? inode.mode;
           if (attributes.modifiedMs === undefined) return;
           inode.modifiedMs = attributes.modifiedMs;
@@ -304,7 +345,36 @@ function checkReplace(inode: MemoryInode, target: MemoryInode, to: string): void
     throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `rename to ${to}: it is not empty`);
 }
 
-function statOf(inode: MemoryInode): VfsStat {
+function isShown({ target }: MemoryInode, options?: ListOptions): boolean {
+  return target === undefined || !!options?.posix;
+}
+
+function label(inode: MemoryInode, { mode, uid, gid }: PosixLabels): void {
+  const before = inode.labels;
+  inode.labels = { mode: mode ?? before?.mode, uid: uid ?? before?.uid, gid: gid ?? before?.gid };
+  if (mode === undefined) return;
+  inode.mode = storedMode(mode, inode.names !== null);
+  inode.readOnly = inode.names === null && isReadOnlyMode(mode);
+}
+
+function statOf(inode: MemoryInode, options?: ListOptions): VfsStat {
+  const stat = plainStatOf(inode);
+  if (!options?.posix) return stat;
+  const posix = {
+    mode: shownMode(stat, inode.labels?.mode),
+    uid: inode.labels?.uid ?? 0,
+    gid: inode.labels?.gid ?? 0,
+    inode: BigInt(inode.number),
+    changedNs: BigInt(inode.changed),
+    accessedMs: inode.accessedMs ?? inode.createdMs,
+    accessedTicks: 0,
+    usedBytes: inode.data.length,
+    symlink: inode.target !== undefined,
+  };
+  return { ...stat, posix };
+}
+
+function plainStatOf(inode: MemoryInode): VfsStat {
   return {
     fileId: inode.fileId,
     directory: inode.names !== null,

@@ -1,0 +1,118 @@
+/** chmod, chown, truncate and utimes of a POSIX session, in one effect (semantics.md P5). */
+import { access } from "../../wire/access.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { NodeCore } from "../core.js";
+import { fileInfo } from "../files/handles.js";
+import { atPath, locate, type Located, mustLocate } from "../files/locate.js";
+import { permissionsOn, resolve, type Resolved } from "../resolve.js";
+import type { OpenHandle } from "../sessions/sessions.js";
+import { blockAllWrites, withWriteBarrier } from "./barrier.js";
+import { type Call, handleOf, onHandle, position, type Reply } from "./call.js";
+import { effectOnce, type EffectRequest, untilNotOvertaken } from "./effect.js";
+import { checkTime, missing } from "./info.js";
+import { encodedChange, isSymlink, needPosixSession } from "./posix-change.js";
+
+/** The file to change. */
+type Subject = Located & Pick<Resolved, "share" | "vfs"> & { readonly handle?: OpenHandle };
+
+/** `size` is null if it stays. */
+interface Change {
+  readonly posixAttributes: Uint8Array;
+  readonly size: number | null;
+}
+
+export async function setAttributesCall(
+  core: NodeCore,
+  call: Call,
+  request: v1.ISetAttributesRequest,
+): Promise<Reply> {
+  needPosixSession(call, "set_attributes");
+  for (const time of [request.modified, request.accessed]) checkTime(time);
+  const size = (request.size ?? null) === null ? null : position(request.size, "size");
+  const change = { posixAttributes: encodedChange(request), size };
+  const { mode, uid, gid } = request.posix ?? {};
+  const setsLabels = (mode ?? uid ?? gid ?? null) !== null;
+  // A truncation changes the times anyway.
+  const needed =
+    (size === null ? 0 : access.writeData) | (size === null || setsLabels ? access.writeAttributes : 0);
+  if (request.handle) return byHandle(core, call, handleOf(call.session, request.handle), change, needed);
+  core.admit(call.session);
+  const reply = await apply(core, call, change, async () => {
+    const { share, vfs, path, stat } = await resolve(core, call, request, {
+      use: "write",
+      access: needed,
+      allowsRoot: true,
+    });
+    if (stat === null) return missing(path);
+    if (size !== null && stat.readOnly && !stat.directory)
+      throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${path} is read-only`);
+    return { share, vfs, path, stat };
+  });
+  core.admitReply(call.session);
+  return reply;
+}
+
+/** As for fchmod(2), any handle will do for labels and times: the ACL decides, as it does by path. */
+function byHandle(
+  core: NodeCore,
+  call: Call,
+  handle: OpenHandle,
+  change: Change,
+  needed: number,
+): Promise<Reply> {
+  const { share, vfs } = handle;
+  const set = async () => {
+    if (needed & access.writeAttributes & ~handle.access && core.aclMode(share) !== "off") {
+      const permissions = await permissionsOn(core, call, handle);
+      const directory = !!handle.record.directory;
+      await atPath(core, handle, (path) => permissions.check({ path, directory }, access.writeAttributes));
+    }
+    return apply(core, call, change, async () => ({
+      ...(await mustLocate(core, handle)),
+      share,
+      vfs,
+      handle,
+    }));
+  };
+  return onHandle(core, call, handle, change.size === null ? "stat" : "setEndOfFile", set, true);
+}
+
+function apply(
+  core: NodeCore,
+  call: Call,
+  { posixAttributes, size }: Change,
+  find: () => Promise<Subject>,
+): Promise<Reply> {
+  return untilNotOvertaken(core, call, async () => {
+    const seenRevision = core.revision;
+    const { stat, ...subject } = await find();
+    const { share, path, vfs } = subject;
+    const { fileId, directory } = stat;
+    const effect = { ...subject, fileId, directory, posixAttributes, seenRevision };
+    if (size === null) await effectOnce(core, call, { ...effect, kind: v1.EffectKind.EFFECT_SET_ATTRIBUTES });
+    else if (directory) throw new HoldfastError(ErrorCode.FILE_IS_A_DIRECTORY, `${path}: it is a directory`);
+    else if (stat.posix?.symlink) throw isSymlink(path);
+    else await truncate(core, call, { ...effect, kind: v1.EffectKind.EFFECT_TRUNCATE, length: size }, find);
+    // It is done, whatever has become of the file since.
+    const record = subject.handle?.record ?? { share, path, fileId };
+    const now = await locate(core, { record, vfs }).catch(() => null);
+    return now === null ? { done: {} } : { stat: { info: fileInfo(now.path, now.stat) } };
+  });
+}
+
+function truncate(
+  core: NodeCore,
+  call: Call,
+  effect: EffectRequest & { readonly fileId: string; readonly length: number },
+  find: () => Promise<Subject>,
+): Promise<Reply> {
+  const { share, fileId, length } = effect;
+  return withWriteBarrier(core, call, share, fileId, async (file, hold) => {
+    await blockAllWrites(file, hold);
+    file.barrier.narrow(hold, length);
+    // If it is another file by now, the state rejects the intent.
+    const sizeBefore = (await find()).stat.size;
+    return effectOnce(core, call, { ...effect, sizeBefore, beforePerform: () => file.writesEnded(length) });
+  });
+}

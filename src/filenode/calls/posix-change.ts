@@ -1,0 +1,38 @@
+/** What the changes of a POSIX session have in common: who may ask, and how labels and times go into an intent. */
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import type { Caller } from "../resolve.js";
+
+export function needPosixSession({ session }: Caller, what: string): void {
+  if (session.record.posix) return;
+  throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${what} is for POSIX sessions`, {
+    next: "open the session with posix",
+  });
+}
+
+const MODE_BITS = 0o7777;
+/** For chown(2), no change. */
+const NO_ID = 0xffff_ffff;
+
+type Change = Pick<v1.ISetAttributesRequest, "posix" | "modified" | "accessed">;
+
+/** For `EffectRecord.posixAttributes`. It is never empty. */
+export function encodedChange({ posix, modified = null, accessed = null }: Change): Uint8Array {
+  const { mode = null, uid = null, gid = null } = posix ?? {};
+  if (mode !== null && mode > MODE_BITS)
+    throw new HoldfastError(
+      ErrorCode.INVALID_PARAMETER,
+      `mode 0${mode.toString(8)} has more than twelve bits`,
+    );
+  const labels = { mode, uid: uid === NO_ID ? null : uid, gid: gid === NO_ID ? null : gid };
+  return v1.SetAttributesRequest.encode({ posix: labels, modified, accessed }).finish();
+}
+
+/** The labels of a file that the call may create. Other sessions have none. */
+export function labelsOfNew({ session }: Caller, { posix }: Change): { posixAttributes?: Uint8Array } {
+  return session.record.posix && posix ? { posixAttributes: encodedChange({ posix }) } : {};
+}
+
+export function isSymlink(path: string): HoldfastError {
+  return new HoldfastError(ErrorCode.INVALID_PARAMETER, `${path}: it is a symbolic link`);
+}

@@ -1,0 +1,49 @@
+/** The step of `resolve()` for clients that know files by id (semantics.md P8). */
+import type { StatOptions, Vfs } from "../../vfs/api.js";
+import { openDirectory } from "../../vfs/directory.js";
+import { ABSENT } from "../../vfs/names.js";
+import { errnoOf } from "../../wire/errno.js";
+import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { parentOf } from "../../wire/paths.js";
+import type { Find } from "./lookup.js";
+
+/** The ids of a file and of its directory; empty: any. */
+export interface Expected {
+  readonly fileId: string;
+  readonly directoryId: string;
+}
+
+/** The directory that is checked is the one that stays open, whatever is renamed meanwhile. */
+export function findingExpected(vfs: Vfs, { fileId, directoryId }: Expected, options?: StatOptions): Find {
+  return async (path) => {
+    const orStale = (error: unknown): never => {
+      throw isElsewhere(error) ? staleFileId(fileId || directoryId) : error;
+    };
+    const parent = await openDirectory(vfs, parentOf(path)).catch(orStale);
+    try {
+      const idOfParent = async () =>
+        (await parent.vfs.stat(parentOf(path), { bare: true }).catch(orStale))?.fileId;
+      if (directoryId !== "" && directoryId !== (await idOfParent())) throw staleFileId(directoryId);
+      const found = parent.vfs.stat(path, options);
+      const stat = await (fileId === "" ? found : found.catch(orStale));
+      if (fileId !== "" && stat?.fileId !== fileId) throw staleFileId(fileId);
+      return { path, stat, parent };
+    } catch (error) {
+      parent.close();
+      throw error;
+    }
+  };
+}
+
+/** The path leads to nothing, through a symbolic link, or to what a share does not serve. */
+export function isElsewhere(error: unknown): boolean {
+  if (!(error instanceof HoldfastError)) return false;
+  return ABSENT.has(error.code) || (error.code === ErrorCode.ACCESS_DENIED && errnoOf(error.cause) === "");
+}
+
+export function staleFileId(fileId: string): HoldfastError {
+  const id = JSON.stringify(fileId.slice(0, 80));
+  return new HoldfastError(ErrorCode.STALE_FILE_ID, `the file with the id ${id} was moved or removed`, {
+    next: "look it up by its name again",
+  });
+}

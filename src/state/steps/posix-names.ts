@@ -1,0 +1,49 @@
+// Where the effects of a POSIX session differ from those of Windows (semantics.md P6, P7). Any handle of another kind of session
+// gets the rules of Windows back.
+
+import { ErrorCode } from "../../wire/errors.js";
+import { v1 } from "../../wire/index.js";
+import { isRemoved } from "../../wire/paths.js";
+import { Access } from "../rules/access.js";
+import type { HandleRow } from "../tables/handle-row.js";
+import { fail, type Tx } from "../tx.js";
+import type { Actor } from "./breaks.js";
+import { absentHolders, holdersOf, shareModes, type Step } from "./holders.js";
+
+const { EFFECT_DELETE, EFFECT_RENAME } = v1.EffectKind;
+
+/** A close that deletes does so at once, by the path that the handle has: that must not be changing. */
+function mayMove(handle: HandleRow): boolean {
+  return handle.session.r.posix && !handle.deleteInitial && !handle.deleteSet && !isRemoved(handle.path);
+}
+
+/** True if the handle does not stop this effect on a directory above it. */
+export function followsDirectory(effect: v1.IEffectRecord, handle: HandleRow): boolean {
+  return !!effect.posix && effect.kind === EFFECT_RENAME && mayMove(handle);
+}
+
+/** True if the effect takes the name from under these handles. It then keeps their file under a hidden one. */
+export function keepOpen(effect: v1.IEffectRecord, open: readonly HandleRow[]): boolean {
+  if (!effect.posix || (effect.kind !== EFFECT_DELETE && effect.kind !== EFFECT_RENAME)) return false;
+  const fileId = effect.kind === EFFECT_DELETE ? effect.fileId : effect.targetFileId;
+  effect.keepsOpen = open.every((handle) => mayMove(handle) && !handle.directory && handle.fileId === fileId);
+  return effect.keepsOpen;
+}
+
+/** By path it stands for an open that writes and shares everything. The locks of POSIX handles are advisory. */
+export function mayResize(tx: Tx, effect: v1.IEffectRecord, handle: HandleRow | null, actor: Actor): Step {
+  const holders = holdersOf(tx, effect.share ?? "", effect.path ?? "", effect.fileId ?? "", handle);
+  if (handle === null) {
+    const aspirant = { ...actor, access: Access.writeData, share: 7, overwrites: true };
+    const conflict = absentHolders(tx, holders, aspirant) ?? shareModes(tx, holders, aspirant);
+    if (conflict !== null) return conflict;
+  }
+  const [before, after] = [effect.sizeBefore ?? 0, effect.length ?? 0];
+  const changed = { offset: Math.min(before, after), length: Math.abs(after - before), exclusive: true };
+  const isLocked = (holder: HandleRow) =>
+    !holder.session.r.posix && holder.locks.against(changed, () => true) !== undefined;
+  if (changed.length === 0 || !holders.some(isLocked)) return null;
+  return {
+    refuse: fail(ErrorCode.FILE_LOCK_CONFLICT, `${effect.share}:${effect.path}: a part of it is locked`),
+  };
+}

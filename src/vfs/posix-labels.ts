@@ -1,0 +1,148 @@
+/**
+ * Mode, uid and gid as POSIX sessions see them. A file belongs to the node's user, who has to be able to open it again at any node.
+ * So what the storage cannot be told is a label in the extended attribute `user.holdfast.posix`: three numbers of 32 bits,
+ * little-endian. Labels are shown, and never enforced.
+ */
+import type { BigIntStats } from "node:fs";
+import { chmod } from "node:fs/promises";
+import { errnoOf } from "../wire/errno.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { PosixLabels, VfsAttributes, VfsStat } from "./api.js";
+import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js";
+import { storeAttribute, UNREADABLE } from "./metadata.js";
+import { allocatedBytes, floorOf, ticksOf } from "./posix-stat.js";
+
+const NAME = "user.holdfast.posix";
+const FIELDS = ["mode", "uid", "gid"] as const;
+const BYTES = 4 * FIELDS.length;
+/** As for chown(2). */
+const NO_LABEL = 0xffff_ffff;
+
+const PERMISSIONS = 0o777;
+const WRITE_BITS = 0o222;
+const OWNER_WRITES = 0o200;
+const SET_GROUP_ID = 0o2000;
+
+/** The permission bits that the storage gets for a mode. */
+export function storedMode(mode: number, directory: boolean): number {
+  return (mode & PERMISSIONS) | (directory ? 0o700 : 0o600);
+}
+
+/** A file with this mode has the read-only attribute. */
+export function isReadOnlyMode(mode: number): boolean {
+  return (mode & OWNER_WRITES) === 0;
+}
+
+/** A label counts only while it fits: another protocol or a local program may have changed the file since. */
+export function shownMode(
+  { mode, directory, readOnly }: Pick<VfsStat, "mode" | "directory" | "readOnly">,
+  label?: number,
+): number {
+  const fits =
+    label !== undefined &&
+    storedMode(label, directory) === (mode & PERMISSIONS) &&
+    (directory || isReadOnlyMode(label) === readOnly);
+  return fits ? label : readOnly ? mode & ~WRITE_BITS : mode;
+}
+
+/** `stat` is of `stats`, with its DOS attributes. */
+export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels): VfsStat {
+  const posix = {
+    mode: shownMode(stat, labels.mode),
+    uid: labels.uid ?? Number(stats.uid),
+    gid: labels.gid ?? Number(stats.gid),
+    inode: BigInt.asUintN(64, stats.ino),
+    changedNs: stats.ctimeNs,
+    accessedMs: Number(floorOf(stats.atimeNs, 1_000_000n)),
+    accessedTicks: ticksOf(stats.atimeNs),
+    usedBytes: allocatedBytes(stats),
+    symlink: stats.isSymbolicLink(),
+  };
+  return { ...stat, posix };
+}
+
+/** Of the entry itself, without following a link. */
+export async function readLabels(system: ExtendedAttributes | null, name: string): Promise<PosixLabels> {
+  return decoded(await system?.getOwn(name, NAME, BYTES).catch(orNone));
+}
+
+/** The same for a worker thread; none if they cannot be read. */
+export function readLabelsSync(system: ExtendedAttributes | null, name: string): PosixLabels {
+  try {
+    return decoded(system?.getOwnSync(name, NAME, BYTES));
+  } catch {
+    return {};
+  }
+}
+
+/** Changes labels and mode of the file or directory that is open under this name. The caller sets the read-only attribute. */
+export async function setLabels(
+  system: ExtendedAttributes | null,
+  name: string,
+  stats: BigIntStats,
+  { labels: wanted = {}, needsOwner }: VfsAttributes,
+): Promise<void> {
+  const directory = stats.isDirectory();
+  // A directory goes on handing down its group.
+  const kept = directory ? Number(stats.mode) & SET_GROUP_ID : 0;
+  const mode = wanted.mode === undefined ? undefined : storedMode(wanted.mode, directory) | kept;
+  const readOnly = !directory && isReadOnlyMode(wanted.mode ?? OWNER_WRITES);
+  const unlabelled = {
+    mode: mode === undefined ? undefined : shownMode({ mode, directory, readOnly }),
+    uid: Number(stats.uid),
+    gid: Number(stats.gid),
+  };
+  const before = decoded(await system?.get(name, NAME, BYTES).catch(orNone));
+  const after = { ...before };
+  for (const field of FIELDS)
+    if (wanted[field] !== undefined)
+      after[field] = wanted[field] === unlabelled[field] ? undefined : wanted[field];
+  const isKept = encoded(after).equals(encoded(before)) || (await store(system, name, after));
+  if (!isKept && needsOwner && (after.uid ?? after.gid) !== undefined)
+    throw new HoldfastError(
+      ErrorCode.NOT_SUPPORTED,
+      "another owner is kept in an extended attribute, and this share has none",
+    );
+  if (mode !== undefined) await changeMode(name, stats, mode);
+}
+
+/** False: the storage has no extended attributes. */
+async function store(system: ExtendedAttributes | null, name: string, labels: PosixLabels): Promise<boolean> {
+  if (system === null) return false;
+  try {
+    await storeAttribute(system, name, NAME, encoded(labels));
+    return true;
+  } catch (error) {
+    if (isUnsupported(error)) return false;
+    throw error;
+  }
+}
+
+async function changeMode(name: string, stats: BigIntStats, mode: number): Promise<void> {
+  try {
+    await chmod(name, mode);
+  } catch (error) {
+    if (errnoOf(error) !== "EPERM") throw error;
+    // Only the owner may chmod, even to the same mode; and a service may be forbidden to name the bit (RestrictSUIDSGID).
+    if (mode !== Number(stats.mode & 0o7777n)) await chmod(name, mode & ~SET_GROUP_ID);
+  }
+}
+
+function orNone(error: unknown): null {
+  if (UNREADABLE.has(errnoOf(error))) return null;
+  throw error;
+}
+
+function decoded(value: Buffer | null | undefined): PosixLabels {
+  if (value?.length !== BYTES) return {};
+  const [mode, uid, gid] = FIELDS.map((_, i) => value.readUInt32LE(4 * i)).map((label) =>
+    label === NO_LABEL ? undefined : label,
+  );
+  return { mode: mode === undefined ? undefined : mode & 0o7777, uid, gid };
+}
+
+function encoded(labels: PosixLabels): Buffer {
+  const value = Buffer.alloc(BYTES);
+  FIELDS.forEach((field, i) => value.writeUInt32LE(labels[field] ?? NO_LABEL, 4 * i));
+  return value;
+}
