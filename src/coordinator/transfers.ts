@@ -298,7 +298,8 @@ export class Transfers {
       };
     }
     // An SMB client cannot follow its session: its node closes the connection first, once every request has its response.
-    const closesFirst = (session.id ?? 0) >= limits.proposedSessionIdMin && !item.handleId?.length;
+    const closesFirst =
+      (session.id ?? 0) >= limits.proposedSessionIdMin && !session.posix && !item.handleId?.length;
     if (session.connected && this.#prepareLeftMs(id) + (closesFirst ? SMB_CLOSE_MS : 0) > 0) return null;
     const key = keyOf(id, item);
     const attempt = this.#attempts.get(key) ?? { count: 0, askedAtMs: Number.NEGATIVE_INFINITY };

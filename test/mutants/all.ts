@@ -4,6 +4,7 @@ import { COORDINATOR_BUGS } from "./bugs/coordinator.js";
 import { FENCE_BUGS } from "./bugs/fences.js";
 import { FILENODE_BUGS } from "./bugs/filenode.js";
 import { LATE_MEMBER_BUGS } from "./bugs/late-member.js";
+import { POSIX_BUGS } from "./bugs/posix.js";
 import { RAFT_BUGS } from "./bugs/raft.js";
 import { RECLAIM_BUGS } from "./bugs/reclaims.js";
 import { REPLICA_BUGS } from "./bugs/replica.js";
@@ -42,6 +43,7 @@ export type BugName =
   | keyof typeof FILENODE_BUGS
   | keyof typeof LATE_MEMBER_BUGS
   | keyof typeof LEGACY_STATE_BUGS
+  | keyof typeof POSIX_BUGS
   | keyof typeof RAFT_BUGS
   | keyof typeof RECLAIM_BUGS
   | keyof typeof REPLICA_BUGS
@@ -75,6 +77,8 @@ export const BUGS: readonly KnownBug[] = [
   // solo-scenes.slow.test.ts finds these.
   ...known(LATE_MEMBER_BUGS),
   ...known(RECLAIM_BUGS),
+  // posix-model.test.ts finds these.
+  ...known(POSIX_BUGS),
   ...known(SMB_BUGS, "cluster"),
 ];
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { seedOr, SOAK } from "../soak.js";
 import { Campaign, printFailure } from "./campaign.js";
-import { clusterWorld, sceneWorld } from "./worlds.js";
+import { clusterWorld, posixWorld, sceneWorld } from "./worlds.js";
 
 /** Seeds that once failed, and what they found: each stays here for good. */
 const REGRESSIONS: readonly (readonly [seed: number, found: string])[] = [
@@ -60,6 +60,14 @@ describe("simulation of the whole product", function () {
     for (const report of scenes.failures) printFailure(report);
     assert.equal(scenes.failures.length, 0);
     assert.deepEqual(missing(), []);
+  });
+
+  it("POSIX clients pass beside the others, and reach what they are for", async () => {
+    const posix = new Campaign(posixWorld);
+    await posix.reachSituations();
+    for (const report of posix.failures) printFailure(report);
+    assert.equal(posix.failures.length, 0);
+    assert.deepEqual(posix.missingSituations(), []);
   });
 
   // What new seeds find becomes a seed above. A change is judged by seeds that are known.

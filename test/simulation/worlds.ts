@@ -5,6 +5,8 @@ import {
   damagesDisks,
   FENCE_SITUATIONS,
   JOURNAL_SITUATIONS,
+  POSIX_SEEDS_FROM,
+  POSIX_SITUATIONS,
   ROCKSDB_SITUATIONS,
   runCluster,
   SCENE_SITUATIONS,
@@ -84,7 +86,24 @@ export const fenceWorld: World = {
   run: (seed, sink = null) => runCluster(seed, sink, false, true),
 };
 
-export const WORLDS: readonly World[] = [coreWorld, clusterWorld, rocksdbWorld, sceneWorld, fenceWorld];
+/** The whole product with POSIX clients beside the others. A failure names the seed that it has in the world "cluster". */
+export const posixWorld: World = {
+  name: "posix",
+  situations: POSIX_SITUATIONS,
+  seedsForSituations: 20,
+  // The first is short, has kills, and reaches all of them.
+  situationSeeds: [44, 98, 1, 2, 3, 104],
+  run: (seed, sink = null) => runCluster(POSIX_SEEDS_FROM + seed, sink),
+};
+
+export const WORLDS: readonly World[] = [
+  coreWorld,
+  clusterWorld,
+  rocksdbWorld,
+  sceneWorld,
+  fenceWorld,
+  posixWorld,
+];
 
 /** Those in which planted bugs are looked for. */
 export const HUNTS = {

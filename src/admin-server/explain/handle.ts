@@ -12,6 +12,7 @@ import type { ExplainWorld, Step } from "./world.js";
 const HANDLE_KINDS: ReadonlySet<string> = new Set([
   EventKind.handleOpened,
   EventKind.handleResumed,
+  EventKind.handleChanged,
   EventKind.handleClosed,
   EventKind.handleForcedClosed,
   EventKind.handleExpired,
@@ -157,7 +158,8 @@ function open(world: ExplainWorld, handle: HandleRecord, session: SessionRecord 
   const held = count(handle.locks.length, "byte-range lock");
   const kind = (v1.HandleKind[handle.kind] ?? "plain").toLowerCase();
   const id = handle.sessionId;
-  if (session?.frozenBy || session?.takenOver === true) {
+  // A POSIX handle moves, returns and expires with its session.
+  if (session?.frozenBy || session?.takenOver === true || session?.posix) {
     const { state, next } = sessionState(world, session);
     return { text: `it is open (${kind}, ${held}). Its session: ${state}`, next, steps: [] };
   }

@@ -83,7 +83,7 @@ export class ClusterWorld implements ClusterParts {
 
   /** With `scenes`, the faults and clients are those of the scenes alone. With `fenced`, the faults are those of `Fences`. */
   constructor(
-    seed: number,
+    readonly seed: number,
     readonly scenes = false,
     fenced = false,
     readonly store: StoreKind = "journal",

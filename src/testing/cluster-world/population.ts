@@ -14,8 +14,10 @@ import { LockClient, type WayIn } from "./lock-client.js";
 import { LockHistory } from "./lock-history.js";
 import { OpenClient } from "./open-client.js";
 import { OpenHistory } from "./open-history.js";
+import { POSIX_FILE, PosixClient } from "./posix-client.js";
 import { type Identity, ProtocolClient } from "./protocol-client.js";
 import { Scenes } from "./scenes.js";
+import { POSIX_SEEDS_FROM } from "./situations.js";
 import { SmbFile } from "./smb-file.js";
 import { StrayServer } from "./stray-server.js";
 import { WildClient } from "./wild-client.js";
@@ -75,6 +77,24 @@ export class Population {
     this.editors();
     this.smbLockers();
     this.fillers();
+    if (this.world.seed >= POSIX_SEEDS_FROM) this.posixClients();
+  }
+
+  /** With clients of the library on their file. Its history is not checked: the model knows only the locks of SMB. */
+  private posixClients(): void {
+    const draw = this.world.sim.seeds.stream("posix clients");
+    const [posix, others] = [draw.between(2, 3), draw.between(0, 2)];
+    for (let n = 0; n < posix + others; n++) {
+      const id = this.nextId++;
+      const prng = this.world.sim.seeds.stream(`posix ${id}`);
+      if (n < posix) {
+        const identity = { clientGuid: prng.bytes(16), name: `posix ${id}`, timeoutMs: 90_000, posix: true };
+        this.members.push(new PosixClient(this.world, this.protocolClient(id, "tester", identity), prng));
+      } else {
+        const wayIn = this.library(id, prng, POSIX_FILE);
+        this.members.push(new LockClient(id, this.world, wayIn, prng, POSIX_FILE, new LockHistory()));
+      }
+    }
   }
 
   private wild(): void {

@@ -22,6 +22,7 @@ export interface Identity {
   readonly clientGuid: Uint8Array;
   readonly name: string;
   readonly timeoutMs: number;
+  readonly posix?: boolean;
 }
 
 /**
@@ -53,8 +54,8 @@ export class ProtocolClient {
 
   /** Opens a session at some node. */
   open(): Promise<v1.IErrorDetail | null> {
-    const { clientGuid, name, timeoutMs } = this.identity;
-    const open = { clientGuid, clientName: name, protocolVersion: 1, timeoutMs };
+    const { clientGuid, name, timeoutMs, posix } = this.identity;
+    const open = { clientGuid, clientName: name, protocolVersion: 1, timeoutMs, ...(posix && { posix }) };
     return this.attach({ open });
   }
 
@@ -100,6 +101,13 @@ export class ProtocolClient {
     this.stream = null;
     stream?.close();
     this.hungUp();
+  }
+
+  /** The same, but its node notices only later. */
+  desert(): void {
+    const { stream } = this;
+    this.hungUp();
+    this.sim.after(TIMEOUT_US, () => stream?.close());
   }
 
   private hungUp(): void {

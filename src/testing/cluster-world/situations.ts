@@ -114,3 +114,17 @@ export const FENCE_SITUATIONS: readonly string[] = [
   "node stopped, not fenced",
   "shared stall ended",
 ];
+
+/** Seeds from here on have POSIX clients too. The lower ones are known for what they reach, and stay as they are. */
+export const POSIX_SEEDS_FROM = 1_000_000;
+
+/** What runs with POSIX clients have to reach. */
+export const POSIX_SITUATIONS: readonly string[] = [
+  "POSIX: I/O passed an advisory lock",
+  "POSIX: lock refused",
+  "POSIX: lost response to close found",
+  "POSIX: lost response to open found",
+  "POSIX: lost response to posixLock found",
+  "POSIX: opened again",
+  "POSIX: session followed its client",
+];

@@ -16,7 +16,7 @@ export class LockRule implements Rule {
   private readonly parked = new Map<number, v1.ILock>();
 
   begin(entry: Entry): Finish | null {
-    const { lock } = entry.command;
+    const lock = entry.command.lock && withRanges(entry.command.lock);
     if (!lock && this.parked.size === 0) return null;
     const before = this.heldBefore(entry);
     return (applied) => {
@@ -78,6 +78,7 @@ export class LockRule implements Rule {
     for (const { id } of entry.view.pending()) {
       const waiting = this.parked.get(id);
       if (waiting === undefined || id >= turn || key(waiting.handleId) === key(mine.id)) continue;
+      if (waiting.owner?.length && lock.owner?.length) continue;
       const other = entry.view.handle(waiting.handleId ?? NONE);
       if (other?.share !== mine.share || other.fileId !== mine.fileId) continue;
       for (const theirs of waiting.elements ?? []) {
@@ -114,6 +115,14 @@ export class LockRule implements Rule {
 const NONE = new Uint8Array(0);
 /** PLAIN. */
 const PLAIN = 1;
+
+/** The length zero of a POSIX lock reaches to the end. */
+export function withRanges(lock: v1.ILock): v1.ILock {
+  if (!lock.owner?.length) return lock;
+  const toEnd = (offset?: number | null) => (2n ** 64n - toBigInt(offset)) as unknown as number;
+  const elements = (lock.elements ?? []).map((one) => ({ ...one, length: one.length || toEnd(one.offset) }));
+  return { ...lock, elements };
+}
 
 function bucketOf(entry: Entry, lock: v1.ILock): string | null {
   const index = lock.sequenceIndex ?? 0;

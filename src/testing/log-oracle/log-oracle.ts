@@ -10,6 +10,7 @@ import { FenceRule } from "./fence-rule.js";
 import { LeaseRule } from "./lease-rule.js";
 import { LockRule } from "./lock-rule.js";
 import { OpenRule } from "./open-rule.js";
+import { PosixLockRule, PosixOpenRule, PosixSessionRule } from "./posix-rules.js";
 import { ReplyRule } from "./reply-rule.js";
 import { type Entry, type Finish, type Rule } from "./rule.js";
 import { NameRule, PrincipalRule, TakeoverRule } from "./takeover-rule.js";
@@ -114,6 +115,9 @@ export function allRules(): Rule[] {
     new CreateRule(),
     new LockRule(),
     new OpenRule(),
+    new PosixSessionRule(),
+    new PosixOpenRule(),
+    new PosixLockRule(),
     new LeaseRule(),
     new DirectoryRule(),
     new DelegationRule(),

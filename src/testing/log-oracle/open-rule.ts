@@ -85,6 +85,7 @@ function beside(entry: Entry, mine: v1.IHandleRecord, other: v1.IHandleRecord, i
     held !== 0 && ((wanted & ~shared(other.shareMode)) | (held & ~shared(mine.shareMode))) !== 0;
   if (conflict) violated("share modes", entry, `${where}: two opens that exclude each other`);
   if (isOtherLater || other.connected || other.kind !== PERSISTENT) return;
+  if (entry.view.session(other.sessionId ?? 0)?.posix) return;
   const lease = other.leaseKey?.length ? leaseOf(entry, other) : undefined;
   const state = lease?.state ?? 0;
   const needs = (other.locks?.length ?? 0) > 0 ? 7 : 2;

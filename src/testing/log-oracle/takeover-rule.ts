@@ -77,10 +77,11 @@ function neverHeard(command: v1.IReconnectHandle | null | undefined, held: Handl
 function resumed(entry: Entry, command: v1.IConnectSession): Finish | null {
   const session = entry.view.session(command.sessionId ?? 0);
   if (!session) return null;
-  const right =
-    session.principal === (command.principal ?? "") &&
-    key(session.clientGuid) === key(command.clientGuid) &&
-    key(session.resumeToken) === key(command.resumeToken);
+  const isProved = command.byId
+    ? session.posix
+    : key(session.clientGuid) === key(command.clientGuid) &&
+      key(session.resumeToken) === key(command.resumeToken);
+  const right = session.principal === (command.principal ?? "") && isProved;
   return ({ result }) => {
     if (!right && !result.error)
       violated(
