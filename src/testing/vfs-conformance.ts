@@ -230,6 +230,33 @@ export const vfsConformance: readonly EitherCase[] = [
     },
   },
   {
+    name: "shows symbolic links to POSIX sessions, if it has them",
+    run: async (vfs) => {
+      if (!isPresent(vfs) || !vfs.symlink || !vfs.readLink) return;
+      await vfs.symlink("s", "../nowhere");
+      await rejects(ErrorCode.OBJECT_NAME_COLLISION, vfs.symlink("s", "other"));
+      await vfs.rename("s", "t");
+      assert.equal(await vfs.readLink("t"), "../nowhere");
+      assert.deepEqual((await vfs.list("", "", 10, { posix: true })).names, ["t"]);
+      assert.equal((await vfs.stat("t", { posix: true }))?.posix?.symlink, true);
+      assert.equal((await vfs.statAll("", ["t"], { posix: true }))[0]?.posix?.symlink, true);
+      await vfs.unlink("t");
+      await put(vfs, "t", "a file");
+      await rejects(ErrorCode.INVALID_PARAMETER, vfs.readLink("t"));
+    },
+  },
+  {
+    name: "keeps the labels of POSIX sessions, if it shows any",
+    run: async (vfs) => {
+      await put(vfs, "f", "content");
+      if (!isPresent(vfs) || !(await vfs.stat("f", { posix: true }))?.posix) return;
+      await vfs.setAttributes("f", { labels: { mode: 0o4440, uid: 12, gid: 34 } });
+      await vfs.setAttributes("f", { labels: { gid: 56 } });
+      const { posix, mode, readOnly } = (await vfs.stat("f", { posix: true })) ?? {};
+      assert.deepEqual([posix?.mode, posix?.uid, posix?.gid, mode, readOnly], [0o4440, 12, 56, 0o640, true]);
+    },
+  },
+  {
     name: "syncs folders",
     run: async (vfs) => {
       await vfs.makeDirectory("d");

@@ -42,9 +42,7 @@ export class DirectoryIndex {
     if (fresh.length === 0) return new Set();
     const written: Seen[] = [];
     try {
-      await this.write(vfs, fresh, written).catch((error: unknown) => {
-        if (!isElsewhere(error)) throw error;
-      });
+      await this.write(vfs, fresh, written);
       if (written.length > 0) await vfs.syncDirectory(INDEX);
     } catch (error) {
       return orIfRejected(error, new Set());
@@ -66,9 +64,11 @@ export class DirectoryIndex {
 
   private async write(share: Vfs, directories: readonly Seen[], written: Seen[]): Promise<void> {
     const path = parentOf(directories[0]?.path ?? "");
-    const { vfs, close } = await openDirectory(share, path);
+    const directory = await openDirectory(share, path).catch(orIfMoved);
+    if (directory === null) return;
+    const { vfs, close } = directory;
     try {
-      const stat = await vfs.stat(path, BARE);
+      const stat = await vfs.stat(path, BARE).catch(orIfMoved);
       if (stat === null) return;
       const parent = { path, stat };
       if (this.lacks(parent)) {
@@ -95,7 +95,7 @@ function stampOf({ path, stat: { fileId, posix } }: Seen): string {
 async function writeEntry(vfs: Vfs, parentId: string, { path, stat: { fileId } }: Seen): Promise<boolean> {
   const entry = `${INDEX}/${fileId}`;
   const text = `${parentId}/${baseName(path)}`;
-  const isThere = async () => (await vfs.stat(path, BARE))?.fileId === fileId;
+  const isThere = async () => (await vfs.stat(path, BARE).catch(orIfMoved))?.fileId === fileId;
   if (!(await makeLink(vfs, entry, text)) && (await readEntry(vfs, fileId)) !== text) {
     // The entry may be newer than what the caller has seen.
     if (!(await isThere())) return false;
@@ -123,6 +123,11 @@ async function makeLink(vfs: Vfs, path: string, text: string): Promise<boolean> 
 async function readEntry(vfs: Vfs, fileId: string): Promise<string> {
   if (!FILE_ID.test(fileId)) return "";
   return readLink(vfs, `${INDEX}/${fileId}`).catch((error: unknown) => orIfRejected(error, ""));
+}
+
+function orIfMoved(error: unknown): null {
+  if (isElsewhere(error)) return null;
+  throw error;
 }
 
 /** What the storage rejects for good makes an id stale, and fails no call. */

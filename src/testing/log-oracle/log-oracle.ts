@@ -11,6 +11,7 @@ import { LeaseRule } from "./lease-rule.js";
 import { LockRule } from "./lock-rule.js";
 import { OpenRule } from "./open-rule.js";
 import { PosixLockRule, PosixOpenRule, PosixSessionRule } from "./posix-rules.js";
+import { RemovalRule } from "./removal-rule.js";
 import { ReplyRule } from "./reply-rule.js";
 import { type Entry, type Finish, type Rule } from "./rule.js";
 import { NameRule, PrincipalRule, TakeoverRule } from "./takeover-rule.js";
@@ -125,5 +126,6 @@ export function allRules(): Rule[] {
     new TakeoverRule(),
     new PrincipalRule(),
     new NameRule(),
+    new RemovalRule(),
   ];
 }

@@ -1,18 +1,19 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { PosixVfs } from "../../../src/vfs/posix-vfs.js";
 import { ErrorCode } from "../../../src/wire/errors.js";
 import type { v1 } from "../../../src/wire/index.js";
+import { isRemoved } from "../../../src/wire/paths.js";
 import { planted } from "../../mutants/planted.js";
 import { SOAK } from "../../soak.js";
 import type * as Worlds from "../world.js";
 import { quiet, TestClient, type TestNode, World } from "../world.js";
 import { FileJournal } from "./journal.js";
-import { type Held, type Scenario, scenarios, type Tree, withoutEffect } from "./scenarios.js";
+import { type Held, KEPT, type Scenario, scenarios, type Tree, withoutEffect } from "./scenarios.js";
 
 const OWNER = join(dirname(fileURLToPath(import.meta.url)), "owner.js");
 
@@ -75,8 +76,12 @@ async function readTree(root: string, path = "", into: Tree = {}): Promise<Tree>
     const child = path === "" ? entry.name : `${path}/${entry.name}`;
     if (child === ".holdfast") {
       const left = (await readdir(join(root, child))).filter((name) => !name.startsWith("canary"));
-      for (const name of left) into[`.holdfast/${name}`] = "";
-    } else if (entry.isDirectory()) {
+      for (const name of left)
+        if (isRemoved(name))
+          into[KEPT] = (into[KEPT] ?? "") + (await readFile(join(root, child, name), "utf8"));
+        else into[`.holdfast/${name}`] = "";
+    } else if (entry.isSymbolicLink()) into[child] = `-> ${await readlink(join(root, child))}`;
+    else if (entry.isDirectory()) {
       into[child] = null;
       await readTree(root, child, into);
     } else into[child] = await readFile(join(root, child), "utf8");

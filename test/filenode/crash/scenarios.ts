@@ -18,6 +18,8 @@ export interface Scenario {
   readonly name: string;
   readonly before: Tree;
   readonly after: Tree;
+  /** The call is made in a POSIX session. */
+  readonly posix?: true;
   /** Opens what the call needs. */
   prepare(client: TestClient): Promise<Held>;
   /** The call; `handle` as it is named on the present connection. */
@@ -186,6 +188,51 @@ function puts(): Scenario[] {
       answered: true,
     })),
   );
+}
+
+/** Where a file is kept that is open without a name. */
+export const KEPT = ".holdfast/removed";
+
+function ofPosix(): Scenario[] {
+  const share = "demo";
+  const opened = (client: TestClient) => holding(client, "f").then(nothing);
+  const rest = { posix: true, prepare: nothing, answer: done, answered: true } as const;
+  return [
+    {
+      ...rest,
+      name: "POSIX: symbolic link",
+      before: {},
+      after: { s: "-> far/away" },
+      request: () => ({ symlink: { share, path: "s", target: "far/away" } }),
+    },
+    {
+      ...rest,
+      name: "POSIX: mode, size and time by path",
+      before: { f: "content" },
+      after: { f: "con" },
+      request: () => ({
+        setAttributes: { share, path: "f", size: 3, posix: { mode: 0o440 }, modified: { ms: 9000 } },
+      }),
+      answer: ({ stat, done }) =>
+        !!done || (stat?.info?.posix?.mode === 0o440 && stat.info.modifiedMs === 9000),
+    },
+    {
+      ...rest,
+      name: "POSIX: remove of an open file",
+      before: { f: "content" },
+      after: { [KEPT]: "content" },
+      prepare: opened,
+      request: () => ({ remove: { share, path: "f" } }),
+    },
+    {
+      ...rest,
+      name: "POSIX: rename over an open file",
+      before: { f: "old", g: "new" },
+      after: { f: "new", [KEPT]: "old" },
+      prepare: opened,
+      request: () => ({ rename: { share, path: "g", targetPath: "f", replace: true } }),
+    },
+  ];
 }
 
 /** Every operation that has an effect outside the state. */
@@ -360,4 +407,5 @@ export const scenarios: readonly Scenario[] = [
     answer: done,
     answered: true,
   },
+  ...ofPosix(),
 ];
