@@ -57,7 +57,7 @@ export class Revocation {
   private heard({ kind, session, handle }: v1.IEvent): void {
     const arrives = kind === EventKind.sessionOpened || kind === EventKind.sessionMoved;
     if (arrives && session?.owner === this.parts.core.node) this.suspects.add(session.id ?? 0);
-    if (kind !== EventKind.handleOpened || !handle) return;
+    if ((kind !== EventKind.handleOpened && kind !== EventKind.handleChanged) || !handle) return;
     const opener = this.parts.replica.state.session(handle.sessionId ?? 0);
     if (opener?.owner === this.parts.core.node && !this.mayHave(this.identityOf(opener), handle))
       this.suspects.add(opener.id);

@@ -57,6 +57,7 @@ function keeps(member: Member, append: Message): boolean {
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set([
   EventKind.handleOpened,
   EventKind.handleResumed,
+  EventKind.handleChanged,
   EventKind.handleClosed,
   EventKind.effectFinished,
   EventKind.fileModified,

@@ -44,7 +44,7 @@ export const EventKind = {
   handleExpired: "handle-expired",
   /** Its file was renamed: [owner], which reaches the file by its path. */
   handleRenamed: "handle-renamed",
-  /** For its owner: a POSIX handle has another access or share mode. */
+  /** A POSIX handle has another access or share mode. */
   handleChanged: "handle-changed",
   /** A directory goes with its last handle: for those who have it open only to watch it. */
   folderGoes: "folder-goes",

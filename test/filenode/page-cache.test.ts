@@ -5,6 +5,7 @@ import { MemoryVfs } from "../../src/testing/memory/memory-vfs.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import type { v1 } from "../../src/wire/index.js";
 import { DEFER_MS, PLAIN, READING } from "./early-world.js";
+import { PosixClient } from "./posix-client.js";
 import { guidOf, quiet, TestClient, World } from "./world.js";
 
 /** A host whose page cache keeps what it has read until it is dropped or written here. */
@@ -69,7 +70,7 @@ async function cachedAtOneNode() {
   for (let i = 0; i < 20; i++) assert.equal(await alice.read(open), "old");
   const bobOpens = (more: Partial<v1.IOpenRequest> = {}) =>
     bob.openFile("f", { createGuid: guidOf("bob"), ...more });
-  return { world, host, link, alice, bob, open, bobOpens, close };
+  return { world, n2, host, link, alice, bob, open, bobOpens, close };
 }
 
 describe("reads on storage whose page cache is not coherent", () => {
@@ -121,6 +122,15 @@ describe("reads on storage whose page cache is not coherent", () => {
     const before = host.storageReads;
     for (let i = 0; i < 5; i++) await alice.read(open);
     assert.deepEqual([host.storageReads - before, world.coordinator.revision], [5, revision]);
+  });
+
+  it("return the write of a POSIX handle at another node that was for reading at first", async () => {
+    const { n2, alice, open } = await cachedAtOneNode();
+    const carol = await new PosixClient(3).open(n2);
+    await carol.openFile("f", { desiredAccess: 1 });
+    assert.equal(await alice.read(open), "old");
+    await carol.write(await carol.openFile("f"), 0, "new");
+    assert.equal(await alice.read(open), "new");
   });
 
   for (const lags of [false, true])

@@ -62,13 +62,8 @@ export function changeMode(tx: Tx, handle: HandleRow, { access, share }: OpenMod
   handle.shareBits = share;
   handle.createAction = v1.CreateAction.OPENED;
   tx.touchHandle(handle);
-  // The result may never reach the node.
-  tx.emitHandle(
-    EventKind.handleChanged,
-    handle.ownerNode,
-    handle,
-    `${handle.share}:${handle.path} changed its mode`,
-  );
+  // The result may never reach its own node, and the others may read the file from their page cache.
+  tx.emitHandle(EventKind.handleChanged, "", handle, `${handle.share}:${handle.path} changed its mode`);
   return posixResult(tx, handle);
 }
 
