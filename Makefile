@@ -22,8 +22,8 @@ install: node_modules/.package-lock.json ## install the packages of the lockfile
 build: install ## generate code and compile
 	@npm run --silent build
 
-up: build ## start three nodes on loopback, until Ctrl-C; BASE_PORT=7401
-	@$(NODE) bin/holdfast.js up --base-port $(BASE_PORT)
+up: build ## start three nodes on loopback, until Ctrl-C; BASE_PORT=7401, NFS=1
+	@$(NODE) bin/holdfast.js up --base-port $(BASE_PORT) $(if $(filter-out 0,$(NFS)),--nfs)
 
 demo: build ## run a failover demonstration on real files, and verify each step
 	@$(NODE) bin/holdfast.js demo

@@ -27,7 +27,7 @@ RUN useradd --system --uid 10077 holdfast \
  && chown -R holdfast /var/lib/holdfast /srv/holdfast /certs
 USER holdfast
 VOLUME ["/var/lib/holdfast", "/srv/holdfast/demo"]
-EXPOSE 445 7401 7501
+EXPOSE 445 2049 7401 7501
 HEALTHCHECK --interval=5s --timeout=3s --start-period=20s \
   CMD ["node", "-e", "fetch(`http://${process.env.HOLDFAST_HEALTH ?? '127.0.0.1:7501'}/livez`).then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
 # node itself is the first process: it gets the SIGTERM of `docker stop` and stops gracefully.

@@ -8,7 +8,7 @@ export interface Ingress {
   readonly encrypted: boolean;
 }
 
-/** NFS clients in the network `from` act as the principal `as`. */
+/** NFS clients in the network `from` act as the account `as`. */
 export interface NfsExport {
   readonly from: string;
   readonly as: string;
@@ -22,6 +22,9 @@ export interface ExposureSettings {
   readonly nfs?: readonly NfsExport[] | undefined;
 }
 
+/** The principal of an export's account; null: there is no such account now. */
+export type PrincipalOf = (account: string) => string | null;
+
 /** Addresses whose verdict is kept: every read and write asks. */
 const VERDICTS_MAX = 10_000;
 
@@ -29,12 +32,18 @@ export class Exposure {
   readonly encrypt: boolean;
   private readonly networks: Networks | null;
   private readonly verdicts = new Map<string, boolean>();
-  private readonly exports: readonly { readonly from: Networks; readonly as: string }[];
+  private readonly exports: readonly { readonly from: Networks; readonly as: string | null }[];
 
-  constructor(private readonly settings: ExposureSettings) {
+  constructor(
+    private readonly settings: ExposureSettings,
+    principalOf: PrincipalOf = (account) => account,
+  ) {
     this.encrypt = settings.encrypt ?? false;
     this.networks = settings.networks === undefined ? null : new Networks(settings.networks);
-    this.exports = (settings.nfs ?? []).map(({ from, as }) => ({ from: new Networks([from]), as }));
+    this.exports = (settings.nfs ?? []).map(({ from, as }) => ({
+      from: new Networks([from]),
+      as: principalOf(as),
+    }));
   }
 
   get hidden(): boolean {
@@ -54,7 +63,10 @@ export class Exposure {
     return !this.hidden && this.rejection(ingress) === "";
   }
 
-  /** The principal of an NFS client, by the first export that names its network; null: the share is not exported to it. */
+  /**
+   * The principal of an NFS client, by the first export that names its network; null: the share is not exported to it.
+   * An export whose account is gone still counts: a later one may have more rights.
+   */
   nfsPrincipal(address: string): string | null {
     if (this.rejection({ address, encrypted: false }) !== "") return null;
     return this.exports.find(({ from }) => from.includes(address))?.as ?? null;
@@ -80,7 +92,12 @@ export function hasExposure({ networks, encrypt, hidden, nfs }: ExposureSettings
 }
 
 /** By name, for the shares that have any of the settings; undefined if none has. */
-export function exposuresOf(shares: readonly ExposureSettings[]): ReadonlyMap<string, Exposure> | undefined {
+export function exposuresOf(
+  shares: readonly ExposureSettings[],
+  principalOf?: PrincipalOf,
+): ReadonlyMap<string, Exposure> | undefined {
   const set = shares.filter(hasExposure);
-  return set.length === 0 ? undefined : new Map(set.map((share) => [share.name, new Exposure(share)]));
+  return set.length === 0
+    ? undefined
+    : new Map(set.map((share) => [share.name, new Exposure(share, principalOf)]));
 }

@@ -29,7 +29,7 @@ function pageSize(request: v1.IListRecordsRequest): number {
 function tokenOf(request: v1.IListRecordsRequest): { session: number; handle: string } {
   const text = request.pageToken ?? "";
   if (text === "") return { session: 0, handle: "" };
-  const match = /^(\d{1,15})(?:\.([0-9a-f]{32}))?$/.exec(text);
+  const match = /^(\d{1,16})(?:\.([0-9a-f]{32}))?$/.exec(text);
   if (match === null)
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `page token ${JSON.stringify(text)} is invalid`);
   return { session: Number(match[1]), handle: match[2] ?? "" };

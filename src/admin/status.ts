@@ -58,13 +58,15 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     /** Until its certificate ends; null without TLS. */
     certificateDaysLeft: state.certificateDaysLeft || null,
     /** The health of each share's storage on that host. */
-    shares: (state.shares ?? []).map(({ name, path, health, problem }) => ({
+    shares: (state.shares ?? []).map(({ name, path, health, problem, nfs }) => ({
       name: name ?? "",
       path: path ?? "",
       health: health ?? "",
       problem: problem ?? "",
+      nfs: nfs ?? false,
     })),
     smbAddress: state.smbAddress ?? "",
+    nfsAddress: state.nfsAddress ?? "",
     webdavUrl: state.webdavUrl ?? "",
     /** Null if the node knows of none. */
     virtualIp: state.virtualIp || null,

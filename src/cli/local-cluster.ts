@@ -9,6 +9,8 @@ export interface LocalNode {
   readonly http: string;
   /** Where SMB clients connect; absent: they cannot. */
   readonly smb?: string;
+  /** Where NFS clients connect; absent: they cannot. */
+  readonly nfs?: string;
   /** Where WebDAV clients connect; absent: they cannot. */
   readonly dav?: string;
   /** Where browsers find the console; absent: they do not. */
@@ -30,9 +32,10 @@ export const HTTP_OFFSET = 100;
 export const SMB_OFFSET = 200;
 export const DAV_OFFSET = 300;
 export const CONSOLE_OFFSET = 400;
+export const NFS_OFFSET = 500;
 
 /** Nodes n1, n2, ... on loopback from `basePort` on, with their directories under `data`. */
-export function localNodes(data: string, basePort: number, count = 3): LocalNode[] {
+export function localNodes(data: string, basePort: number, count = 3, hasNfs = false): LocalNode[] {
   return Array.from({ length: count }, (_, i) => {
     const name = `n${i + 1}`;
     const directory = join(data, name);
@@ -44,6 +47,7 @@ export function localNodes(data: string, basePort: number, count = 3): LocalNode
       smb: `127.0.0.1:${basePort + i + SMB_OFFSET}`,
       dav: `127.0.0.1:${basePort + i + DAV_OFFSET}`,
       console: `127.0.0.1:${basePort + i + CONSOLE_OFFSET}`,
+      ...(hasNfs ? { nfs: `127.0.0.1:${basePort + i + NFS_OFFSET}` } : {}),
       data: directory,
       config: join(directory, "node.yaml"),
     };
@@ -52,7 +56,7 @@ export function localNodes(data: string, basePort: number, count = 3): LocalNode
 
 /**
  * The configuration file of one of them. A single path is the share `demo`. `options` are timeouts and bounds other than the defaults, `users` the file of the
- * people who may come over SMB and WebDAV, `operator` the one of them who may use the console.
+ * people who may come over SMB and WebDAV, `operator` the one of them who may use the console, and as whom NFS clients act.
  */
 export function localConfig(
   node: LocalNode,
@@ -62,6 +66,7 @@ export function localConfig(
   users?: string,
   operator?: string,
 ): string {
+  const hasNfs = node.nfs !== undefined && operator !== undefined;
   return `# Written by holdfast up at each start; further settings go on the command line: holdfast node --config ... --set path=value\n${stringify(
     {
       name: node.name,
@@ -74,9 +79,11 @@ export function localConfig(
       shares: (typeof shares === "string" ? [{ name: "demo", path: shares }] : shares).map((share) => ({
         ...share,
         adopt: "always",
+        ...(hasNfs ? { nfs: [{ from: "127.0.0.0/8", as: `user:${operator}` }] } : {}),
       })),
       ...(users === undefined ? {} : { users }),
       ...(users === undefined || node.smb === undefined ? {} : { smb: { listen: node.smb } }),
+      ...(hasNfs ? { nfs: { listen: node.nfs } } : {}),
       ...(users === undefined || node.dav === undefined ? {} : { dav: { listen: node.dav } }),
       ...(operator === undefined || node.console === undefined
         ? {}

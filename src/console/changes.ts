@@ -35,6 +35,7 @@ const CHANGES: Record<Change["kind"], Kind> = {
             "Client pause",
             made.expectedFreezeMs ? `about ${duration(made.expectedFreezeMs)}` : "not measured yet",
           ],
+          ...made.notes.map((note): [string, string] => ["Note", note]),
         ],
         blockers: made.blockers,
         button: `Move it to ${item?.to ?? "another node"}`,

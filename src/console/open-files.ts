@@ -1,9 +1,9 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
+import { isAdvisory, isToEnd, protocolOf, type ShownLock, WEBDAV_CLIENT } from "../admin/records.js";
 import { hex } from "../wire/format.js";
 import { leaseText } from "../wire/lease-state.js";
-import { limits } from "../wire/limits.js";
 import type { OpenFilesPage, OpenFileView, Picture } from "./picture.js";
 
 /** Rows of a page. */
@@ -16,8 +16,6 @@ const REST = 9;
 const OLD_MS = 10_000;
 /** Per file; `holdfast locks` lists all. */
 const LOCKS_SHOWN = 3;
-/** How the client name of a WebDAV session begins. */
-const WEBDAV_CLIENT = "webdav ";
 
 interface Kept {
   readonly view: Omit<OpenFileView, "waiting">;
@@ -162,29 +160,15 @@ function shareModeText(mode: Decoded<v1.IShareMode> | null | undefined): string 
   return (["read", "write", "delete"] as const).filter((right) => mode?.[right]).join(", ") || "exclusive";
 }
 
-/** Sessions do not record their protocol: WebDAV names its clients, and only SMB proposes the id of a session with a stream. */
-export function protocolOf(session: v1.ISessionRecord | undefined): OpenFileView["protocol"] {
-  if (session?.clientName?.startsWith(WEBDAV_CLIENT)) return "WebDAV";
-  const id = session?.derivedFrom || (session?.id ?? 0);
-  return id >= limits.proposedSessionIdMin && !session?.singleCalls ? "SMB" : "gRPC";
-}
-
 function leaseLevel({ state, oplock, breaking }: Decoded<v1.ILeaseRecord>): string {
   if (state === 0) return "";
   return `${leaseText(state)}${oplock ? " oplock" : ""}${breaking ? ", breaking" : ""}`;
 }
 
 /** The first and last byte, which may need all 64 bits. */
-export function lockText({
-  offset,
-  length,
-  exclusive,
-}: {
-  offset: number | bigint;
-  length: number | bigint;
-  exclusive: boolean;
-}): string {
-  const [first, bytes] = [BigInt(offset), BigInt(length)];
-  const range = bytes === 0n ? `${first} (no bytes)` : `${first}–${first + bytes - 1n}`;
-  return `${range} ${exclusive ? "exclusive" : "shared"}`;
+export function lockText(lock: ShownLock): string {
+  const [first, bytes] = [BigInt(lock.offset), BigInt(lock.length)];
+  const range =
+    bytes === 0n ? `${first} (no bytes)` : `${first}–${isToEnd(lock) ? "end" : first + bytes - 1n}`;
+  return `${range} ${lock.exclusive ? "exclusive" : "shared"}${isAdvisory(lock) ? ", advisory" : ""}`;
 }

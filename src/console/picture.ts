@@ -41,6 +41,8 @@ export interface ShareView {
   readonly name: string;
   readonly mounts: readonly MountView[];
   readonly smbAddress: string;
+  /** Also empty for a share without exports. */
+  readonly nfsAddress: string;
   readonly webdavUrl: string;
 }
 
@@ -101,7 +103,7 @@ export interface OpenFileView {
   readonly file: string;
   readonly who: string;
   readonly from: string;
-  readonly protocol: "SMB" | "WebDAV" | "gRPC";
+  readonly protocol: "SMB" | "NFS" | "WebDAV" | "gRPC";
   /** The share mode. */
   readonly othersMay: string;
   /** The caching level, such as "RH"; empty without a lease or oplock. */

@@ -1,7 +1,7 @@
 import type { StatusRow } from "../admin/status.js";
 import type { MountView, ShareView } from "./picture.js";
 
-type Row = Pick<StatusRow, "node" | "error" | "shares" | "smbAddress" | "webdavUrl">;
+type Row = Pick<StatusRow, "node" | "error" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl">;
 
 /** Each share with the state of its mount on every host, and the addresses at which clients mount it. */
 export function shareViews(rows: readonly Row[]): ShareView[] {
@@ -10,7 +10,8 @@ export function shareViews(rows: readonly Row[]): ShareView[] {
     const mounts = rows.flatMap((row) => mountView(row, name));
     const serving = mounts.find(({ health }) => health === "healthy" || health === "degraded") ?? mounts[0];
     const row = rows.find(({ node }) => node === serving?.node);
-    return { name, mounts, smbAddress: row?.smbAddress ?? "", webdavUrl: row?.webdavUrl ?? "" };
+    const nfsAddress = row?.shares.some((share) => share.name === name && share.nfs) ? row.nfsAddress : "";
+    return { name, mounts, smbAddress: row?.smbAddress ?? "", nfsAddress, webdavUrl: row?.webdavUrl ?? "" };
   });
 }
 

@@ -1,6 +1,8 @@
 import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
+import { ClusterAccounts } from "../auth/accounts.js";
 import { type ReadUsers, readUsersFileSync } from "../auth/users/read-file.js";
+import { plainName } from "../auth/users/users-file.js";
 import { Certificate } from "../protocols/webdav/certificate.js";
 import { realClock, realScheduler } from "../runtime/index.js";
 import { nullLog } from "../runtime/null.js";
@@ -11,6 +13,7 @@ import { Certificates } from "./certificates.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
+import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
@@ -57,9 +60,19 @@ export function checkedConfig(sources: ConfigSources): readonly string[] {
       config,
       users && { members: users.users.values(), source: "the users file" },
     ).warnings(config),
+    ...exportWarnings(config, users && exportUsers(config, users)),
     ...openToAnybody(config),
   ];
   return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+function exportUsers({ cluster }: NodeConfig, { users }: ReadUsers): ExportUsers {
+  const accounts = new ClusterAccounts({ clusterId: cluster.id, members: () => users.values() });
+  return {
+    find: (name) => users.get(plainName(name)) ?? null,
+    identityOf: (principal) => accounts.identityOf(principal),
+    source: "the users file",
+  };
 }
 
 function directoryProblem(path: string): string | null {

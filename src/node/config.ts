@@ -172,6 +172,7 @@ export function checkConfig(raw: unknown, directory: string): NodeConfig {
     );
   checkDav(config);
   checkConsole(config);
+  checkNfs(config);
   checkMembers(config);
   checkShares(config, config.domain !== undefined);
   if (config.domain?.administrators !== undefined)
@@ -273,6 +274,23 @@ function checkConsole({ console, tls, insecure }: ParsedConfig): void {
     );
 }
 
+/** A filehandle is a file's id, and a copy has another. */
+export function checkNfs({ nfs, shares, fence }: Pick<ParsedConfig, "nfs" | "shares" | "fence">): void {
+  if (fence.copyOnTakeover && (nfs !== undefined || shares.some((share) => share.nfs?.length)))
+    reject(
+      "configuration: nfs cannot be used with fence.copyOnTakeover: a failover would make filehandles stale",
+      "use another fence (docs/fencing.md), or remove nfs",
+    );
+}
+
+function checkExports({ name, nfs, encrypt, continuouslyAvailable }: ParsedConfig["shares"][number]): void {
+  if (!nfs?.length) return;
+  const cannot = (what: string) =>
+    reject(`configuration: shares: ${name}: nfs cannot be used with ${what}`, "remove one of the two");
+  if (encrypt) cannot("encrypt: NFS is not encrypted");
+  if (continuouslyAvailable === false) cannot("continuouslyAvailable: false: NFS needs persistent handles");
+}
+
 function checkMembers(config: ParsedConfig): void {
   for (const { name, grpc } of config.cluster.members)
     if (config.cluster.members.length > 1 && isUnspecified(parseAddress(grpc)?.host ?? ""))
@@ -302,6 +320,7 @@ export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = fa
     if (names.has(name))
       reject(`configuration: shares: ${name} appears twice`, "give each share its own name");
     names.add(name);
+    checkExports(share);
     for (const field of ["users", "writers"] as const) {
       const entries = share[field];
       if (entries) share[field] = withPrincipals(entries, hasDomain);
@@ -339,7 +358,8 @@ function describe(issues: readonly z.core.$ZodIssue[], raw: unknown): string {
   if (value === undefined) return `configuration: ${path} is missing: it is required${like}${more}`;
   const kind = issue.code === "invalid_type" ? KINDS[issue.expected] : undefined;
   const why = kind === undefined ? issue.message : `it must be ${kind}${like}`;
-  return `configuration: ${path} is ${JSON.stringify(value)}: ${why}${more}`;
+  const isLong = issue.code === "too_big" && Array.isArray(value) && path.endsWith(".nfs");
+  return `configuration: ${path} is ${isLong ? "too long" : JSON.stringify(value)}: ${why}${more}`;
 }
 
 /** Zod's types in YAML's words. */
@@ -357,5 +377,7 @@ const EXAMPLES = new Map([
   ["cluster.members", `[${MEMBER}]`],
   ["shares", "[{ name: demo, path: /srv/holdfast/demo }]"],
   ["shares.users", "[user:anna, user:ben]"],
+  ["shares.nfs", "[{ from: 192.0.2.0/24, as: user:anna }]"],
+  ["nfs", '{ listen: "0.0.0.0:2049" }'],
   ["fence.command", '[/usr/local/bin/power-off, "{node}"]'],
 ]);

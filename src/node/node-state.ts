@@ -47,6 +47,7 @@ export function nodeState(view: NodeView): v1.INodeState {
   if (lease !== undefined && lease <= 0) errors.push("the node lease is not held: files are not served");
   errors.push(...ownProblems(view));
   const learner = raft.config.learners.includes(raft.id) || raft.config.learnersNext.includes(raft.id);
+  const exported = new Set(config.shares.flatMap(({ name, nfs }) => (nfs?.length ? [name] : [])));
   return {
     name: config.name,
     clusterId: config.cluster.id,
@@ -91,7 +92,7 @@ export function nodeState(view: NodeView): v1.INodeState {
     rightsDigest: view.rights.digest,
     sharesDigest: sharesDigest(config.shares),
     certificateDaysLeft: view.certificates?.daysLeft() ?? 0,
-    shares: view.shareStates(),
+    shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
     warnings: [...view.warnings()],
     ...clientAddresses(config),
     pause: replica.state.cluster().pause ?? null,

@@ -17,7 +17,7 @@ export interface RevocationParts {
   readonly replica: Pick<Replica, "state" | "propose" | "onEvents" | "onResync">;
   readonly core: NodeCore;
   readonly users: Pick<Users, "isLoginRecordValid" | "onChange">;
-  readonly rights: Pick<Rights, "rightOf" | "onChange">;
+  readonly rights: Pick<Rights, "rightOf" | "onChange"> & Partial<Pick<Rights, "exposures">>;
 }
 
 const LOOK_EVERY_MS = 250;
@@ -59,7 +59,8 @@ export class Revocation {
     if (arrives && session?.owner === this.parts.core.node) this.suspects.add(session.id ?? 0);
     if ((kind !== EventKind.handleOpened && kind !== EventKind.handleChanged) || !handle) return;
     const opener = this.parts.replica.state.session(handle.sessionId ?? 0);
-    if (opener?.owner === this.parts.core.node && !this.mayHave(this.identityOf(opener), handle))
+    if (opener?.owner !== this.parts.core.node) return;
+    if (!this.mayHave(this.identityOf(opener), handle) || this.isUnexported(opener, handle.share ?? ""))
       this.suspects.add(opener.id);
   }
 
@@ -109,6 +110,9 @@ export class Revocation {
       runtime.log.info({ session: id, principal }, "a session was ended: its login was revoked");
       return true;
     }
+    // Its client could not close them: their filehandles are stale.
+    const isUnexported = ({ share }: HandleRecord) => this.isUnexported(session, share);
+    if (session.posix && (await this.close(id, isUnexported, "its NFS export has ended"))) return true;
     const identity = this.identityOf(session);
     if ([...core.options.shares.keys()].every((share) => rights.rightOf(identity, share) === "write"))
       return false;
@@ -139,6 +143,13 @@ export class Revocation {
     const { core } = this.parts;
     const peer = core.sessions.get(id)?.peer;
     return core.identityOf(peer ?? { principal, identity: login ? undefined : absentDomainUser(principal) });
+  }
+
+  /** An NFS client that has not come to this node yet resumes only the sessions of its exports, and the others expire. */
+  private isUnexported({ id, principal }: SessionRecord, share: string): boolean {
+    const peer = this.parts.core.sessions.get(id)?.peer;
+    if (peer?.protocol !== "nfs") return false;
+    return this.parts.rights.exposures?.get(share)?.nfsPrincipal(peer.address) !== principal;
   }
 
   private mayHave(identity: Identity, { share, grantedAccess }: v1.IHandleRecord): boolean {

@@ -15,6 +15,7 @@ import type { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { type ConfigSources, loadConfig, type NodeConfig } from "./config.js";
 import { AccountCheck, isQualified, type Lists } from "./principals.js";
+import { exportWarnings, principalOfAccount } from "./shares/nfs-exports.js";
 import { type Aliases, aliasesOf } from "./shares/overlap.js";
 import { type Catalog, catalogOf, type Host, REMOVED, type Share } from "./shares/share-catalog.js";
 import { rightsDigest, rightsOf } from "./shares/share-settings.js";
@@ -27,7 +28,7 @@ interface Rules {
 }
 
 /**
- * Who may do what, as the configuration file says now: `users`, `writers`, `networks`, `encrypt` and `hidden` of the shares,
+ * Who may do what, as the configuration file says now: `users`, `writers`, `networks`, `encrypt`, `hidden` and `nfs` of the shares,
  * `tls.operators`, `console.operators`. Shares that operators have defined in the cluster win over the file. Ask at each use, and keep no copy.
  */
 export class Rights {
@@ -40,7 +41,7 @@ export class Rights {
   /** By share. */
   private readonly aliases = new Map<string, Aliases>();
   private judge: ReturnType<typeof rightsOf>;
-  /** `networks`, `encrypt` and `hidden`, by share; undefined while none has any. */
+  /** `networks`, `encrypt`, `hidden` and `nfs`, by share; undefined while none has any. */
   exposures: ReturnType<typeof exposuresOf>;
   private readonly subscribers = new Subscribers();
   private readonly settling = new Settling();
@@ -49,9 +50,10 @@ export class Rights {
   private trouble = "";
   /** Users, groups and certificates, with their SIDs. */
   readonly accounts: ClusterAccounts;
-  private users: Pick<Users, "members"> | null = null;
+  private users: Pick<Users, "members" | "find"> | null = null;
   private domain: Accounts | undefined;
   private readonly hasTls: boolean;
+  private readonly nfs: NodeConfig["nfs"];
   /** Null: there is no file that could be read twice. */
   private readonly sources: (ConfigSources & { readonly file: string }) | null;
 
@@ -77,6 +79,7 @@ export class Rights {
       this.doubts = null;
     });
     this.hasTls = tls !== undefined;
+    this.nfs = config.nfs;
     this.rules = { shares, operators: tls?.operators, consoleOperators: console?.operators ?? [] };
     this.host = { shareRoots: config.shareRoots, domain: config.domain };
     this.inForce = catalogOf(shares, [], this.host);
@@ -87,10 +90,14 @@ export class Rights {
   }
 
   /** From now on the groups of these users count, and a change of the users is a change of permissions. */
-  follow(users: Pick<Users, "members" | "onChange">, domain?: Accounts): void {
+  follow(users: Pick<Users, "members" | "find" | "onChange">, domain?: Accounts): void {
     this.domain = domain;
     this.users = users;
-    users.onChange(() => this.subscribers.tell());
+    users.onChange(() => {
+      this.expose();
+      this.subscribers.tell();
+    });
+    this.expose();
     this.accounts.refresh();
   }
 
@@ -160,9 +167,23 @@ export class Rights {
 
   /** Shares that are withheld, and entries of lists that may not mean what they seem to. */
   get warnings(): readonly string[] {
-    this.doubts ??= this.accountCheck().warnings(this.lists);
+    this.doubts ??= [
+      ...this.accountCheck().warnings(this.lists),
+      ...this.exportWarnings(this.inForce.shares),
+    ];
     return [...this.inForce.warnings, ...this.doubts];
   }
+
+  /** Judges NFS exports by the users that there are now. */
+  exportWarnings(shares: readonly Share[]): string[] {
+    const identityOf = (principal: string) => this.identityOf(principal);
+    return exportWarnings(
+      { shares, nfs: this.nfs },
+      { find: this.findUser, identityOf, source: "the cluster" },
+    );
+  }
+
+  private readonly findUser = (name: string) => this.users?.find(name) ?? null;
 
   private get lists(): Lists {
     const { operators, consoleOperators } = this.rules;
@@ -230,9 +251,11 @@ export class Rights {
     const before = this.rules;
     const rules: Rules = {
       shares: before.shares.map((share) => {
-        const { users, writers, networks, encrypt, hidden } =
+        const { users, writers, networks, encrypt, hidden, nfs } =
           shares.find(({ name }) => name === share.name) ?? share;
-        return { ...share, users, writers, networks, encrypt, hidden };
+        // That setting changes only with a restart.
+        const exports = share.continuouslyAvailable === false ? undefined : nfs;
+        return { ...share, users, writers, networks, encrypt, hidden, nfs: exports };
       }),
       operators: tls === undefined || !this.hasTls ? before.operators : tls.operators,
       consoleOperators: console?.operators ?? before.consoleOperators,
@@ -251,8 +274,14 @@ export class Rights {
     this.inForce = catalogOf(this.rules.shares, this.records, this.host, aliases);
     const { shares, closed } = this.inForce;
     this.judge = rightsOf([...shares, ...closed.map((name) => ({ name, users: [] }))]);
-    this.exposures = exposuresOf(shares);
+    this.expose();
     this.subscribers.tell();
+  }
+
+  private expose(): void {
+    this.exposures = exposuresOf(this.inForce.shares, (account) =>
+      principalOfAccount(account, this.findUser),
+    );
   }
 }
 

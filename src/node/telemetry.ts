@@ -1,3 +1,6 @@
+import { protocolOf } from "../admin/records.js";
+import type { SessionRecord } from "../state/index.js";
+import { hex } from "../wire/format.js";
 import { v1 } from "../wire/index.js";
 import type { PromMeter } from "../runtime/index.js";
 import { FAILOVER_METRICS_HELP, failoverGauges } from "./failover-metrics.js";
@@ -45,6 +48,8 @@ const HELP: Readonly<Record<string, string>> = {
   nodes_down: "File nodes that were declared down and have not rejoined",
   takeovers_paused: "1 while failovers are paused by an operator",
   build_info: "1, with the version as a label",
+  nfs_clients: "NFS clients that are connected to this node",
+  nfs_operations: "NFS operations, by operation and status",
   webdav_requests:
     "WebDAV requests, by method and status; none: the connection was closed without a response",
   log_lines_dropped: "Log lines dropped because the disk could not keep up",
@@ -107,6 +112,7 @@ export function metricsText(
       event_loop_delay_p99_ms: loopDelay.percentileMs(99),
       event_loop_delay_max_ms: loopDelay.percentileMs(100),
       process_resident_bytes: process.memoryUsage.rss(),
+      ...(config.nfs === undefined ? {} : { nfs_clients: nfsClients(replica.state.sessionsOf(config.name)) }),
       ...(lease === undefined ? {} : { lease_left_ms: lease }),
       ...(certificates === null
         ? {}
@@ -124,4 +130,12 @@ export function metricsText(
     failoverGauges(meter, replica.state.failovers());
     return meter.text();
   };
+}
+
+/** A client has a session for each account of its exports. */
+function nfsClients(sessions: Iterable<SessionRecord>): number {
+  const clients = new Set<string>();
+  for (const session of sessions)
+    if (session.connected && protocolOf(session) === "NFS") clients.add(hex(session.clientGuid));
+  return clients.size;
 }

@@ -3,7 +3,7 @@ import { fileOfStream } from "../wire/paths.js";
 
 /** One line of the audit log. */
 export interface AuditEntry {
-  /** grpc, smb, webdav or console. */
+  /** grpc, smb, nfs, webdav or console. */
   readonly protocol: string;
   /** The principal; of a rejected login, the name that the client gave. */
   readonly user: string;

@@ -78,7 +78,7 @@ const FEATURES = {
 
   /** A node keeps its temporary names in a directory of its own, where the next owner of an effect finds them. */
   nodeDirectories: 10,
-  /** A share definition may have `networks`, `encrypt`, `hidden`, `acceptOverlap` and `offlineFiles`. */
+  /** A share definition may have `networks`, `encrypt`, `hidden`, `acceptOverlap`, `offlineFiles` and `nfs`. */
   shareExposure: 10,
   /** A name that a client found absent, ignoring case, is out of date once a case variant of it changes. */
   caseVariants: 10,

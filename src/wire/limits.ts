@@ -141,6 +141,8 @@ export const limits = {
   /** NFS: one RPC record, in either direction: a read or write with the operations around it. */
   nfsRecordBytesMax: 1024 * 1024 + 4096,
   nfsFragmentsMax: 256,
+  /** NFS: entries in a share's `nfs`. */
+  nfsExportsMax: 256,
   /** NFS: operations in one compound. */
   nfsOperationsMax: 16,
   /** NFS: a response up to this size is kept for a retry. */

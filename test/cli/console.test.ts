@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { headlineOf, type Situation } from "../../src/console/headline.js";
 import { HOUR_MS, lanes } from "../../src/console/lanes.js";
 import { moveView } from "../../src/console/moves.js";
-import { lockText, protocolOf } from "../../src/console/open-files.js";
+import { protocolOf } from "../../src/admin/records.js";
+import { lockText } from "../../src/console/open-files.js";
 import type { NodeView } from "../../src/console/picture.js";
 import { shareViews } from "../../src/console/shares.js";
 import type { EventRow } from "../../src/admin/merge-events.js";
@@ -110,8 +111,9 @@ describe("the console's shares", () => {
     const row = (node: string, health: string | null, error: string | null = null) => ({
       node,
       error,
-      shares: health === null ? [] : [{ name: "plans", path: "/srv/plans", health, problem: "" }],
+      shares: health === null ? [] : [{ name: "plans", path: "/srv/plans", health, problem: "", nfs: true }],
       smbAddress: `${node}:445`,
+      nfsAddress: `${node}:2049`,
       webdavUrl: "",
     });
     const rows = [
@@ -123,6 +125,7 @@ describe("the console's shares", () => {
     const [share, ...others] = shareViews(rows);
     assert.deepEqual(others, []);
     assert.equal(share?.smbAddress, "n2:445");
+    assert.equal(share.nfsAddress, "n2:2049");
     assert.deepEqual(
       share.mounts.map(({ node, health }) => `${node} ${health}`),
       ["n1 failed", "n2 healthy", "n3 unknown"],

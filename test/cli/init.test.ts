@@ -81,6 +81,33 @@ describe("holdfast init", () => {
     assert.deepEqual(modes(), [0o600, 0o600, 0o600]);
   });
 
+  it("sets up NFS, with its rule, only when asked", async () => {
+    await assert.rejects(run({ nfs: ["192.0.2.0/24=group:staff"] }), {
+      message: /^the account in --nfs is "group:staff"/,
+    });
+    await assert.rejects(run({ nfs: ["office=user:anna"] }), {
+      message: /^the network in --nfs is "office"/,
+    });
+    await run({ nfs: ["192.0.2.0/24=user:anna"] });
+    const { nfs, shares } = configOf("n2");
+    assert.deepEqual(
+      [nfs?.listen, shares[0]?.nfs],
+      ["0.0.0.0:2049", [{ from: "192.0.2.0/24", as: "user:anna" }]],
+    );
+    assert.match(said, /users passwd anna\n[^]*mount -t nfs -o vers=4.1 192.0.2.10:\/demo \/mnt\n/);
+    assert.match(read("n2", "holdfast-nfs.service"), /^ExecStart=.* \/etc\/holdfast\/nfs.nft$/m);
+
+    const setPort = (line: string) => {
+      writeFileSync(at("cluster", "cluster.yaml"), read("cluster.yaml").replace(/ {2}nfs: \d+\n/, line));
+      return refresh();
+    };
+    await setPort("  nfs: 2050\n");
+    assert.match(read("n2", "nfs.nft"), /^define port = 2050$/m);
+    await setPort("");
+    assert.deepEqual([configOf("n2").nfs, existsSync(at("cluster", "n2", "nfs.nft"))], [undefined, false]);
+    assert.match(said, /warning: share demo: it has NFS exports, and nfs.listen is not set/);
+  });
+
   it("writes a bundle for each host, which has its own key and not the CA's", async () => {
     await run();
     const { member, shares, fence, tls, smb } = configOf("n2");

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
+import { createConnection } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { makeContext } from "../../src/cli/context.js";
@@ -28,7 +29,7 @@ describe("a user's own directory", function () {
     for (const name of ["photos", "music"]) mkdirSync(at(name));
     writeFileSync(at("photos", "old.txt"), "was here before");
     giveToService(home);
-    const offsets = [0, 100, 200, 300, 400].flatMap((offset) => [offset, offset + 1, offset + 2]);
+    const offsets = [0, 100, 200, 300, 400, 500].flatMap((offset) => [offset, offset + 1, offset + 2]);
     base = await until("ports are free", WITHIN_MS, async () => {
       const [port = 0] = await freePorts(1);
       return (await Promise.all(offsets.map((offset) => isFree(port + offset)))).every(Boolean)
@@ -69,11 +70,25 @@ describe("a user's own directory", function () {
     return { output: output(), stop: () => (child.kill("SIGTERM"), end) };
   }
 
+  /** The mount command is printed, and its port answers the NULL procedure of NFS 4. */
+  async function assertServesNfs(output: string, host: string, share: string): Promise<void> {
+    const port = Number(base) + 500;
+    assert.ok(output.includes(`mount -t nfs -o vers=4.1,port=${port} ${host}:/${share} /mnt`), output);
+    const call = Buffer.alloc(44);
+    [0x8000_0028, 7, 0, 2, 100_003, 4].forEach((word, i) => call.writeUInt32BE(word, 4 * i));
+    const socket = createConnection(port, host);
+    socket.write(call);
+    const [reply] = (await once(socket, "data")) as [Buffer];
+    socket.destroy();
+    assert.deepEqual([reply.readUInt32BE(4), reply.readUInt32BE(8), reply.readUInt32BE(12)], [7, 1, 0]);
+  }
+
   it("is served by up, also a second time, and by another cluster only with --adopt", async () => {
     const up = ["up", "--base-port", base, "--share", "pictures=./photos"];
     const cat = async () =>
       (await run("--endpoints", `127.0.0.1:${base}`, "files", "cat", "pictures:/old.txt")).stdout;
-    const first = await serving(...up, "--share", "music");
+    const first = await serving(...up, "--share", "music", "--nfs");
+    await assertServesNfs(first.output, "127.0.0.1", "music");
     assert.match(
       first.output,
       /^share pictures: .*photos\n.*adds hidden[^]*mount -t cifs \/\/127.0.0.1\/music /,
@@ -88,6 +103,7 @@ describe("a user's own directory", function () {
     assert.match(other.stderr, /^holdfast: .*share of another cluster.* add --adopt\n$/);
     for (const more of [[], ["--data", "other", "--adopt"]]) {
       const again = await serving(...up, ...more);
+      assert.doesNotMatch(again.output, /mount -t nfs/);
       assert.equal(await cat(), "was here before");
       await again.stop();
     }
@@ -123,7 +139,8 @@ describe("a user's own directory", function () {
     writeFileSync(at("music", "song.txt"), "la");
     giveToService(home);
 
-    const second = await serving(...serve("music", "127.0.0.3"));
+    const second = await serving(...serve("music", "127.0.0.3"), "--nfs", "127.0.0.0/8=user:admin");
+    await assertServesNfs(second.output, "127.0.0.3", "music");
     assert.match(second.output, /the address is now 127.0.0.3; it was 127.0.0.2/);
     assert.equal(await download("127.0.0.3", "photos/old.txt"), "was here before");
     assert.equal(await download("127.0.0.3", "music/song.txt"), "la");

@@ -35,13 +35,18 @@ describe("the state of a node's shares", () => {
   it("has addresses that a client can dial", () => {
     const of = (more: object) =>
       clientAddresses({ advertise: { grpc: "n1.example:7401" }, ...more } as NodeConfig);
-    assert.deepEqual(of({}), { smbAddress: "", webdavUrl: "" });
+    assert.deepEqual(of({}), { smbAddress: "", nfsAddress: "", webdavUrl: "" });
     assert.deepEqual(
       of({
         smb: { listen: "0.0.0.0:445" },
+        nfs: { listen: "0.0.0.0:2049" },
         dav: { listen: "10.0.0.1:443", certificate: "c", pathPrefix: "/files" },
       }),
-      { smbAddress: "n1.example:445", webdavUrl: "https://10.0.0.1:443/files/" },
+      {
+        smbAddress: "n1.example:445",
+        nfsAddress: "n1.example:2049",
+        webdavUrl: "https://10.0.0.1:443/files/",
+      },
     );
   });
 });

@@ -12,7 +12,7 @@ const FOUND_MAX = 6;
 
 /** The session with this id or unique prefix. A session that is gone needs its full id. */
 export function findSession(state: StateView, text: string): number {
-  if (!/^\d{1,15}$/.test(text)) {
+  if (!/^\d{1,16}$/.test(text)) {
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${JSON.stringify(text)} is not a session id`, {
       next: "holdfast sessions",
     });

@@ -92,6 +92,12 @@ export function sessionState(
           : "Its client did not reconnect in time; the leader is about to expire it.",
       next: `holdfast handles --session ${id}`,
     };
+  if (session.posix)
+    return {
+      state:
+        "Its client is connected. It is a POSIX session, as of NFS, which follows its client to the node that has its address.",
+      next: `no action needed; to move the virtual IP: holdfast drain ${quoted(owner)} --dry-run`,
+    };
   return {
     state: "Its client is connected.",
     next: `no action needed; to move it: holdfast transfer --session ${id} --dry-run`,

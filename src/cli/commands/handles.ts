@@ -2,6 +2,7 @@ import { access } from "../../wire/access.js";
 import type { Decoded } from "../../wire/decoded.js";
 import { v1 } from "../../wire/index.js";
 import { pages } from "../../admin/ask.js";
+import { isAdvisory, isToEnd } from "../../admin/records.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, hex, num } from "../../wire/format.js";
@@ -117,11 +118,15 @@ type LockRow = ReturnType<typeof lockRow>;
 const LOCK_COLUMNS: readonly Column<LockRow>[] = [
   { title: "CLIENT", long: true, show: (row) => row.client },
   { title: "OFFSET", right: true, show: (row) => row.offset },
-  { title: "LENGTH", right: true, show: (row) => row.length },
-  { title: "MODE", show: (row) => (row.exclusive ? "exclusive" : "shared") },
+  { title: "LENGTH", right: true, show: (row) => (row.toEnd ? "to end" : row.length) },
+  {
+    title: "MODE",
+    show: (row) => `${row.exclusive ? "exclusive" : "shared"}${row.advisory ? ", advisory" : ""}`,
+  },
   { title: "HANDLE", show: (row) => row.handle.slice(0, 12) },
   { title: "SESSION", right: true, wide: true, show: (row) => row.session },
   { title: "OWNER", wide: true, show: (row) => row.owner },
+  { title: "LOCK OWNER", wide: true, show: (row) => row.lockOwner ?? "" },
   { title: "FILE", text: true, show: (row) => row.file },
 ];
 
@@ -155,6 +160,7 @@ function lockRow(
     offset: String(lock.offset),
     length: String(lock.length),
     exclusive: lock.exclusive,
+    ...(isAdvisory(lock) ? { advisory: true, toEnd: isToEnd(lock), lockOwner: hex(lock.owner) } : {}),
     handle: hex(handle.id),
     session: String(handle.sessionId),
     // Empty where the node that was asked does not say.

@@ -1,6 +1,7 @@
 import type { Decoded } from "../../wire/decoded.js";
 import type { v1 } from "../../wire/index.js";
 import { pages } from "../../admin/ask.js";
+import { protocolOf } from "../../admin/records.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { duration, hex, num } from "../../wire/format.js";
@@ -17,6 +18,7 @@ const SESSION_COLUMNS: readonly Column<SessionRow>[] = [
   { title: "STATE", show: (row) => row.state },
   { title: "EXPIRES", right: true, show: (row) => figure(row.expiresInMs, duration) },
   { title: "HANDLES", right: true, show: (row) => row.handles },
+  { title: "PROTOCOL", wide: true, show: (row) => row.protocol },
   { title: "PRINCIPAL", wide: true, show: (row) => row.principal },
   { title: "GUID", wide: true, show: (row) => row.clientGuid },
   { title: "FROM", wide: true, show: (row) => row.previousOwner },
@@ -58,6 +60,7 @@ function sessionRow(session: Decoded<v1.ISessionRecord>, handles: number, now: n
     session: String(session.id),
     client: session.clientName,
     clientGuid: hex(session.clientGuid),
+    protocol: protocolOf(session),
     principal: session.principal,
     owner: session.owner,
     ownerIncarnation: session.ownerIncarnation,

@@ -2,9 +2,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
 import { askAny, askEach, askInTurn } from "../../admin/ask.js";
 import { collectStatus } from "../../admin/status.js";
+import type { NfsExports } from "../../node/schema/nfs.js";
 import { v1 } from "../../wire/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
+import { exportsFrom } from "../nfs-flag.js";
 import { type Column, printResponse, printListing } from "../output.js";
 
 /** The flags of `shares add` and `shares set`. */
@@ -12,6 +14,7 @@ export interface SettingFlags {
   readonly users?: string;
   readonly writers?: string;
   readonly networks?: string;
+  readonly nfs?: readonly string[];
   readonly set?: readonly string[];
 }
 
@@ -26,6 +29,7 @@ interface Row {
     readonly users?: string[];
     readonly writers?: string[];
     readonly networks?: string[];
+    readonly nfs?: NfsExports;
     readonly encrypt?: boolean;
     readonly hidden?: boolean;
   };
@@ -46,6 +50,10 @@ const COLUMNS: readonly Column<Row>[] = [
 /** Each is shown only if a share has something to say there. */
 const RARE_COLUMNS: readonly Column<Row>[] = [
   { title: "NETWORKS", show: ({ settings }) => listed(settings.networks) },
+  {
+    title: "NFS",
+    show: ({ settings }) => settings.nfs?.map(({ from, as }) => `${from}=${as}`).join(" ") || "-",
+  },
   {
     title: "OPTIONS",
     show: ({ settings }) =>
@@ -85,7 +93,13 @@ export async function listShares(context: CliContext): Promise<number> {
 }
 
 /** The settings that flags ask for. The nodes check them, so every field of a share can be set. */
-export function settingsFrom({ users, writers, networks, set = [] }: SettingFlags): Record<string, unknown> {
+export function settingsFrom({
+  users,
+  writers,
+  networks,
+  nfs,
+  set = [],
+}: SettingFlags): Record<string, unknown> {
   const lists = Object.entries({ users, writers, networks }).flatMap(([field, text]): [string, unknown][] =>
     text === undefined ? [] : [[field, entriesOf(text)]],
   );
@@ -98,7 +112,11 @@ export function settingsFrom({ users, writers, networks, set = [] }: SettingFlag
     }
     throw usageError(`--set ${word} is not FIELD=VALUE`, "write for example --set leases=read");
   });
-  return Object.fromEntries([...others, ...lists]);
+  const exports = nfs && exportsFrom(nfs);
+  return {
+    ...Object.fromEntries([...others, ...lists]),
+    ...(exports && { nfs: exports.length > 0 ? exports : null }),
+  };
 }
 
 const entriesOf = (text: string) => text.split(",").flatMap((entry) => entry.trim() || []);
@@ -121,7 +139,7 @@ export async function changeShare(
   if (action === "set" && Object.keys(settings).length === 0)
     throw usageError(
       `shares set ${name} changes nothing`,
-      "add --users, --writers, --networks or --set FIELD=VALUE",
+      "add --users, --writers, --networks, --nfs or --set FIELD=VALUE",
     );
   const request = { name: name.normalize("NFC"), action, settings: JSON.stringify(settings) };
   const rows = await collectStatus(given);

@@ -1,7 +1,9 @@
 import { randomUUID } from "node:crypto";
 import type { v1 } from "../../wire/index.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { askAny, askInTurn, REPEAT_AFTER_MS } from "../../admin/ask.js";
+import { askAny, askInTurn, pages, REPEAT_AFTER_MS } from "../../admin/ask.js";
+import { FOLLOWS_ADDRESS } from "../../wire/follows-address.js";
+import { limits } from "../../wire/limits.js";
 import { usageError, type CliContext } from "../context.js";
 import { fullHandle } from "../handle-id.js";
 import { EXIT } from "../exit-codes.js";
@@ -57,6 +59,7 @@ export async function transfer(
   if (options.handle !== undefined) request.handleId = await fullHandle(context, options.handle, "--handle");
   if (options.dryRun === true) return showPlan(context, request);
   const begun = await askInTurn(context, "Transfer", request, REPEAT_AFTER_MS);
+  if (await movesNfsClients(context, begun.items)) context.say(`note: ${FOLLOWS_ADDRESS}`);
   const operation = begun.id;
   if (options.async === true) {
     printResponse(context, { kind: "Operation", operation, state: begun.state }, operation);
@@ -64,6 +67,22 @@ export async function transfer(
     return EXIT.ok;
   }
   return waitForOperation(context, operation);
+}
+
+/** Only for a note, so an error counts as no. */
+async function movesNfsClients(
+  context: CliContext,
+  items: readonly { sessionId: number }[],
+): Promise<boolean> {
+  const ids = new Set(items.map((item) => item.sessionId).filter((id) => id >= limits.proposedSessionIdMin));
+  if (ids.size === 0) return false;
+  try {
+    for await (const { sessions } of pages(context, "ListSessions", { stale: true }))
+      if (sessions.some(({ id, posix }) => posix && ids.has(id))) return true;
+  } catch {
+    // The operation runs all the same.
+  }
+  return false;
 }
 
 function epoch(text = "0"): number {

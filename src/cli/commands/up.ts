@@ -4,10 +4,10 @@ import { NODE_EXIT } from "../../runtime/exit-codes.js";
 import { findContextFile } from "../context-file.js";
 import { DEFAULT_ENDPOINTS, usageError, type CliContext } from "../context.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, demoPassword } from "../demo-user.js";
-import { mountCommands } from "../deploy/mount-commands.js";
+import { mountCommands, nfsMountCommand } from "../deploy/mount-commands.js";
 import { noteCluster, ownShares } from "../deploy/own-shares.js";
 import { EXIT } from "../exit-codes.js";
-import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare } from "../local-cluster.js";
+import { CONSOLE_OFFSET, localNodes, type LocalNode, type LocalShare, NFS_OFFSET } from "../local-cluster.js";
 import { noteBasePort, prepareDirectory, runningNodes, shown } from "../local-directory.js";
 import { requireNodeParts } from "../node-parts.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
@@ -25,13 +25,15 @@ export interface UpOptions {
   readonly shares?: readonly string[];
   /** Serves directories that another cluster has marked as its own. */
   readonly adopt?: boolean;
+  /** Exports the shares over NFS to loopback, as the demo user. */
+  readonly nfs?: boolean;
 }
 
 const RESTART_AFTER_MS = 2_000;
 
 /** `holdfast up`: three nodes on loopback as children of this process; Ctrl-C stops them in order. */
 export async function up(context: CliContext, options: UpOptions): Promise<number> {
-  const lastPort = options.basePort + CONSOLE_OFFSET + NODES - 1;
+  const lastPort = options.basePort + (options.nfs ? NFS_OFFSET : CONSOLE_OFFSET) + NODES - 1;
   if (lastPort > 65_535 || options.basePort < 1) {
     throw usageError(
       `--base-port ${options.basePort}: ports up to ${lastPort} are needed`,
@@ -39,7 +41,7 @@ export async function up(context: CliContext, options: UpOptions): Promise<numbe
     );
   }
   const data = resolve(options.data);
-  const nodes = localNodes(data, options.basePort, NODES);
+  const nodes = localNodes(data, options.basePort, NODES, options.nfs);
   requireNodeParts();
   const running = await runningNodes(nodes);
   if (running.length > 0) {
@@ -150,6 +152,15 @@ function sharesTour({ smb = "", dav }: LocalNode, shares: readonly LocalShare[])
   ];
 }
 
+function nfsTour({ name, nfs }: LocalNode, shares: readonly LocalShare[]): string[] {
+  if (nfs === undefined) return [];
+  return [
+    "",
+    `Over NFS every user of this host acts as ${DEMO_USER}. No address moves here, so the mount waits while ${name} is down:`,
+    ...(shares.length === 0 ? [{ name: "demo" }] : shares).map((share) => nfsMountCommand(nfs, share.name)),
+  ];
+}
+
 async function welcome(
   context: CliContext,
   nodes: readonly LocalNode[],
@@ -169,6 +180,7 @@ async function welcome(
       "Try, in another terminal:",
       ...elsewhere,
       ...(first === undefined ? [] : shares.length === 0 ? demoTour(first) : sharesTour(first, shares)),
+      ...(first === undefined ? [] : nfsTour(first, shares)),
       "",
       user,
       `Console for the browser, for this user: http://${first?.console}/, and at the other nodes.`,

@@ -1,7 +1,9 @@
 import { posix } from "node:path";
 import { stringify } from "yaml";
 import { isWithin } from "../../runtime/is-within.js";
+import { parseAddress } from "../../wire/address.js";
 import { KEEPALIVED_CONF, keepalivedConf } from "./keepalived.js";
+import { NFS_RULE, NFS_UNIT, nfsRule } from "./nfs-rule.js";
 import { ADMIN, endpoint, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
 import { template, unitWord } from "./template.js";
 
@@ -47,6 +49,7 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
     cluster: { id: plan.name, members, ...(host.join ? { join: true } : {}) },
     tls: { ...TLS, operators: [ADMIN] },
     smb: { listen: forClients(ports.smb) },
+    ...(ports.nfs === undefined ? {} : { nfs: { listen: forClients(ports.nfs) } }),
     dav: { listen: forClients(ports.dav), certificate: TLS.cert, key: TLS.key },
     console: { listen: own(ports.console), operators: [ADMIN] },
   };
@@ -66,15 +69,18 @@ export function configOf(plan: Plan, host: PlannedHost, data = DATA): Record<str
 /** The files of a host's bundle by name, all but the certificates. */
 export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<string, string> {
   const { storage, mount, uid, virtualIp } = plan;
+  const config = configOf(plan, host, data);
   const files = new Map([
     [
       "node.yaml",
-      `# Node ${host.name}. All fields: docs/configuration.md\n${REWRITTEN}\n${stringify(configOf(plan, host, data))}`,
+      `# Node ${host.name}. All fields: docs/configuration.md\n${REWRITTEN}\n${stringify(config)}`,
     ],
     ["site.yaml", `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp })}`],
     [UNITS[0], nodeUnit(mount)],
     [UNITS[1], template(UNITS[1])],
   ]);
+  const nfs = parseAddress((config["nfs"] as { listen?: string } | undefined)?.listen ?? "");
+  if (nfs !== null) files.set(NFS_RULE, nfsRule(nfs.port)).set(NFS_UNIT, template(NFS_UNIT));
   return virtualIp === undefined ? files : files.set(KEEPALIVED_CONF, keepalivedConf(plan, host, data));
 }
 

@@ -22,6 +22,7 @@ import { bundleFiles, configOf, namedFiles, TLS } from "./bundle.js";
 import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
 import { hearEachOther, KEEPALIVED_CONF } from "./keepalived.js";
+import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { ADMIN, checkPlan, endpointsOf, type Plan, type PlannedHost, virtualAddress } from "./plan.js";
 import { updateDocument } from "./plan-text.js";
 
@@ -115,8 +116,10 @@ export class ClusterDirectory {
     const bundle = this.bundleOf(host);
     const carried = this.carriedFiles(plan);
     mkdirSync(join(bundle, "tls"), { recursive: true, mode: 0o700 });
-    if (plan.virtualIp === undefined) rmSync(join(bundle, KEEPALIVED_CONF), { force: true });
-    const warnings = this.#write(bundle, bundleFiles(plan, host, data));
+    const files = bundleFiles(plan, host, data);
+    for (const name of [KEEPALIVED_CONF, NFS_RULE, NFS_UNIT])
+      if (!files.has(name)) rmSync(join(bundle, name), { force: true });
+    const warnings = this.#write(bundle, files);
     for (const [name, content] of carried) {
       if (content === undefined) continue;
       mkdirSync(dirname(join(bundle, name)), { recursive: true });

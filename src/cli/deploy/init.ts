@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { AccountCheck } from "../../node/principals.js";
+import { exportWarnings } from "../../node/shares/nfs-exports.js";
 import { withoutOverlaps } from "../../node/shares/overlap.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -9,18 +10,21 @@ import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import type { LocalShare } from "../local-cluster.js";
 import { shown } from "../local-directory.js";
+import { exportsFrom } from "../nfs-flag.js";
 import { quoted } from "../../wire/shell.js";
 import { ETC, FENCE_KEYRING } from "./bundle.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { addressOf, hostOf, type Resolver, systemResolver } from "./host-names.js";
 import { defaultVrrpId } from "./keepalived.js";
 import { mountCommands } from "./mount-commands.js";
+import { NFS_PORT } from "./nfs-rule.js";
 import { checkShares } from "./own-shares.js";
 import {
   ADMIN,
   checkPlan,
   endpoint,
   isDnsName,
+  NFS_FLAGS,
   type Plan,
   type PlannedHost,
   STANDARD_PORTS,
@@ -35,6 +39,7 @@ export interface InitOptions {
   readonly name: string;
   readonly host?: readonly string[];
   readonly share?: readonly string[];
+  readonly nfs?: readonly string[];
   readonly storage?: string;
   readonly mount: string;
   readonly vip?: string;
@@ -56,6 +61,7 @@ const FLAGS = [
   [/^vrrp\.id/, "--vrrp-id"],
   [/^dnsNames\.\d+/, "--dns-name"],
   [/^cluster\.id/, "--name"],
+  ...NFS_FLAGS,
   [/^shares\.\d+\.(\w+)/, "the $1 in --share"],
   [/^fence\.gluster\.volume/, "--gluster-volume"],
   [/^fence\.command(\.\d+)?/, "--fence-command"],
@@ -64,6 +70,7 @@ const FLAGS = [
 const OF_PLAN = [
   "host",
   "share",
+  "nfs",
   "storage",
   "vip",
   "vrrpId",
@@ -97,7 +104,7 @@ export async function init(
   const configs = await withFlags(flags, () =>
     Promise.all(plan.hosts.map((host) => directory.check(plan, host))),
   );
-  const { shares = [], fence } = configs[0] ?? {};
+  const { shares = [], fence, nfs } = configs[0] ?? {};
   const outside = shares.find(({ path }) => !isWithin(plan.mount, path));
   if (outside !== undefined)
     throw usageError(
@@ -116,7 +123,12 @@ export async function init(
         `warning: ${name} is not beside cluster.yaml, so each host needs it as ${posix.join(ETC, name)}`,
       );
   // Only cluster.yaml can have them, and a refresh also renews certificates.
-  const doubts = configs.slice(0, 1).flatMap((config) => new AccountCheck(config, null).warnings(config));
+  const doubts = configs
+    .slice(0, 1)
+    .flatMap((config) => [
+      ...new AccountCheck(config, null).warnings(config),
+      ...exportWarnings(config, null),
+    ]);
   for (const text of [...withoutOverlaps(shares).withheld.map(({ why }) => why), ...doubts])
     context.say(`warning: ${text}`);
   if (plan.hosts.length < 3)
@@ -132,10 +144,17 @@ export async function init(
   const address = plan.dnsNames?.[0] ?? virtualAddress(plan) ?? plan.hosts[0]?.address ?? "";
   const reach = {
     smb: endpoint(address, plan.ports.smb),
+    nfs: nfs && plan.ports.nfs ? endpoint(address, plan.ports.nfs) : undefined,
     dav: `https://${endpoint(address, plan.ports.dav).replace(/:443$/, "")}`,
     user: ADMIN,
     ca: shown(join(directory.certs, "ca.crt")),
   };
+  const exported = shares
+    .flatMap((share) => share.nfs ?? [])
+    .flatMap(({ as }) => /^user:(.*)/s.exec(as)?.[1] ?? []);
+  const passwords = [...new Set([ADMIN, ...exported])].map(
+    (name) => `  holdfast users passwd ${quoted(name)}`,
+  );
   context.out(
     [
       `Wrote ${shown(directory.path)}. Keep it: it holds the key of the CA.`,
@@ -154,9 +173,7 @@ export async function init(
         ? []
         : [`  export HOLDFAST_CONTEXT=${quoted(directory.contextFile)}`]),
       "  holdfast status",
-      ...(options.refresh
-        ? []
-        : [`  holdfast users passwd ${ADMIN}`, "On a client:", ...mountCommands(reach, shares)]),
+      ...(options.refresh ? [] : [...passwords, "On a client:", ...mountCommands(reach, shares)]),
     ].join("\n"),
   );
   return EXIT.ok;
@@ -188,7 +205,13 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
   const isNamed = vip !== undefined && isDnsName(vip);
   const virtualIp = isNamed ? await addressOf(vip, "--vip", resolve) : vip;
   const dnsNames = [...(options.dnsName ?? []), ...(isNamed ? [vip] : [])];
-  const settings = { shares, ...(fence && { fence }) };
+  const nfs = exportsFrom(options.nfs ?? []);
+  const hasNfs = nfs.length > 0;
+  const settings = {
+    // A copy for each, or the YAML would have aliases.
+    shares: shares.map((share) => (hasNfs ? { ...share, nfs: structuredClone(nfs) } : share)),
+    ...(fence && { fence }),
+  };
   if (virtualIp === undefined && options.vrrpId !== undefined)
     throw usageError("--vrrp-id needs a virtual IP", "add --vip");
   const vrrp = { id: options.vrrpId ?? defaultVrrpId({ virtualIp }), unicast: true };
@@ -202,7 +225,7 @@ async function planOf(options: InitOptions, resolve: Resolver): Promise<Plan> {
       uid,
       ...(virtualIp !== undefined && { virtualIp, vrrp }),
       ...(dnsNames.length > 0 && { dnsNames }),
-      ports: STANDARD_PORTS,
+      ports: { ...STANDARD_PORTS, ...(hasNfs && { nfs: NFS_PORT }) },
       settings,
     },
     HELP,

@@ -5,6 +5,7 @@ import { readYamlFile } from "../../node/yaml-file.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { parseAddress } from "../../wire/address.js";
 import { ETC } from "./bundle.js";
+import { NFT } from "./nfs-rule.js";
 import { type Site, virtualAddress } from "./plan.js";
 import { attempt, interfaceFor, ownAddresses, STORAGE_LIMIT, unfit } from "./this-host.js";
 
@@ -38,6 +39,7 @@ export function checkBeforeInstall(config: NodeConfig, site: Site): void {
       );
   }
   checkVirtualIp(site);
+  if (config.nfs !== undefined && !existsSync(NFT)) throw unfit(`NFS needs ${NFT}`, "apt install nftables");
 }
 
 function checkAddress({ name, member, cluster }: NodeConfig): void {

@@ -30,6 +30,7 @@ import { securityNotes } from "./host-security.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
 import { fileChanges, type InstalledFile } from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js";
+import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { openShares, shareDirectories } from "./share-directories.js";
 import { unitWord, withLine } from "./template.js";
@@ -53,6 +54,7 @@ interface Bundle {
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
 const CONFIG = `${ETC}/node.yaml`;
 const KEEPALIVED = "/etc/keepalived/keepalived.conf";
+const RULE = `${ETC}/${NFS_RULE}`;
 const unitFile = (unit: string) => `/etc/systemd/system/${unit}`;
 const START_WITHIN_MS = 300_000;
 const POLL_MS = 500;
@@ -82,7 +84,8 @@ export async function install(context: CliContext, path: string, options: Instal
     ...ofShares,
     ...files.changes,
     ...(await fenceSetup(bundle, account)),
-    ...(writes(...UNITS.map(unitFile)) ? [systemctl("daemon-reload")] : []),
+    ...(writes(...[...UNITS, NFS_UNIT].map(unitFile)) ? [systemctl("daemon-reload")] : []),
+    ...nfsService(config, writes(RULE, unitFile(NFS_UNIT))),
     // It needs the node's ports.
     ...(isRunning ? [] : [checkHost(context, account)]),
     ...service(WATCHDOG_UNIT, writes(unitFile(WATCHDOG_UNIT))),
@@ -150,10 +153,21 @@ function filesOf(bundle: Bundle, account: Account): InstalledFile[] {
     { ...text(CONFIG, textOf("node.yaml")), mode: 0o640, owner: { name: "root", uid: 0, gid: account.gid } },
     { ...text(HOST_CONTEXT, stringify({ endpoints, tls: TLS })), mode: 0o600 },
     ...UNITS.map((unit) => text(unitFile(unit), unitFor(textOf(unit), account))),
+    ...(config.nfs === undefined
+      ? []
+      : [text(RULE, textOf(NFS_RULE)), text(unitFile(NFS_UNIT), textOf(NFS_UNIT))]),
     ...(site.virtualIp === undefined
       ? []
       : [text(KEEPALIVED, completeKeepalived(textOf(KEEPALIVED_CONF), interfaceFor))]),
   ];
+}
+
+/** The rule goes when NFS does. */
+function nfsService({ nfs }: NodeConfig, isStale: boolean): Change[] {
+  if (nfs !== undefined) return service(NFS_UNIT, isStale, "reload");
+  return existsSync(unitFile(NFS_UNIT)) && isActive(NFS_UNIT)
+    ? [systemctl("disable", "--now", NFS_UNIT)]
+    : [];
 }
 
 /** Fills in what only the host knows: where Node.js and Holdfast are, and the account. */

@@ -54,7 +54,15 @@ const planSchema = siteSchema.extend({
   dnsNames: z.array(dnsName).optional(),
   /** A Raft id is never used twice, so this outlives its host. */
   lastRaftId: z.number().int(),
-  ports: z.strictObject({ grpc: port, http: port, smb: port, dav: port, console: port }),
+  /** Without `nfs`, NFS is off. */
+  ports: z.strictObject({
+    grpc: port,
+    http: port,
+    smb: port,
+    dav: port,
+    console: port,
+    nfs: port.optional(),
+  }),
   /** Part of every node's configuration, where it is checked. */
   settings: z.record(z.string(), z.unknown()),
 });
@@ -87,6 +95,13 @@ export async function withFlags<T>(
     throw found === undefined ? error : usageError(text.replace(...found), "correct it; see --help");
   }
 }
+
+/** For `withFlags`. */
+export const NFS_FLAGS = [
+  [/^shares\.\d+\.nfs\.\d+\.from/, "the network in --nfs"],
+  [/^shares\.\d+\.nfs\.\d+\.as/, "the account in --nfs"],
+  [/^shares\.\d+\.nfs/, "--nfs"],
+] as const;
 
 export function checkPlan(raw: unknown, next: string): Plan {
   const plan = checked(planSchema, raw, next);

@@ -1,10 +1,20 @@
-/** The plan of `holdfast serve`, and what a later start may change: the address, and further directories. */
+/** The plan of `holdfast serve`, and what a later start may change: the address, further directories, and exports. */
 import { randomBytes } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import type { Document } from "yaml";
 import type { NodeConfig } from "../../node/config.js";
 import { isLoopback, isUnspecified, parseAddress } from "../../wire/address.js";
-import { CONSOLE_OFFSET, DAV_OFFSET, HTTP_OFFSET, type LocalShare, SMB_OFFSET } from "../local-cluster.js";
+import {
+  CONSOLE_OFFSET,
+  DAV_OFFSET,
+  HTTP_OFFSET,
+  type LocalShare,
+  NFS_OFFSET,
+  SMB_OFFSET,
+} from "../local-cluster.js";
+import { exportsFrom } from "../nfs-flag.js";
 import { usageError } from "../usage-error.js";
+import { NFS_PORT } from "./nfs-rule.js";
 import { checkShares } from "./own-shares.js";
 import { checkPlan, endpoint, type Plan, STANDARD_PORTS } from "./plan.js";
 import { interfaceFor, ownAddresses, unfit } from "./this-host.js";
@@ -15,17 +25,21 @@ export interface ServeOptions {
   readonly address?: string;
   readonly basePort?: number;
   readonly adopt?: boolean;
+  /** `NETWORK=ACCOUNT`. Absent: the share's exports stay as they are. */
+  readonly nfs?: readonly string[];
 }
 
 export const NAME = "n1";
 /** The listeners that may be on all addresses. The others need the one by which further hosts would reach this node. */
-const FOR_CLIENTS = ["smb", "dav", "console"] as const;
+const FOR_CLIENTS = ["smb", "nfs", "dav", "console"] as const;
 const HELP = "holdfast serve --help";
 
 const externalAddresses = () => ownAddresses().filter((own) => !own.internal && own.family === "IPv4");
 const defaultAddress = () => externalAddresses()[0]?.address ?? "127.0.0.1";
 
-export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort }: ServeOptions): Plan {
+const nfsPort = ({ grpc, smb }: Plan["ports"]) => (smb === STANDARD_PORTS.smb ? NFS_PORT : grpc + NFS_OFFSET);
+
+export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort, nfs = [] }: ServeOptions): Plan {
   const uid = process.getuid?.() ?? 0;
   const base = basePort ?? STANDARD_PORTS.grpc;
   const high = {
@@ -35,6 +49,9 @@ export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort }: Se
     dav: base + DAV_OFFSET,
     console: base + CONSOLE_OFFSET,
   };
+  const ports = uid === 0 && basePort === undefined ? STANDARD_PORTS : high;
+  const exports = exportsFrom(nfs);
+  const hasNfs = exports.length > 0;
   const plan = {
     name: `serve-${randomBytes(3).toString("hex")}`,
     hosts: [{ name: NAME, address: isUnspecified(address) ? defaultAddress() : address, raftId: 1 }],
@@ -42,8 +59,8 @@ export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort }: Se
     storage: "other",
     mount: share.path,
     uid,
-    ports: uid === 0 && basePort === undefined ? STANDARD_PORTS : high,
-    settings: { shares: [share] },
+    ports: hasNfs ? { ...ports, nfs: nfsPort(ports) } : ports,
+    settings: { shares: [hasNfs ? { ...share, nfs: exports } : share] },
   };
   return listeningOn(checkPlan(plan, HELP), address);
 }
@@ -52,9 +69,10 @@ export function newPlan(share: LocalShare, { address = "0.0.0.0", basePort }: Se
 function listeningOn(plan: Plan, address: string): Plan {
   const settings = { ...plan.settings };
   for (const name of FOR_CLIENTS) {
-    if (settings[name] === null) continue;
+    const port = plan.ports[name];
+    if (settings[name] === null || port === undefined) continue;
     const section: Record<string, unknown> = { ...(settings[name] as object | undefined) };
-    if (isUnspecified(address)) section["listen"] = endpoint(address, plan.ports[name]);
+    if (isUnspecified(address)) section["listen"] = endpoint(address, port);
     else delete section["listen"];
     if (Object.keys(section).length > 0) settings[name] = section;
     else delete settings[name];
@@ -79,7 +97,8 @@ export async function laterPlan(former: Former, share: LocalShare, options: Serv
       `${path} serves with --base-port ${plan.ports.grpc}`,
       "start it like that, or choose another data directory with --data",
     );
-  return withShare({ ...former, plan: withAddress(former, options.address) }, share);
+  const served = await withShare({ ...former, plan: withAddress(former, options.address) }, share);
+  return options.nfs === undefined ? served : withExports({ ...former, plan: served }, share, options.nfs);
 }
 
 export const listensOnAll = (config: NodeConfig): boolean =>
@@ -136,4 +155,32 @@ async function withShare({ path, plan, config, document }: Former, share: LocalS
   const planned = (plan.settings["shares"] ?? []) as LocalShare[];
   const shares = [...planned.filter(({ name }) => name !== share.name), share];
   return { ...plan, settings: { ...plan.settings, shares } };
+}
+
+/** Replaces a share's exports. With the first one, NFS begins to listen where SMB does. */
+function withExports(
+  { path, plan, config, document }: Former,
+  { name }: LocalShare,
+  words: readonly string[],
+): Plan {
+  const nfs = exportsFrom(words);
+  if (isDeepStrictEqual(config.shares.find((each) => each.name === name)?.nfs ?? [], nfs)) return plan;
+  if (plan.hosts.length > 1)
+    throw usageError(
+      `${path} has grown into a cluster, whose hosts must all have the same exports`,
+      "start it without --nfs, and use holdfast shares set --nfs",
+    );
+  const index = (document.toJS() as { shares: LocalShare[] }).shares.findIndex((each) => each.name === name);
+  document.setIn(["shares", index, "nfs"], document.createNode(nfs));
+  const planned = (plan.settings["shares"] ?? []) as LocalShare[];
+  const settings = {
+    ...plan.settings,
+    shares: planned.map((each) => (each.name === name ? { ...each, nfs } : each)),
+  };
+  if (config.nfs !== undefined || nfs.length === 0) return { ...plan, settings };
+  const host = parseAddress(String(document.getIn(["smb", "listen"])))?.host ?? plan.hosts[0]?.address ?? "";
+  const ports = { ...plan.ports, nfs: nfsPort(plan.ports) };
+  const listener = { listen: endpoint(host, ports.nfs) };
+  document.set("nfs", document.createNode(listener));
+  return { ...plan, ports, settings: isUnspecified(host) ? { ...settings, nfs: listener } : settings };
 }

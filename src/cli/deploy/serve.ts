@@ -20,7 +20,7 @@ import { quoted } from "../../wire/shell.js";
 import { ClusterDirectory } from "./cluster-directory.js";
 import { mountCommands } from "./mount-commands.js";
 import { noteCluster, ownShares } from "./own-shares.js";
-import { ADMIN, endpoint, type Plan, type PlannedHost } from "./plan.js";
+import { ADMIN, endpoint, NFS_FLAGS, type Plan, type PlannedHost, withFlags } from "./plan.js";
 import { laterPlan, listensOnAll, NAME, newPlan, type ServeOptions } from "./serve-plan.js";
 import { ownAddresses, requirePorts, unfit } from "./this-host.js";
 
@@ -97,7 +97,8 @@ async function prepare(
   let plan = directory.exists ? directory.read() : newPlan(share, options);
   const before = hostIn(plan);
   if (!existsSync(file)) {
-    await requirePorts(await directory.check(plan, before), "choose other ports with --base-port");
+    const first = await withFlags(NFS_FLAGS, () => directory.check(plan, before));
+    await requirePorts(first, "choose other ports with --base-port");
     if (!directory.exists) directory.create("--data");
     directory.save(plan);
     directory.writeBundle(plan, before, data);
@@ -113,7 +114,9 @@ async function prepare(
   plan = await laterPlan({ path: directory.path, plan, config, document }, share, options);
   if (options.adopt) await adopt(document, share);
   const isChanged = String(document) !== unchanged;
-  const next = isChanged ? await inOurWords(async () => checkConfig(document.toJS(), dirname(file))) : config;
+  const next = isChanged
+    ? await withFlags(NFS_FLAGS, () => inOurWords(async () => checkConfig(document.toJS(), dirname(file))))
+    : config;
   await requirePorts(next, `change the port in ${file}`);
   const host = hostIn(plan);
   if (host.address !== before.address)
@@ -154,7 +157,7 @@ async function firstUser(cluster: CliContext, passwordFile: string): Promise<str
 
 function welcome(
   directory: ClusterDirectory,
-  { smb, dav, console, shares, member }: NodeConfig,
+  { smb, nfs, dav, console, shares, member }: NodeConfig,
   user: string,
 ): string {
   const ca = join(directory.certs, "ca.crt");
@@ -166,7 +169,13 @@ function welcome(
     "",
     "On a client:",
     ...mountCommands(
-      { smb: reach(smb?.listen), dav: `https://${reach(dav?.listen)}`, user: ADMIN, ca },
+      {
+        smb: reach(smb?.listen),
+        nfs: nfs && reach(nfs.listen),
+        dav: `https://${reach(dav?.listen)}`,
+        user: ADMIN,
+        ca,
+      },
       shares,
     ),
     "Here, in another terminal:",

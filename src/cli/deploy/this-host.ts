@@ -57,11 +57,18 @@ export function interfaceFor(address: string, onLink = false): { name: string; p
 }
 
 /** What a node listens for, and where. */
-export function listenersOf({ listen, smb, dav, console }: NodeConfig): [what: string, address: string][] {
+export function listenersOf({
+  listen,
+  smb,
+  nfs,
+  dav,
+  console,
+}: NodeConfig): [what: string, address: string][] {
   const listeners = {
     gRPC: listen.grpc,
     metrics: listen.http,
     SMB: smb?.listen,
+    NFS: nfs?.listen,
     WebDAV: dav?.listen,
     "the console": console?.listen,
   };

@@ -15,14 +15,20 @@ export function addDeploy(program: Command): void {
     group: "Try",
     does: "Serve a directory to the network from one node, with TLS and a first user",
     examples: ["holdfast serve ./photos", "holdfast serve pictures=/srv/photos --address 10.77.0.1"],
-    notes: "As root it uses port 445 for SMB and 443 for WebDAV. holdfast add-host grows it into a cluster.",
+    notes:
+      "As root it uses port 445 for SMB, 443 for WebDAV and 2049 for NFS.\nholdfast add-host grows it into a cluster.",
   })
     .option("--address <ip>", "address to listen on (default: all, or that of the last start)")
     .option(
       "--base-port <port>",
-      "gRPC port; HTTP, SMB, WebDAV and the console use the ports 100 to 400 above",
+      "gRPC port; HTTP, SMB, WebDAV, the console and NFS use the ports 100 to 500 above",
     )
     .option("--data <directory>", "for state and certificates (default: ~/.local/state/holdfast/NAME)")
+    .option(
+      "--nfs <network=account>",
+      "export it over NFS, such as 192.0.2.0/24=user:admin; repeat for each",
+      collect,
+    )
     .option("--adopt", "take over a directory from a cluster that is stopped for good")
     .action(
       action<[string, Omit<ServeOptions, "basePort"> & { basePort?: string }]>(
@@ -48,6 +54,11 @@ export function addDeploy(program: Command): void {
     .option(
       "--share <name[=path]>",
       "a share, by default the directory of its name below the mount; repeat for each",
+      collect,
+    )
+    .option(
+      "--nfs <network=account>",
+      "export the shares over NFS, such as 192.0.2.0/24=user:anna; repeat for each",
       collect,
     )
     .option("--vip <ip[/prefix]>", "virtual IP for clients, run by keepalived; or a DNS name for it")

@@ -31,21 +31,32 @@ export function addProcesses(program: Command): void {
       collect,
     )
     .option("--adopt", "take over directories from a cluster that is stopped for good")
+    .option("--nfs", "also serve NFS to this host, as the user demo, at the ports 500 above")
     .option("--restart", "restart a node that dies")
     .action(
-      action<[{ basePort: string; data: string; restart?: boolean; share?: string[]; adopt?: boolean }]>(
-        async (context, o) => {
-          const basePort = count(o.basePort, "--base-port", 7401);
-          const { up } = await import("../commands/up.js");
-          return up(context, {
-            basePort,
-            data: o.data,
-            restart: o.restart ?? false,
-            shares: o.share ?? [],
-            adopt: o.adopt ?? false,
-          });
-        },
-      ),
+      action<
+        [
+          {
+            basePort: string;
+            data: string;
+            restart?: boolean;
+            share?: string[];
+            adopt?: boolean;
+            nfs?: boolean;
+          },
+        ]
+      >(async (context, o) => {
+        const basePort = count(o.basePort, "--base-port", 7401);
+        const { up } = await import("../commands/up.js");
+        return up(context, {
+          basePort,
+          data: o.data,
+          restart: o.restart ?? false,
+          shares: o.share ?? [],
+          adopt: o.adopt ?? false,
+          nfs: o.nfs ?? false,
+        });
+      }),
     );
   addCommand(program, "console", {
     group: "Inspect",

@@ -11,6 +11,11 @@ const withSettings = (command: Command) =>
     .option("--writers <list>", "which of them may write (default: all)")
     .option("--networks <list>", "from where, such as 192.0.2.0/24,2001:db8::/32 (default: all)")
     .option(
+      "--nfs <network=account>",
+      "export it over NFS; repeat for each network, or give '' for none",
+      collect,
+    )
+    .option(
       "--set <field=value>",
       "any other field of a share; an empty value restores the default",
       collect,
@@ -48,6 +53,7 @@ export function addShares(program: Command): void {
       examples: [
         "holdfast shares set plans --writers user:anna,user:ben",
         "holdfast shares set plans --set encrypt=true --set hidden=true",
+        "holdfast shares set plans --nfs 192.0.2.0/24=user:anna",
         "holdfast shares set plans --set users=",
       ],
     }),

@@ -3,12 +3,17 @@ import type { ShareView } from "../picture.js";
 type Command = readonly [client: string, command: string];
 
 const SMB_PORT = "445";
+const NFS_PORT = "2049";
 const CIFS_OPTIONS = "username=USER,vers=3.1.1,persistenthandles,hard,echo_interval=5";
 
 /** How each kind of client mounts a share. `server` replaces the host of the node's addresses, unless it is empty. */
-export function mountCommands({ name, smbAddress, webdavUrl }: ShareView, server: string): Command[] {
+export function mountCommands(
+  { name, smbAddress, nfsAddress, webdavUrl }: ShareView,
+  server: string,
+): Command[] {
   return [
     ...(smbAddress === "" ? [] : smbCommands(name, smbAddress, server)),
+    ...(nfsAddress === "" ? [] : [nfsCommand(name, nfsAddress, server)]),
     ...(webdavUrl === "" ? [] : [webdavCommand(name, webdavUrl, server)]),
     ["Command line", `holdfast files ls ${forShell(`${name}:/`)}`],
   ];
@@ -29,6 +34,13 @@ function smbCommands(share: string, address: string, server: string): Command[] 
     ["Linux", `mount -t cifs ${unc} /mnt -o ${unlessDefault(`port=${port},`)}${CIFS_OPTIONS}`],
     ["smbclient", `smbclient ${unlessDefault(`-p ${port} `)}-U USER ${unc}`],
   ];
+}
+
+function nfsCommand(share: string, address: string, server: string): Command {
+  const colon = address.lastIndexOf(":");
+  const port = address.slice(colon + 1);
+  const source = forShell(`${server || address.slice(0, colon)}:/${share}`);
+  return ["NFS", `mount -t nfs -o vers=4.1${port === NFS_PORT ? "" : `,port=${port}`} ${source} /mnt`];
 }
 
 function webdavCommand(share: string, root: string, server: string): Command {

@@ -32,7 +32,7 @@ const NETWORK: Readonly<Record<number, string>> = {
 export async function checkHost(config: NodeConfig): Promise<Finding[]> {
   const findings = [await dataDirectory(config)];
   for (const kind of ["grpc", "http"] as const) findings.push(await port(kind, config.listen[kind]));
-  for (const kind of ["smb", "dav", "console"] as const) {
+  for (const kind of ["smb", "nfs", "dav", "console"] as const) {
     const address = config[kind]?.listen;
     if (address !== undefined) findings.push(await port(kind, address));
   }

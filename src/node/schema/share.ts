@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { limits } from "../../wire/limits.js";
 import { network, principalEntry } from "./fields.js";
+import { exportsSchema } from "./nfs.js";
 
 /** MS-FSCC 2.1.6. The limit counts UTF-16 code units. */
 const NAME_LENGTH_MAX = 80;
@@ -88,13 +89,7 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe("Leaves the share out of the lists that clients see. They can still use it by its name."),
-  nfs: z
-    .array(
-      z.strictObject({
-        from: network.describe("The address or network of the clients."),
-        as: principalEntry.describe("The account as which all their programs act, such as `user:anna`."),
-      }),
-    )
+  nfs: exportsSchema
     .optional()
     .describe(
       "Exports the share over [NFS](nfs.md). The first entry that names a client's network counts. If unset, to none.",

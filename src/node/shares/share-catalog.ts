@@ -112,7 +112,9 @@ export function definedShare(
 
 /** Equal at nodes that serve the same shares in the same way. Paths and `adopt` are each host's own. */
 export function sharesDigest(shares: readonly Share[]): string {
-  const inOrder = (_key: string, value: unknown): unknown => {
+  const inOrder = (key: string, value: unknown): unknown => {
+    // The first export that matches counts.
+    if (key === "nfs") return value;
     if (Array.isArray(value)) return value.map((each) => JSON.stringify(each, inOrder)).sort();
     if (typeof value !== "object" || value === null) return value;
     return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));

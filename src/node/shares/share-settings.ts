@@ -119,6 +119,8 @@ export function rightsDigest(shares: readonly Share[]): string {
       sorted(share.writers),
       ...(share.acls ? [aclModeOf(share)] : []),
       ...(hasExposure(share) ? [[sorted(share.networks), !!share.encrypt, !!share.hidden]] : []),
+      // In their order: the first that matches counts.
+      ...(share.nfs ?? []).map(({ from, as }) => ({ from, as })),
     ]);
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }

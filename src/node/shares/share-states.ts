@@ -22,12 +22,13 @@ export function shareStates(monitors: readonly Monitor[], stalls: readonly strin
   });
 }
 
-/** Where clients reach this node's SMB and WebDAV. A wildcard listen address stands for the node's advertised host. */
+/** Where clients reach this node's SMB, NFS and WebDAV. A wildcard listen address stands for the node's advertised host. */
 export function clientAddresses({
   smb,
+  nfs,
   dav,
   advertise,
-}: NodeConfig): Pick<v1.INodeState, "smbAddress" | "webdavUrl"> {
+}: NodeConfig): Pick<v1.INodeState, "smbAddress" | "nfsAddress" | "webdavUrl"> {
   const reachable = (listen: string) => {
     const { host = "", port = 0 } = parseAddress(listen) ?? {};
     return isUnspecified(host) ? advertise.grpc.replace(/\d+$/, String(port)) : listen;
@@ -36,6 +37,7 @@ export function clientAddresses({
   const prefix = (dav?.pathPrefix ?? "").replace(/\/?$/, "/");
   return {
     smbAddress: smb === undefined ? "" : reachable(smb.listen),
+    nfsAddress: nfs === undefined ? "" : reachable(nfs.listen),
     webdavUrl: dav === undefined ? "" : `${scheme}://${reachable(dav.listen)}${prefix}`,
   };
 }

@@ -13,7 +13,7 @@ import { snapshotPattern } from "../../vfs/snapshot-pattern.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { shareKey } from "../../wire/share-key.js";
-import type { NodeConfig } from "../config.js";
+import { checkNfs, type NodeConfig } from "../config.js";
 import { ownersOf } from "../preflight/directory.js";
 import type { Rights } from "../rights.js";
 import { aliasesOf, overlapOf } from "./overlap.js";
@@ -24,15 +24,15 @@ import { settingsOf } from "./share-settings.js";
 
 /** What the calls about shares stand on. */
 export interface SharesAdminParts {
-  readonly config: Pick<NodeConfig, "name" | "shareRoots" | "domain">;
+  readonly config: Pick<NodeConfig, "name" | "shareRoots" | "domain" | "fence">;
   readonly replica: Pick<Replica, "state" | "propose" | "readBarrier">;
-  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck">;
+  readonly rights: Pick<Rights, "catalog" | "sharesInFile" | "accountCheck" | "exportWarnings">;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
 
 /** A member of an older release rejects a definition with one of these fields, and would stop serving the share. */
-const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap", "offlineFiles"] as const;
+const NEWER_FIELDS = ["networks", "encrypt", "hidden", "acceptOverlap", "offlineFiles", "nfs"] as const;
 /** All definitions are in one record of the state, which each change writes whole. */
 export const DEFINITIONS_BYTES_MAX = 512 * 1024;
 
@@ -82,7 +82,8 @@ class SharesAdmin {
     const newer = NEWER_FIELDS.find((field) => share?.[field] !== undefined);
     if (newer !== undefined && !supports(replica.state.cluster(), "shareExposure"))
       throw notNow(`share ${name}: some nodes are too old for the setting ${newer}`, "holdfast upgrade");
-    const warnings = share === undefined ? [] : this.checkLists(share);
+    const warnings =
+      share === undefined ? [] : [...this.checkLists(share), ...this.parts.rights.exportWarnings([share])];
     if (isNew && share) await this.checkDirectory(share);
     if (share) await this.checkAcls(share);
     if (request.checkOnly) return { warnings };
@@ -151,7 +152,9 @@ class SharesAdmin {
         },
       );
     try {
-      return definedShare(name, definition, this.inFile(name), config);
+      const share = definedShare(name, definition, this.inFile(name), config);
+      checkNfs({ shares: [share], fence: config.fence });
+      return share;
     } catch (error) {
       throw invalid(
         `share ${name} at ${config.name}: ${(error as Error).message}`,

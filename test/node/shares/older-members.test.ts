@@ -39,6 +39,7 @@ describe("a change of a share while members of an older release run", () => {
       { encrypt: true },
       { hidden: false },
       { acceptOverlap: true },
+      { nfs: [{ from: "192.0.2.0/24", as: "anonymous" }] },
     ]) {
       assert.match(await set(9, {}, settings), /too old for the setting/);
       // The definition would take it over from the file.

@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { UsersAdmin } from "../../src/admin-server/users.js";
+import { ntHash } from "../../src/auth/users/passwords.js";
+import { Users } from "../../src/auth/users/users.js";
+import { checkedConfig } from "../../src/node/check-config.js";
+import { checkConfig, loadConfig } from "../../src/node/config.js";
+import { followUsers } from "../../src/node/open-users.js";
+import { Revocation } from "../../src/node/revocation.js";
+import { Rights } from "../../src/node/rights.js";
+import { sharesDigest } from "../../src/node/shares/share-catalog.js";
+import { rightsDigest } from "../../src/node/shares/share-settings.js";
+import { nullLog } from "../../src/runtime/null.js";
+import type { v1 } from "../../src/wire/index.js";
+import { limits } from "../../src/wire/limits.js";
+import { PosixClient } from "../filenode/posix-client.js";
+import { quiet, type TestNode } from "../filenode/world.js";
+import { SmbWorld } from "../protocols/smb/world.js";
+import { replicaOf } from "../protocols/users/replica.js";
+
+const members = [{ name: "n1", raftId: 1, grpc: "127.0.0.1:7401", http: "127.0.0.1:7501" }];
+const ANNA = { from: "192.0.2.0/25", as: "user:anna" };
+const BEN = { from: "192.0.2.0/24", as: "user:ben" };
+
+const rawOf = (share: object, more: object = {}) => ({
+  name: "n1",
+  data: "data",
+  cluster: { id: "test", members },
+  nfs: { listen: "127.0.0.1:2049" },
+  shares: [{ name: "demo", path: ".", ...share }],
+  ...more,
+});
+const configOf = (share: object, more?: object) => checkConfig(rawOf(share, more), "/");
+
+describe("NFS exports", () => {
+  let directory: string;
+  beforeEach(() => (directory = mkdtempSync(join(tmpdir(), "holdfast-exports-"))));
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  function write(share: object, more?: object) {
+    const file = join(directory, "node.yaml");
+    writeFileSync(file, JSON.stringify(rawOf(share, more)));
+    return { file, env: {}, settings: [] };
+  }
+
+  it("are rejected where they cannot work", () => {
+    const as = (account: string) => ({ nfs: [{ ...ANNA, as: account }] });
+    const many = (length: number) => ({ nfs: Array.from({ length }, () => ANNA) });
+    const rejected: [share: object, RegExp, more?: object][] = [
+      [as("group:staff"), /nfs.0.as is "group:staff": one account, not a group: write user:NAME$/],
+      [as("sid:S-1-5-21-1-2-3-1104"), /a local user, as user:NAME/],
+      [as("user:OFFICE\\anna"), /a local user, as user:NAME/],
+      [as("anna"), /user:NAME, or anonymous$/],
+      [as("user:"), /user:NAME, or anonymous$/],
+      [{ nfs: [ANNA], encrypt: true }, /demo: nfs cannot be used with encrypt/],
+      [{ nfs: [ANNA], continuouslyAvailable: false }, /demo: nfs cannot be used with continuouslyAvailable/],
+      [{}, /fence.copyOnTakeover/, { fence: { copyOnTakeover: true } }],
+      [{ nfs: [ANNA] }, /fence.copyOnTakeover/, { fence: { copyOnTakeover: true }, nfs: undefined }],
+      [many(limits.nfsExportsMax + 1), /shares.0.nfs is too long: at most 256 entries/],
+    ];
+    for (const [share, message, more] of rejected) assert.throws(() => configOf(share, more), { message });
+    for (const share of [many(limits.nfsExportsMax), as("anonymous"), { nfs: [], encrypt: true }])
+      configOf(share);
+  });
+
+  it("count for the digests, in their order", () => {
+    const variants = [undefined, [ANNA], [ANNA, BEN], [BEN, ANNA], [{ ...ANNA, as: BEN.as }]];
+    for (const digest of [rightsDigest, sharesDigest]) {
+      const digests = variants.map((nfs) => digest(configOf({ hidden: true, nfs }).shares));
+      assert.equal(new Set(digests).size, variants.length);
+    }
+  });
+
+  it("get warnings from --check", () => {
+    const hash = ntHash("secret").toString("hex");
+    writeFileSync(join(directory, "users"), `anna:${hash}:*\nben:*:*\n`, { mode: 0o600 });
+    const warnings = (share: object, more?: object) =>
+      checkedConfig(write(share, { users: "users", ...more })).flatMap(
+        (line) => /^warning: share demo: (.*)/.exec(line)?.[1] ?? [],
+      );
+    assert.deepEqual(warnings({ nfs: [ANNA], users: ["user:anna"] }), []);
+    assert.deepEqual(warnings({ nfs: [ANNA] }, { nfs: undefined }), [
+      "it has NFS exports, and nfs.listen is not set",
+    ]);
+    assert.deepEqual(warnings({ nfs: [ANNA], users: [] }), [
+      "the NFS export to 192.0.2.0/25 serves nobody: user:anna is not among the share's users",
+    ]);
+    assert.deepEqual(warnings({ nfs: [BEN, ANNA] }), [
+      "the NFS export to 192.0.2.0/24 serves nobody: user:ben is disabled, or not in the users file",
+      "the NFS export to 192.0.2.0/25 is never used: 192.0.2.0/24 comes first",
+    ]);
+  });
+
+  describe("at a running node", () => {
+    const ADDRESS = "192.0.2.5";
+    let world: SmbWorld;
+    let rights: Rights;
+    let admin: UsersAdmin;
+    const principal = () => rights.exposures?.get("demo")?.nfsPrincipal(ADDRESS) ?? null;
+
+    class NfsClient extends PosixClient {
+      override dial({ node }: TestNode): void {
+        this.channel = node.connect(
+          { principal: this.principal, address: ADDRESS, protocol: "nfs" },
+          () => {},
+        );
+      }
+    }
+
+    async function handlesLater(): Promise<number> {
+      for (let i = 0; i < 8; i++) {
+        world.time.advance(250);
+        await quiet();
+      }
+      return world.coordinator.state.counts().handles;
+    }
+
+    beforeEach(async () => {
+      world = new SmbWorld();
+      const { runtime } = await world.server("n1");
+      const node = world.nodes.get("n1") ?? assert.fail();
+      const replica = replicaOf(world.coordinator, "n1");
+      const users = await Users.open(undefined, runtime);
+      const sources = write({ nfs: [ANNA, BEN] });
+      rights = new Rights(loadConfig(sources), nullLog, sources);
+      rights.follow(users);
+      followUsers(users, replica);
+      void new Revocation({ runtime, replica, core: node.node.core, users, rights });
+      admin = new UsersAdmin({
+        nodeName: "n1",
+        replica,
+        clock: runtime.clock,
+        timeoutMs: 1_000,
+        users,
+        unguarded: undefined,
+      });
+      assert.equal(principal(), null);
+      for (const name of ["anna", "ben"])
+        await admin.change({ name, action: "passwd", ntHash: ntHash(name) });
+      const client = new NfsClient(1, "user:anna");
+      assert.equal((await client.askForSession(node)).error?.message, undefined);
+      await client.openFile("a.txt");
+      assert.deepEqual([principal(), rights.warnings, await handlesLater()], ["user:anna", [], 1]);
+    });
+
+    for (const change of [{ action: "remove" }, { action: "disable" }] satisfies v1.IChangeUserRequest[])
+      it(`end with users ${change.action}, with their opens, and no later entry takes their place`, async () => {
+        await admin.change({ name: "anna", ...change });
+        assert.deepEqual([principal(), await handlesLater()], [null, 0]);
+        assert.match(rights.warnings.join(), /serves nobody: user:anna is disabled, or not in the cluster/);
+      });
+
+    it("outlast a new password, and follow the file", async () => {
+      await admin.change({ name: "anna", action: "passwd", ntHash: ntHash("another") });
+      assert.equal(await handlesLater(), 1);
+      write({ nfs: [BEN, ANNA] });
+      await rights.reload();
+      assert.deepEqual([principal(), await handlesLater()], ["user:ben", 0]);
+    });
+  });
+});
