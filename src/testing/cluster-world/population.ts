@@ -15,6 +15,7 @@ import { LockHistory } from "./lock-history.js";
 import { OpenClient } from "./open-client.js";
 import { OpenHistory } from "./open-history.js";
 import { POSIX_FILE, PosixClient } from "./posix-client.js";
+import { PosixNamesClient } from "./posix-names-client.js";
 import { type Identity, ProtocolClient } from "./protocol-client.js";
 import { Scenes } from "./scenes.js";
 import { POSIX_SEEDS_FROM } from "./situations.js";
@@ -95,6 +96,9 @@ export class Population {
         this.members.push(new LockClient(id, this.world, wayIn, prng, POSIX_FILE, new LockHistory()));
       }
     }
+    const id = this.nextId++;
+    const identity = { clientGuid: draw.bytes(16), name: `posix ${id}`, timeoutMs: 90_000, posix: true };
+    this.members.push(new PosixNamesClient(this.world, this.protocolClient(id, "tester", identity), draw));
   }
 
   private wild(): void {

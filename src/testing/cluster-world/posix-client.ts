@@ -43,7 +43,7 @@ export class PosixClient extends RandomProgram {
 
   constructor(
     world: ClusterWorld,
-    private readonly client: ProtocolClient,
+    protected readonly client: ProtocolClient,
     prng: Prng,
   ) {
     super([20_000, 60_000], world, prng);
@@ -160,7 +160,7 @@ export class PosixClient extends RandomProgram {
   }
 
   /** Sends a call until the cluster has a response to it. */
-  private async once(body: v1.IFileRequest): Promise<v1.IFileResponse> {
+  protected async once(body: v1.IFileRequest): Promise<v1.IFileResponse> {
     const request = { slot: 0, sequence: ++this.sequence };
     for (let replay = false; ; replay = true) {
       await this.attach();
@@ -187,7 +187,7 @@ export class PosixClient extends RandomProgram {
     }
   }
 
-  private async ask(...call: Parameters<ProtocolClient["ask"]>): Promise<v1.IFileResponse> {
+  protected async ask(...call: Parameters<ProtocolClient["ask"]>): Promise<v1.IFileResponse> {
     return this.checked(await this.client.ask(...call));
   }
 
@@ -198,7 +198,7 @@ export class PosixClient extends RandomProgram {
     return response;
   }
 
-  private async attach(): Promise<void> {
+  protected async attach(): Promise<void> {
     const { client, world } = this;
     while (!client.connected) {
       if (this.isStopped) throw new HoldfastError(ErrorCode.CANCELLED, "the program has stopped");

@@ -91,20 +91,23 @@ export function processVfs(
     close: () => through(() => open.close()),
   });
   return {
-    stat: (path) => through(() => inner.stat(path)),
+    stat: (path, options) => through(() => inner.stat(path, options)),
     open: (path, options) => through(() => inner.open(path, options)).then((open) => file(path, open)),
     create: (path) => change("create", path, () => inner.create(path)).then((open) => file(path, open)),
     link: (from, to) => change("link", to, () => inner.link(from, to)),
     rename: (from, to) => change("rename", to, () => inner.rename(from, to)),
     unlink: (path) => change("unlink", path, () => inner.unlink(path)),
+    symlink: (path, target) => change("symlink", path, () => inner.symlink(path, target)),
+    // It takes no time, so that it draws no number in runs without POSIX clients.
+    readLink: (path) => inner.readLink(path),
     makeDirectory: (path) => change("makeDirectory", path, () => inner.makeDirectory(path)),
     removeDirectory: (path) => change("removeDirectory", path, () => inner.removeDirectory(path)),
-    list: (path, after, limit) => through(() => inner.list(path, after, limit)),
-    names: async function* (path) {
-      yield* await through(() => collected(inner.names(path)));
+    list: (path, after, limit, options) => through(() => inner.list(path, after, limit, options)),
+    names: async function* (path, options) {
+      yield* await through(() => collected(inner.names(path, options)));
     },
     unlisted: (path) => through(() => inner.unlisted(path)),
-    statAll: (path, names) => through(() => inner.statAll(path, names)),
+    statAll: (path, names, options) => through(() => inner.statAll(path, names, options)),
     syncDirectory: (path) => through(() => inner.syncDirectory(path)),
     setAttributes: (path, attributes) =>
       change("setAttributes", path, () => inner.setAttributes(path, attributes)),

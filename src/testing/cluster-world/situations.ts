@@ -121,6 +121,7 @@ export const POSIX_SEEDS_FROM = 1_000_000;
 /** What runs with POSIX clients have to reach. */
 export const POSIX_SITUATIONS: readonly string[] = [
   "POSIX: I/O passed an advisory lock",
+  "POSIX: an open file had no name",
   "POSIX: lock refused",
   "POSIX: lost response to close found",
   "POSIX: lost response to open found",

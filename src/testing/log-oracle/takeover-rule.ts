@@ -141,8 +141,15 @@ function renames(entry: Entry, command: v1.IBeginEffect): Finish {
     if (result.error || result.repeated || result.effect?.status !== 2) return;
     const above = `${result.effect.effect?.path ?? command.effect?.path}/`;
     const share = result.effect.effect?.share ?? command.effect?.share;
+    // POSIX handles follow the rename of a POSIX session (semantics.md P6).
+    const follows = (id: number) => result.effect?.effect?.posix && entry.view.session(id)?.posix;
     for (const handle of entry.view.handles())
-      if (handle.state === 2 && handle.share === share && handle.path.startsWith(above))
+      if (
+        handle.state === 2 &&
+        handle.share === share &&
+        handle.path.startsWith(above) &&
+        !follows(handle.sessionId)
+      )
         violated("rename above an open", entry, `${handle.share}:${handle.path} is open`);
   };
 }
