@@ -1,26 +1,12 @@
-import { spawn } from "node:child_process";
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { inMachineNetwork } from "../namespaces.js";
-import { collect, outputOf } from "../processes.js";
+import { cached, sh } from "../cache.js";
 
 /** `uml` is Debian's user-mode-linux: an ordinary process, and the faster one. `qemu` emulates a PC with a newer kernel. */
 export type KernelKind = "uml" | "qemu";
 
-/** Kernels are unpacked here and never installed. Remove the directory to get newer ones. */
-const CACHE = process.env["HOLDFAST_KERNELS"] || "/var/cache/holdfast-lab";
 /** The first of these metapackages that apt knows names the kernel for qemu. */
 const QEMU_KERNELS = ["linux-image-6.12-amd64", "linux-image-amd64"];
-const DOWNLOAD_WITHIN_MS = 600_000;
 
 /** Mounts the machine's root directory and hands over to the guest's init. */
 const INITRAMFS_INIT = `#!/busybox sh
@@ -28,13 +14,6 @@ for module in /modules/*; do /busybox insmod $module; done
 /busybox mount -t 9p -o ro,trans=virtio,msize=512000,cache=loose root /root
 exec /busybox switch_root /root $GUEST_DIRECTORY/init
 `;
-
-async function sh(cwd: string, script: string, ...args: string[]): Promise<string> {
-  const child = inMachineNetwork(() =>
-    spawn("bash", ["-eo", "pipefail", "-c", script, "sh", ...args], { cwd }),
-  );
-  return outputOf([script, ...args], await collect(child, "", DOWNLOAD_WITHIN_MS)).trim();
-}
 
 async function packageOf(kind: KernelKind): Promise<string> {
   if (kind === "uml") return "user-mode-linux";
@@ -83,18 +62,6 @@ async function unpack(kind: KernelKind, directory: string): Promise<void> {
 }
 
 /** The directory with `kernel`, `lib/modules` and, for qemu, `initramfs`. The first call downloads the kernel with apt. */
-export async function kernelDirectory(kind: KernelKind): Promise<string> {
-  const directory = join(CACHE, kind);
-  if (existsSync(directory)) return directory;
-  mkdirSync(CACHE, { recursive: true });
-  const unfinished = mkdtempSync(`${directory}-unfinished-`);
-  try {
-    await unpack(kind, unfinished);
-    renameSync(unfinished, directory);
-  } catch (error) {
-    rmSync(unfinished, { recursive: true, force: true });
-    // Another process may have been faster.
-    if (!existsSync(directory)) throw error;
-  }
-  return directory;
+export function kernelDirectory(kind: KernelKind): Promise<string> {
+  return cached(kind, (directory) => unpack(kind, directory));
 }
