@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-scale bench-stores explore record clean
+.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record clean
 
 .DEFAULT_GOAL := help
 
@@ -80,6 +80,9 @@ bench-webdav: build ## measure WebDAV against Apache's mod_dav; ROUNDS=n MEGABYT
 bench-failover: build ## measure failover latency; KILLS=n MOVES=n CALM=n ONLY=name JSON=file
 	@JSON="$(JSON)" KILLS="$(KILLS)" MOVES="$(MOVES)" CALM="$(CALM)" ONLY="$(ONLY)" MARKDOWN="$(MARKDOWN)" \
 		$(NODE) dist/bench/failover/main.js
+
+bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; ONLY=files,nfs,failover,ceiling,reclaim ROUNDS=n KILLS=n MARKDOWN=file JSON=file
+	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" KILLS="$(KILLS)" JSON="$(JSON)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/peers/main.js
 
 bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restart JSON=file
 	@JSON="$(JSON)" $(NODE) --expose-gc --max-old-space-size=8000 dist/bench/scale/main.js

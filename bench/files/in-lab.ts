@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { script } from "../../test/kernel/client.js";
 import { PORTS } from "../../test/lab/addresses.js";
 import { Guest, guestPrograms } from "../../test/lab/guest/guest.js";
+import type { Host } from "../../test/lab/host.js";
 import { Lab, missing, PASSWORD, type StorageKind, USERS } from "../../test/lab/lab.js";
 import { until } from "../../test/until.js";
 import { comparison, type Rounds } from "./figures.js";
@@ -10,9 +11,27 @@ import { configureSamba } from "./samba.js";
 import { type SmbPlace, WindowsClient } from "./windows-client.js";
 import { TARGET_NAMES, type Targets, windowsRows } from "./windows.js";
 
-const SHARES = [{ name: "demo" }, { name: "office", continuouslyAvailable: false }];
+export const SHARES = [{ name: "demo" }, { name: "office", continuouslyAvailable: false }];
 const SAMBA_PORT = 4455;
 const SAMBA_WITHIN_MS = 30_000;
+
+/** A share of the lab's nodes. */
+export function holdfastAt(host: string, share = "demo"): SmbPlace {
+  return { host, port: PORTS.smb, share, user: USERS[0], password: PASSWORD };
+}
+
+/** Starts one Samba server with durable handles. It shares the directory `samba` of the host's mount. */
+export async function startSambaOn(lab: Lab, host: Host): Promise<SmbPlace> {
+  const path = join(lab.mountPoint, "samba");
+  mkdirSync(host.path(path));
+  const { config, durable } = configureSamba(join(lab.directory, "samba"), host.address, SAMBA_PORT, path);
+  host.daemon("smbd", ["smbd", "--foreground", "--no-process-group", "-s", config]);
+  await until("Samba serves", SAMBA_WITHIN_MS, async () => {
+    (await WindowsClient.connect(durable)).end();
+    return true;
+  });
+  return durable;
+}
 
 /** Runs `measure` in a lab whose leader has a Samba server beside it, on the same mount. Null: there can be no such lab here. */
 async function inLab(
@@ -28,22 +47,9 @@ async function inLab(
   const lab = await Lab.start({ storage, shares: SHARES });
   try {
     const { host } = await lab.leader();
-    const path = join(lab.mountPoint, "samba");
-    mkdirSync(host.path(path));
-    const samba = configureSamba(join(lab.directory, "samba"), host.address, SAMBA_PORT, path);
-    host.daemon("smbd", ["smbd", "--foreground", "--no-process-group", "-s", samba.config]);
-    await until("Samba serves", SAMBA_WITHIN_MS, async () => {
-      (await WindowsClient.connect(samba.durable)).end();
-      return true;
-    });
-    const ours = (share: string): SmbPlace => ({
-      host: host.address,
-      port: PORTS.smb,
-      share,
-      user: USERS[0],
-      password: PASSWORD,
-    });
-    return await measure(lab, [samba.durable, ours("demo"), ours("office")]);
+    const samba = await startSambaOn(lab, host);
+    const ours = (share: string) => holdfastAt(host.address, share);
+    return await measure(lab, [samba, ours("demo"), ours("office")]);
   } finally {
     await lab.close();
   }

@@ -7,10 +7,13 @@ import {
   SMB2_CLOSE,
   SMB2_CREATE,
   SMB2_FLAGS_RELATED_OPERATIONS,
+  SMB2_LOCK,
+  SMB2_OPLOCK_BREAK,
   SMB2_READ,
   SMB2_SET_INFO,
   SMB2_WRITE,
 } from "../../src/protocols/smb/wire/header.js";
+import { STATUS_FILE_LOCK_CONFLICT, STATUS_LOCK_NOT_GRANTED } from "../../src/protocols/smb/wire/status.js";
 import {
   type Response,
   type Asked,
@@ -29,6 +32,8 @@ export interface SmbPlace {
   readonly share: string;
   readonly user: string;
   readonly password: string;
+  /** The address is a virtual IP, so the client probes it and gives up on a silent one. */
+  readonly isMoving?: boolean;
 }
 
 /** An open file. Its id changes when it is reclaimed. */
@@ -49,7 +54,7 @@ export class StatusError extends Error {
 }
 
 const FILE_OPEN = 1;
-const FILE_CREATE = 2;
+export const FILE_CREATE = 2;
 const FILE_DIRECTORY_FILE = 0x1;
 const FILE_NON_DIRECTORY_FILE = 0x40;
 const FILE_GENERIC_READ = 0x120089;
@@ -59,6 +64,12 @@ const LEASE_RWH = 7;
 const SMB2_SHARE_CAP_CONTINUOUS_AVAILABILITY = 0x10;
 const SMB2_DHANDLE_FLAG_PERSISTENT = 2;
 const SMB2_CLOSE_FLAG_POSTQUERY_ATTRIB = 1;
+const SMB2_LOCKFLAG_EXCLUSIVE_LOCK = 0x2;
+const SMB2_LOCKFLAG_FAIL_IMMEDIATELY = 0x10;
+const SMB2_NOTIFY_BREAK_LEASE_FLAG_ACK_REQUIRED = 1;
+const LEASE_BREAK_BYTES = 44;
+/** Of the TCP keepalive, and of a connect, at a virtual IP. */
+const SILENCE_MS = 1_000;
 const FileRenameInformation = 10;
 const FileDispositionInformation = 13;
 /** In a compound: the file of the request before. */
@@ -78,11 +89,11 @@ export class WindowsClient {
 
   /** With `previous`, it is that client again after a lost connection. */
   static async connect(place: SmbPlace, previous?: WindowsClient): Promise<WindowsClient> {
-    const socket = connect({ host: place.host, port: place.port, noDelay: true });
-    await once(socket, "connect");
+    const socket = await dial(place);
     const send = (message: Buffer) => void socket.write(Buffer.concat([frameOf([message]), message]));
     const talker = new SmbTalker(send, previous?.talker.guid ?? randomBytes(16));
     const framer = new Framer((message) => talker.receive(message));
+    talker.onNotice = ({ body }) => acknowledgeBreak(talker, body);
     socket.on("data", (bytes: Buffer) => framer.take(bytes));
     socket.on("error", () => {}).once("close", () => talker.end());
     try {
@@ -97,6 +108,15 @@ export class WindowsClient {
       socket.destroy();
       throw error;
     }
+  }
+
+  /** Whether the share is continuously available, and so `open` gets persistent handles. */
+  get isPersistent(): boolean {
+    return this.durableFlags !== 0;
+  }
+
+  get isConnected(): boolean {
+    return !this.talker.closed;
   }
 
   end(): void {
@@ -131,6 +151,12 @@ export class WindowsClient {
     return { name, createGuid, id: file };
   }
 
+  /** Asks for no lease and no durable handle. */
+  async openPlain(name: string, disposition = FILE_OPEN): Promise<SmbFile> {
+    const { file } = succeeded(`open ${name}`, await this.talker.create(name, { disposition }));
+    return { name, createGuid: NO_DATA, id: file };
+  }
+
   async reclaim(file: SmbFile): Promise<void> {
     const reconnect = Buffer.concat([file.id, file.createGuid, Buffer.from([this.durableFlags, 0, 0, 0])]);
     const contexts = context.list(["DH2C", reconnect], ["RqLs", leaseFor(file.name)]);
@@ -142,9 +168,19 @@ export class WindowsClient {
     await this.ask(`close ${file.name}`, closeOf(file.id));
   }
 
-  async write(file: SmbFile, data: Buffer): Promise<void> {
-    const head = fixed(49, { u16_2: HEADER + 48, u32_4: data.length, b_16: file.id });
+  async write(file: SmbFile, data: Buffer, offset = 0): Promise<void> {
+    const head = fixed(49, { u16_2: HEADER + 48, u32_4: data.length, u64_8: offset, b_16: file.id });
     await this.ask(`write ${file.name}`, { command: SMB2_WRITE, body: Buffer.concat([head, data]) });
+  }
+
+  /** Locks one byte. False: another open has it. */
+  async tryLock(file: SmbFile, offset: number): Promise<boolean> {
+    const flags = SMB2_LOCKFLAG_EXCLUSIVE_LOCK | SMB2_LOCKFLAG_FAIL_IMMEDIATELY;
+    const body = fixed(48, { u16_2: 1, b_8: file.id, u64_24: offset, u64_32: 1, u32_40: flags });
+    const response = await this.talker.one(SMB2_LOCK, body);
+    if ([STATUS_LOCK_NOT_GRANTED, STATUS_FILE_LOCK_CONFLICT].includes(response.status)) return false;
+    succeeded(`lock ${file.name}`, response);
+    return true;
   }
 
   /** Throws unless there are `length` bytes. */
@@ -214,6 +250,28 @@ export class WindowsClient {
     );
     for (const response of await this.talker.ask(...related)) succeeded(what, response);
   }
+}
+
+async function dial({ host, port, isMoving = false }: SmbPlace): Promise<Socket> {
+  const probing = { keepAlive: true, keepAliveInitialDelay: SILENCE_MS, allowHalfOpen: true };
+  const socket = connect({ host, port, noDelay: true, ...(isMoving ? probing : {}) });
+  // An orderly close would leave a killed server's port in TIME_WAIT, which CTDB's monitor takes for a listening smbd.
+  if (isMoving) socket.once("end", () => socket.resetAndDestroy());
+  try {
+    await once(socket, "connect", isMoving ? { signal: AbortSignal.timeout(SILENCE_MS) } : {});
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+/** MS-SMB2 2.2.23.2 and 2.2.24.2: the lease's key, and the state that the server has asked for. */
+function acknowledgeBreak(talker: SmbTalker, notice: Buffer): void {
+  if (notice.readUInt16LE(0) !== LEASE_BREAK_BYTES) return;
+  if ((notice.readUInt32LE(4) & SMB2_NOTIFY_BREAK_LEASE_FLAG_ACK_REQUIRED) === 0) return;
+  const body = fixed(36, { b_8: notice.subarray(8, 24), u32_24: notice.readUInt32LE(28) });
+  void talker.one(SMB2_OPLOCK_BREAK, body);
 }
 
 function closeOf(id: Buffer): Asked {

@@ -11,7 +11,7 @@ export function headFor(files: number): string[] {
 }
 
 export const FILE_BYTES = 4_096;
-const DATA = randomBytes(FILE_BYTES);
+export const DATA = randomBytes(FILE_BYTES);
 
 /** What is done to each file, in this order. */
 export const STEPS = {

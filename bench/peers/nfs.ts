@@ -1,0 +1,228 @@
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readdirSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { script } from "../../test/kernel/client.js";
+import type { Guest } from "../../test/lab/guest/guest.js";
+import { mountNfs, nfsClientPrograms, startNfsClient } from "../../test/lab/guest/nfs-mount.js";
+import type { Lab } from "../../test/lab/lab.js";
+import { GuestProgram, PERL } from "./guest-program.js";
+import type { NfsServer } from "./nfs-server.js";
+import { inTurn, type Report, Results } from "./results.js";
+import { onStorage } from "./storage.js";
+import { say, secondsSince } from "./waiting.js";
+
+export const NFS_PROGRAMS = { ...nfsClientPrograms(), ...PERL };
+
+const FILES = 200;
+const MEGABYTES = 64;
+const STEP_EVERY_MS = 20;
+const STEPS_AROUND_KILL = 10;
+
+/** Does the step that a line names to all its files. */
+const SMALL_FILES = String.raw`
+  my ($directory, $count) = @ARGV;
+  my $data = "x" x 4096;
+  mkdir $directory or die "mkdir: $!";
+  sysopen(my $locked, "$directory.lock", O_RDWR | O_CREAT) or die "open: $!";
+  my ($file, $bytes);
+  my %steps = (
+    create => sub { sysopen($file, $_, O_WRONLY | O_CREAT | O_EXCL) && syswrite($file, $data) == 4096 && close $file },
+    open => sub { sysopen($file, $_, O_RDONLY) && sysread($file, $bytes, 4096) && $bytes eq $data && close $file },
+    rename => sub { rename $_, "$_.old" },
+    delete => sub { unlink "$_.old" },
+    lock => sub { flock($locked, LOCK_EX) && flock($locked, LOCK_UN) },
+  );
+  while (my $line = <STDIN>) {
+    my ($step) = $line =~ /^(\w*)/;
+    if ($step) { $steps{$step}->() or die "$step $_: $!" for map { "$directory/$_" } 1 .. $count }
+    print "\n";
+  }`;
+const SMALL_STEPS = [
+  "create, write 4 KB, close",
+  "open, read 4 KB, close",
+  "rename",
+  "delete",
+  "lock, unlock",
+];
+
+/** Holds a lock, and appends each line with an fsync. */
+const WRITER = String.raw`
+  sysopen(my $file, $ARGV[0], O_WRONLY | O_CREAT | O_EXCL) or die "open: $!";
+  flock($file, LOCK_EX) or die "flock: $!";
+  while (my $line = <STDIN>) { syswrite($file, $line) && $file->sync or die "write: $!"; print "\n" }`;
+
+/** Opens that file for each line, and must not get the lock. */
+const RIVAL = String.raw`
+  while (<STDIN>) {
+    sysopen(my $file, $ARGV[0], O_RDWR) or die "open: $!";
+    flock($file, LOCK_EX | LOCK_NB) and die "two clients have one lock";
+    $!{EWOULDBLOCK} or die "flock: $!";
+    close $file or die "close: $!";
+    print "\n";
+  }`;
+
+const pointOf = (server: NfsServer) => `/mounts/${server.directory}`;
+/** So that a read reaches the server. */
+const dropCache = (guest: Guest) => script(guest, "echo 1 >/proc/sys/vm/drop_caches");
+
+/** By READ requests, since the mount. */
+async function bytesFetched(guest: Guest, server: NfsServer): Promise<number> {
+  const mounts = await guest.must(["cat", "/proc/self/mountstats"]);
+  return Number(/bytes:\s+(?:\d+ ){4}(\d+)/.exec(mounts.slice(mounts.indexOf(` ${pointOf(server)} `)))?.[1]);
+}
+
+/** Files a second, by row. */
+async function smallFiles(
+  lab: Lab,
+  guest: Guest,
+  server: NfsServer,
+  name: string,
+): Promise<Map<string, number>> {
+  const program = new GuestProgram(guest, SMALL_FILES, `${pointOf(server)}/${name}`, String(FILES));
+  const rates = new Map<string, number>();
+  for (const step of SMALL_STEPS) {
+    if (step.startsWith("open")) await dropCache(guest);
+    await program.ask();
+    const began = performance.now();
+    await program.ask(step);
+    rates.set(`${step}, files/s`, FILES / secondsSince(began));
+  }
+  await program.end();
+  assert.deepEqual(readdirSync(onStorage(lab, server.directory, name)), [], `${server.name} has left files`);
+  return rates;
+}
+
+/** Megabytes a second, by row. The guest has the source in /large. */
+async function largeFile(
+  lab: Lab,
+  guest: Guest,
+  server: NfsServer,
+  name: string,
+): Promise<Map<string, number>> {
+  const path = `${pointOf(server)}/${name}`;
+  const rateOf = async (operands: string) => {
+    const report = await script(guest, `dd bs=1M ${operands} 2>&1`);
+    return MEGABYTES / Number(/copied, (\S+) s/.exec(report)?.[1]);
+  };
+  const write = await rateOf(`if=/large of=${path} conv=fsync`);
+  await dropCache(guest);
+  const before = await bytesFetched(guest, server);
+  const read = await rateOf(`if=${path} of=/dev/null`);
+  assert.ok(
+    (await bytesFetched(guest, server)) - before >= MEGABYTES * 1e6,
+    "the client has read from its cache",
+  );
+  const stored = createHash("md5").update(readFileSync(onStorage(lab, server.directory, name)));
+  const seen = await script(guest, `cmp /large ${path}; rm ${path}; md5sum </large`);
+  assert.equal(stored.digest("hex"), seen.slice(0, 32), `${server.name}: the bytes on the storage`);
+  return new Map([
+    [`write ${MEGABYTES} MB and fsync, MB/s`, write],
+    [`read ${MEGABYTES} MB, MB/s`, read],
+  ]);
+}
+
+/** The longest waits in seconds, by row. A failed call, a lost lock or a lost record ends the benchmark. */
+async function pauses(
+  lab: Lab,
+  [one, other]: readonly [Guest, Guest],
+  server: NfsServer,
+  name: string,
+): Promise<Map<string, number>> {
+  const path = `${pointOf(server)}/${name}`;
+  const writer = new GuestProgram(one, WRITER, path);
+  await writer.ask("0");
+  const rival = new GuestProgram(other, RIVAL, path);
+  await rival.ask();
+  let records = 1;
+  const clients = [
+    { row: "a write under a lock", step: () => writer.ask(String(records++)), longest: 0, left: Infinity },
+    { row: "another client's open and lock", step: () => rival.ask(), longest: 0, left: Infinity },
+  ];
+  const working = Promise.all(
+    clients.map(async (client) => {
+      for (; clients.some(({ left }) => left > 0); await sleep(STEP_EVERY_MS)) {
+        const began = performance.now();
+        await client.step();
+        client.longest = Math.max(client.longest, secondsSince(began));
+        client.left--;
+      }
+    }),
+  );
+  await Promise.race([working, sleep(STEPS_AROUND_KILL * STEP_EVERY_MS)]);
+  await server.kill(async () => {
+    for (const client of clients) client.left = STEPS_AROUND_KILL;
+    await working;
+  });
+  await Promise.all([writer.end(), rival.end()]);
+  const expected = Array.from({ length: records }, (_, n) => `${n}\n`).join("");
+  assert.equal(
+    readFileSync(onStorage(lab, server.directory, name), "utf8"),
+    expected,
+    `${server.name}: the records`,
+  );
+  return new Map(clients.map(({ row, longest }) => [row, longest]));
+}
+
+type Servers = readonly [NfsServer, ...NfsServer[]];
+
+/** The kernel's NFS 4.1 client at each of the servers. Ratios are to the first of them. */
+export async function nfs(lab: Lab, servers: Servers, rounds: number, kills: number): Promise<Report> {
+  const guests = await Promise.all([startNfsClient(lab.network, 1), startNfsClient(lab.network, 2)]);
+  try {
+    await Promise.all(servers.map((server) => server.start()));
+    return await compare(lab, guests, servers, rounds, kills);
+  } finally {
+    await Promise.all(guests.map(({ host }) => host.powerOff()));
+    await Promise.all(servers.map((server) => server.stop()));
+  }
+}
+
+async function compare(
+  lab: Lab,
+  guests: readonly [Guest, Guest],
+  servers: Servers,
+  rounds: number,
+  kills: number,
+): Promise<Report> {
+  const [guest] = guests;
+  for (const server of servers)
+    for (const each of guests)
+      await mountNfs(each, `${server.address}:${server.path}`, pointOf(server), [
+        "vers=4.1",
+        `port=${server.port}`,
+      ]);
+  await script(guest, `head -c ${MEGABYTES}000000 /dev/urandom >/large`);
+  for (const server of servers) await smallFiles(lab, guest, server, "warm-up");
+  say("nfs: mounted and warmed up");
+
+  const inRounds = async (
+    count: number,
+    results: Results,
+    what: string,
+    measure: (server: NfsServer, name: string) => Promise<Map<string, number>>,
+  ) => {
+    for (let round = 0; round < count; round++)
+      for (const server of inTurn(servers, round))
+        for (const [row, value] of await measure(server, `${what}-${round}`))
+          results.add(row, server.name, value);
+    say(`nfs: ${what}`);
+  };
+  const [rates, waits] = [new Results(), new Results()];
+  await inRounds(rounds, rates, "small", (server, name) => smallFiles(lab, guest, server, name));
+  await inRounds(rounds, rates, "large", (server, name) => largeFile(lab, guest, server, name));
+  await inRounds(kills, waits, "kills", (server, name) => pauses(lab, guests, server, name));
+
+  const [peer, ...ours] = servers;
+  const ratios = ours.map(({ name }) => rates.ratio(name, peer.name));
+  return {
+    paragraphs: [
+      waits.table(
+        "longest wait at a kill",
+        servers.map(({ name }) => waits.spread(name, "s")),
+      ),
+      rates.table("rate", [...servers.map(({ name }) => rates.median(name)), ...ratios]),
+    ],
+    values: { ...waits.values, ...rates.values },
+  };
+}

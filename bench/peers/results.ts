@@ -1,0 +1,60 @@
+import { figure, table } from "../markdown.js";
+import { median } from "../samples.js";
+
+/** What a part has measured: the paragraphs of its section in docs/benchmarks.md, and every value behind them. */
+export interface Report {
+  readonly paragraphs: readonly (readonly string[])[];
+  readonly values: object;
+}
+
+/** A column of a table: its head, and its cell for a row. */
+export type Column = readonly [head: string, cell: (row: string) => string];
+
+/** The median, and the range if there are several. */
+export function spread(values: readonly number[], unit = ""): string {
+  if (values.length === 0) return "";
+  const middle = figure(median(values), unit);
+  if (values.length === 1) return middle;
+  return `${middle} (${figure(Math.min(...values))} to ${figure(Math.max(...values))})`;
+}
+
+/** One value from each round, by row and by server. */
+export class Results {
+  readonly values: Record<string, Record<string, number[]>> = {};
+
+  add(row: string, server: string, value: number): void {
+    ((this.values[row] ??= {})[server] ??= []).push(value);
+  }
+
+  median(server: string): Column {
+    return [server, (row) => figure(median(this.#of(row, server)))];
+  }
+
+  spread(server: string, unit = ""): Column {
+    return [server, (row) => spread(this.#of(row, server), unit)];
+  }
+
+  /** Divides within each round, because the machine's speed changes between rounds. */
+  ratio(ours: string, theirs: string, head = "ratio"): Column {
+    const ratios = (row: string) =>
+      this.#of(row, ours).map((value, round) => value / (this.#of(row, theirs)[round] ?? Number.NaN));
+    return [head, (row) => spread(ratios(row))];
+  }
+
+  table(corner: string, columns: readonly Column[]): string[] {
+    return table(
+      [corner, ...columns.map(([head]) => head)],
+      Object.keys(this.values).map((row) => [row, ...columns.map(([, cell]) => cell(row))]),
+    );
+  }
+
+  #of(row: string, server: string): number[] {
+    return this.values[row]?.[server] ?? [];
+  }
+}
+
+/** Another one is first in each round, so that none always follows the same. */
+export function inTurn<T>(all: readonly T[], round: number): T[] {
+  const first = round % all.length;
+  return [...all.slice(first), ...all.slice(0, first)];
+}
