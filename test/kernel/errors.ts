@@ -31,7 +31,7 @@ const isInManual = (call: Call) =>
 const CONSEQUENCES = ["ENOENT", "EEXIST", "ENOTEMPTY", "EBADF"];
 
 /** The calls that would not have failed without a fault. */
-function errorsOf({ calls }: Round): Call[] {
+export function errorsOf({ calls }: Round): Call[] {
   return calls.filter(({ errno, name }) => {
     const ordinary = errno === null ? null : ORDINARY[errno];
     return ordinary !== null && !ordinary?.includes(name);

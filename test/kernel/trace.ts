@@ -8,12 +8,13 @@ export interface Call {
   readonly line: string;
 }
 
-/** The calls that can reach an SMB server. */
+/** The calls that can reach a file server. */
 const CALLS = [
   ...["openat", "close", "read", "write", "pread64", "pwrite64", "copy_file_range", "fsync", "fdatasync"],
   ...["ftruncate", "fallocate", "flock", "fcntl", "getdents64", "newfstatat", "statx", "access", "chdir"],
   ...["mkdir", "mkdirat", "rmdir", "unlink", "unlinkat", "rename", "renameat", "renameat2", "link", "linkat"],
   ...["chmod", "fchmod", "fchmodat", "utimensat", "dup2", "lseek"],
+  ...["symlink", "symlinkat", "readlinkat", "fchown", "fchownat", "lchown"],
 ];
 
 /** Programs hide or reword errors, and say nothing of waits. Before a command, these words record both in `file`. */

@@ -7,7 +7,7 @@ import { WITHIN_MS } from "../lab/processes.js";
 import { until } from "../until.js";
 import { bash, mount } from "./client.js";
 import { isClean } from "./errors.js";
-import { MAKE_TREE, PROGRAMS, type Round } from "./programs.js";
+import { MAKE_TREE, type Program, PROGRAMS, type Round } from "./programs.js";
 import { callsOf, strace } from "./trace.js";
 
 /** The options beyond the manual's. SQLite needs `nobrl`, which would hide the locks of the other programs from the server. */
@@ -18,7 +18,7 @@ const MOUNTS = {
   "/sealed-nobrl": ["seal", "nobrl"],
 };
 
-/** Runs all programs at once at the virtual IP, round after round, by turns on a plain and an encrypted mount. */
+/** Runs all programs at once at the virtual IP, round after round, by turns on two mounts. */
 export class Workload {
   #rounds: Round[] = [];
   readonly #turns = new Map<string, number>();
@@ -27,16 +27,28 @@ export class Workload {
   private constructor(
     private readonly lab: Lab,
     private readonly guest: Guest,
+    private readonly points: readonly [string, string],
+    private readonly programs: Readonly<Record<string, Program>>,
   ) {
     this.#tree = join(guest.shared, "tree");
   }
 
+  /** On a plain and an encrypted SMB mount. */
   static async mount(lab: Lab, guest: Guest): Promise<Workload> {
-    const workload = new Workload(lab, guest);
     for (const [point, options] of Object.entries(MOUNTS))
       await mount(guest, CLUSTER_NAME, point, ...options);
+    return Workload.on(lab, guest, ["/sealed", "/plain"], PROGRAMS);
+  }
+
+  static async on(
+    lab: Lab,
+    guest: Guest,
+    points: readonly [string, string],
+    programs: Readonly<Record<string, Program>>,
+  ): Promise<Workload> {
+    const workload = new Workload(lab, guest, points, programs);
     // Linux makes one name at a time in a directory: in a common one, a program would wait for all others.
-    await guest.must(["mkdir", ...Object.keys(PROGRAMS)], { cwd: "/plain" });
+    await guest.must(["mkdir", ...Object.keys(programs)], { cwd: points[1] });
     await lab.client.must(bash(MAKE_TREE), { env: { TREE: workload.#tree } });
     return workload;
   }
@@ -53,7 +65,7 @@ export class Workload {
         isLast = wasOver || (isOver && isClean(round));
       }
     };
-    const running = [...Object.keys(PROGRAMS).map(repeat), meanwhile().finally(() => (isOver = true))];
+    const running = [...Object.keys(this.programs).map(repeat), meanwhile().finally(() => (isOver = true))];
     await Promise.allSettled(running);
     await Promise.all(running);
     return this.#rounds;
@@ -75,10 +87,13 @@ export class Workload {
 
   /** What is wrong on the storage with a round that has succeeded; empty: nothing. */
   async check({ program, name }: Round): Promise<string> {
-    const { code, stdout, stderr } = await this.lab.nodes[0].host.run(bash(PROGRAMS[program]?.check ?? ""), {
-      cwd: join(this.lab.mountPoint, "demo", name),
-      env: { TREE: this.#tree },
-    });
+    const { code, stdout, stderr } = await this.lab.nodes[0].host.run(
+      bash(this.programs[program]?.check ?? ""),
+      {
+        cwd: join(this.lab.mountPoint, "demo", name),
+        env: { TREE: this.#tree },
+      },
+    );
     return code === 0 ? "" : `${name} is wrong on the storage: ${stdout}${stderr}`;
   }
 
@@ -86,10 +101,10 @@ export class Workload {
     const turn = this.#turns.get(program) ?? 0;
     this.#turns.set(program, turn + 1);
     const name = `${program}/${turn}`;
-    const [a, b] = turn % 2 === 0 ? ["/sealed", "/plain"] : ["/plain", "/sealed"];
+    const [a, b] = turn % 2 === 0 ? this.points : this.points.toReversed();
     const env = { A: `${a}/${name}`, B: `${b}/${name}`, NOBRL: `${a}-nobrl/${name}`, TREE: this.#tree };
     const trace = join(this.guest.shared, name.replace("/", "-"));
-    const command = [...strace(trace), ...bash(`mkdir $A; cd $A; ${PROGRAMS[program]?.run}`)];
+    const command = [...strace(trace), ...bash(`mkdir $A; cd $A; ${this.programs[program]?.run}`)];
     const result = await this.guest.run(command, { env: { ...env, LC_ALL: "C" }, timeoutMs: Infinity });
     const calls = callsOf(readFileSync(trace, "utf8"));
     if (calls.length === 0) throw new Error(`strace has recorded nothing of ${name}: ${result.stderr}`);

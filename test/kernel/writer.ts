@@ -10,13 +10,13 @@ const PAUSE_MS = 100;
  * Locks a file, then writes and syncs one record for each line of input, and prints its number. It repeats after the errors
  * that the client raises by itself, so one that lasts shows as a stall; any other error ends it.
  */
-const WRITER = String.raw`
+export const writerRepeating = (errors: readonly string[]) => String.raw`
   use Fcntl qw(:DEFAULT :flock); use IO::Handle; $| = 1;
   sysopen(my $file, $ARGV[0], O_RDWR | O_CREAT) or die "open: $!";
   flock($file, LOCK_EX) or die "flock: $!";
   for (my $n = 0; <STDIN>; $n++) {
     until (sysseek($file, 8 * $n, 0) && syswrite($file, sprintf("%7d\n", $n)) && $file->sync) {
-      grep { $!{$_} } qw(${LISTED.join(" ")}) or die "write: $!";
+      grep { $!{$_} } qw(${errors.join(" ")}) or die "write: $!";
       select(undef, undef, undef, 0.05);
     }
     print "$n\n";
@@ -35,8 +35,9 @@ export class Writer {
     guest: Guest,
     point: string,
     readonly name: string,
+    program = writerRepeating(LISTED),
   ) {
-    this.#job = guest.spawn(["perl", "-e", WRITER, `${point}/${name}`], { timeoutMs: Infinity });
+    this.#job = guest.spawn(["perl", "-e", program, `${point}/${name}`], { timeoutMs: Infinity });
     this.#job.result.then(
       ({ stderr }) => (this.#ended = `the writer of ${name} has ended: ${stderr}`),
       () => undefined,

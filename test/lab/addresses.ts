@@ -13,5 +13,6 @@ export const VIRTUAL_IP = "10.77.0.10";
 /** Resolves to the virtual IP on every host. */
 export const CLUSTER_NAME = "holdfast";
 export const PORTS = { grpc: 7401, http: 7501, smb: 445, dav: 8080 } as const;
+export const NFS_PORT = 2049;
 
 export type HostName = keyof typeof ADDRESSES;

@@ -5,11 +5,12 @@ import { stringify } from "yaml";
 import { hashPassword, ntHash } from "../../src/auth/users/passwords.js";
 import { withAccount } from "../../src/auth/users/users-file.js";
 import { configOf } from "../../src/cli/deploy/bundle.js";
+import { nfsRule } from "../../src/cli/deploy/nfs-rule.js";
 import type { PlannedHost } from "../../src/cli/deploy/plan.js";
 import { PASSWORD } from "../../src/testing/smb/talker.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
-import { ADDRESSES, MORE_STORAGE, NODE_NAMES, PORTS } from "./addresses.js";
+import { ADDRESSES, MORE_STORAGE, NFS_PORT, NODE_NAMES, PORTS } from "./addresses.js";
 import { cephKernelStorage, cephStorage } from "./ceph.js";
 import { glusterStorage } from "./gluster.js";
 import type { Host } from "./host.js";
@@ -44,6 +45,8 @@ export interface LabOptions {
   readonly storage: StorageKind;
   /** Runs keepalived on each node's host. */
   readonly virtualIp?: boolean;
+  /** Exports every share over NFS to the lab's network, as anna. */
+  readonly servesNfs?: boolean;
   /** Each is a directory of its name on the storage, unless it has a `path`. Default: one share, `demo`. */
   readonly shares?: readonly ({ readonly name: string } & Record<string, unknown>)[];
   /** Top-level keys of a node's configuration. They replace the lab's own. */
@@ -60,13 +63,14 @@ export interface LabOptions {
 
 /** Why such a lab cannot run on this machine; null if it can. `more`: further programs with their packages. */
 export function missing(
-  { storage, virtualIp }: LabOptions,
+  { storage, virtualIp, servesNfs }: LabOptions,
   more: Record<string, string> = {},
 ): string | null {
   if (storage === "nfs" && !IN_GUEST) return "a lab on NFS runs in a guest; see describeInGuest";
   return missingPrograms({
     ...STORAGE_PROGRAMS[storage],
     ...(virtualIp === true ? VIRTUAL_IP_PROGRAMS : {}),
+    ...(servesNfs === true ? { nft: "nftables" } : {}),
     ...more,
   });
 }
@@ -158,13 +162,18 @@ export class Lab {
     const accounts = USERS.map((name) => ({ name, ntHash: ntHash(PASSWORD), password }));
     writeFileSync(this.usersFile, accounts.reduce(withAccount, ""), { mode: 0o600 });
     chownSync(this.usersFile, SERVICE_ID, SERVICE_ID);
+    if (this.options.servesNfs === true)
+      for (const { host } of this.nodes)
+        await host.must(["nft", "--file", "-"], { input: nfsRule(NFS_PORT) });
     await this.options.prepare?.(this);
     for (const node of this.nodes) this.configure(node);
   }
 
   #shares(): { path: string }[] {
     const shares = this.options.shares ?? [{ name: "demo" }];
-    return shares.map((share) => ({ path: join(this.mountPoint, share.name), ...share }));
+    const exports =
+      this.options.servesNfs === true ? { nfs: [{ from: "10.77.0.0/24", as: "user:anna" }] } : {};
+    return shares.map((share) => ({ path: join(this.mountPoint, share.name), ...exports, ...share }));
   }
 
   get usersFile(): string {
@@ -190,6 +199,7 @@ export class Lab {
         ...{ shares: this.#shares(), users: this.usersFile, insecure: true, tls: null, console: null },
         // Tests give hosts further addresses.
         smb: { listen: `0.0.0.0:${PORTS.smb}` },
+        ...(this.options.servesNfs === true ? { nfs: { listen: `0.0.0.0:${NFS_PORT}` } } : {}),
         dav: { listen: `0.0.0.0:${PORTS.dav}`, certificate: undefined, key: undefined },
       },
     });

@@ -56,7 +56,7 @@ const PAIRED = [
 /** These assert tight times, or run a whole lab on the one CPU of a guest. */
 const ALONE = [
   ...["dead-host", "nfs", "ceph-kernel"].map((name) => `shared-storage/${name}.slow`),
-  "kernel/failover.slow",
+  ...["failover", "nfs/failover", "nfs/dead-host"].map((name) => `kernel/${name}.slow`),
   "integration/flight-recorder",
 ];
 /** These are in one process and in virtual time, like the simulations. */

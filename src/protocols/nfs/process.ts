@@ -42,6 +42,7 @@ export async function processCompound(compound: Compound, args: XdrReader, reply
 }
 
 async function runAll(compound: Compound, args: XdrReader, reply: XdrWriter): Promise<void> {
+  const { meter } = compound.server.runtime;
   const statusAt = reply.position;
   const countAt = reply.u32(NFS4_OK).opaque(args.opaque(TAG_BYTES_MAX)).position;
   reply.u32(0);
@@ -62,8 +63,10 @@ async function runAll(compound: Compound, args: XdrReader, reply: XdrWriter): Pr
       authorize(compound, name);
       await OPERATIONS[name](compound, args, reply.u32(NFS4_OK));
       if (reply.length > limits.nfsRecordBytesMax) throw new NfsError("REP_TOO_BIG");
+      meter.count("nfs_operations", 1, { operation: name, status: "OK" });
     } catch (thrown) {
       const { status, body } = errorOf(compound, name, thrown);
+      meter.count("nfs_operations", 1, { operation: name ?? "unknown", status });
       reply.cut(resultAt);
       reply.u32(Status[status]).patch(statusAt, Status[status]);
       body?.(reply);

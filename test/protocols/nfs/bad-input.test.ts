@@ -111,6 +111,7 @@ describe("bad input over NFS", function () {
     for (let i = 0; i < repeats(1500, 50_000); i++) {
       await wild.newSession(i + 2);
       const whole = recordOf([wild.nextSequence(), ...(requests[random.below(requests.length)] ?? [])]);
+      const sessionAt = whole.indexOf(wild.sessionId);
       const record = random.below(8) === 0 ? whole.subarray(0, 8 + random.below(whole.length - 8)) : whole;
       // The xid stays, by which the response is found.
       for (let k = random.below(3); k >= 0 && record.length >= 12; k--) {
@@ -118,6 +119,8 @@ describe("bad input over NFS", function () {
         if (random.below(2)) record.writeUInt32BE(WORDS[random.below(WORDS.length)] ?? 0, word);
         else record.writeUInt8(random.below(256), word + random.below(4));
       }
+      // A higher number would end the sessions that follow.
+      wild.sessionId.copy(whole, sessionAt + 8, 8, 12);
       if ((await wire.call(record)) !== null) answered += 1;
       else [wire, ended] = [world.connect(), ended + 1];
       if (i % 50 === 0) await a.status();

@@ -63,7 +63,14 @@ describe("NFS beside clients with SMB's rules, at another node", () => {
   });
 
   const CHANGES: Readonly<Record<string, [path: string, change: (a: NfsTalker) => Promise<unknown>]>> = {
-    write: ["f", async (a) => a.write(await a.open("f"), 0, "x")],
+    write: [
+      "f",
+      async (a) => {
+        const file = await a.open("f");
+        await a.write(file, 0, "x");
+        await a.close(file);
+      },
+    ],
     truncation: ["f", (a) => a.on(fh, ops.setattr({ size: 0 }))],
     create: ["", (a) => a.create("g")],
     symlink: ["", (a) => a.on(a.root, ops.symlink("g", "f"))],

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import type { Guest } from "../../lab/guest/guest.js";
+import { useLab } from "../../lab/mocha.js";
+import type { LabNode } from "../../lab/node.js";
+import { WITHIN_MS } from "../../lab/processes.js";
+import { repeats } from "../../soak.js";
+import { until } from "../../until.js";
+import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
+
+const KILLS = repeats(3, 10);
+const KILL_PAUSE_MS = 2_000;
+const TIMED_MAX = 10;
+
+describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
+  this.timeout(900_000);
+  const lab = useLab({ storage: "local", virtualIp: true, servesNfs: true }, NFS_PACKAGES);
+  let guest: Guest;
+  let clients: NfsClients;
+
+  before(async () => {
+    guest = await mountedGuest(lab());
+    clients = await NfsClients.start(lab(), guest);
+  });
+  after(() => clients?.end());
+
+  async function must(...words: string[]): Promise<void> {
+    const { code, stdout, stderr } = await lab().cli(...words);
+    assert.equal(code, 0, stdout + stderr);
+  }
+
+  it("everyday POSIX works between two clients, and locks answer as the local kernel's", () =>
+    assertPosixCases(guest));
+
+  it("a kill pauses writes, opens and locks for at most 2 s, also if a third client dies with the node", async () => {
+    const pauses: number[] = [];
+    const median = () => pauses.toSorted((a, b) => a - b)[pauses.length >> 1] ?? NaN;
+    // Two slow runs of three do not show that the median is too high.
+    while (pauses.length < KILLS || (pauses.length < TIMED_MAX && median() > KILL_PAUSE_MS)) {
+      const node = await clients.serving();
+      await clients.vanishingClient(`third-${pauses.length}`);
+      pauses.push(
+        await clients.pauseOf(
+          () => node.kill(),
+          () => node.start(),
+        ),
+      );
+    }
+    console.log(`      pauses: ${pauses.join(", ")} ms`);
+    assert.ok(median() <= KILL_PAUSE_MS);
+    await clients.assertNothingLost();
+  });
+
+  it(`through ${KILLS} kills, a drain and a rolling restart`, () =>
+    clients.workThrough(async (outage) => {
+      for (let kill = 0; kill < KILLS; kill++) {
+        const node = await clients.serving();
+        await outage(
+          () => node.kill(),
+          () => node.start(),
+        );
+      }
+      const drained = await clients.serving();
+      const drain = async () => {
+        await must("drain", drained.name);
+        await until("the virtual IP has left", WITHIN_MS, async () => (await clients.serving()) !== drained);
+      };
+      await outage(drain, () => must("uncordon", drained.name));
+      // The host with the virtual IP goes first, for as long as it is one that has not had its turn.
+      for (const left = new Set(lab().nodes); left.size > 0; ) {
+        const serving = await clients.serving();
+        const node = left.has(serving) ? serving : ([...left][0] as LabNode);
+        left.delete(node);
+        await outage(
+          () => node.stop(),
+          () => node.start(),
+        );
+      }
+    }));
+});
