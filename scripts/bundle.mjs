@@ -14,6 +14,7 @@ const ENTRIES = {
   "kerberos-worker": "auth/domain/kerberos-worker.js",
   "stat-worker": "vfs/stat-worker.js",
   "tables-thread": "storage/journal/tables-thread.js",
+  "write-worker": "storage/journal/write-worker.js",
 };
 
 /** `wire` configures the generated code as it loads, in an order that chunks would not keep. */

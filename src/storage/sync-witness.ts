@@ -4,6 +4,7 @@ import { crc32 } from "node:zlib";
 import type { Scheduler, Timer } from "../runtime/api.js";
 import { readU64, writeU64 } from "./bytes.js";
 import { call, Damage, type Files, isFull, readFile, syncDirectory, writeAll } from "./journal/files.js";
+import type { Count } from "./journal/write-thread.js";
 
 const FILE = "SYNCED";
 const BYTES = 12;
@@ -31,6 +32,8 @@ export class SyncWitness implements Witness {
   #timer: Timer | null = null;
   #syncing: Promise<void> = Promise.resolve();
   #failure: Error | null = null;
+  /** The latest number that was written together with its batch. */
+  #written: number | null = null;
 
   /** The file has to be there: `writeWitness`. */
   constructor(files: Files, directory: string, scheduler: Scheduler) {
@@ -40,11 +43,18 @@ export class SyncWitness implements Witness {
   }
 
   note(number: number, done: (error: Error | null) => void): void {
-    this.#files.write(this.#file, encode(number), 0, BYTES, 0, (error) => {
+    const written = (error: Error | null) => {
       if (error) this.#failed(error);
       this.#timer ??= this.#scheduler.after(WITNESS_SYNC_MS, () => void this.#sync());
       done(this.#failure);
-    });
+    };
+    if (number === this.#written) written(null);
+    else this.#files.write(this.#file, encode(number), 0, BYTES, 0, written);
+  }
+
+  /** Lets the writer of a batch write its count too, once the batch is durable. It resolves with false if it has left that to `note`. */
+  async withBatch(number: number, write: (count: Count) => Promise<boolean>): Promise<void> {
+    if (await write({ file: this.#file, bytes: encode(number) })) this.#written = number;
   }
 
   async close(): Promise<void> {

@@ -9,6 +9,7 @@ import { JournalStore } from "./journal-store.js";
 import { reported } from "./reported.js";
 import { Segments } from "./segments.js";
 import { openTablesHere, openTablesThread, type TablesLink } from "./tables-link.js";
+import { WriteThread } from "./write-thread.js";
 
 /** What may be set apart from the defaults. */
 export interface JournalOptions {
@@ -38,6 +39,7 @@ export async function openJournal(directory: string, options: JournalOptions = {
       tables,
       options,
       release,
+      new WriteThread(),
     );
   } catch (error) {
     release();
@@ -52,7 +54,7 @@ export interface JournalHost {
   readonly scheduler: Scheduler;
 }
 
-/** The same store without a thread and without a lock, for the simulator. Throws what `openJournal` rejects with. */
+/** The same store without threads and without a lock, for the simulator. Throws what `openJournal` rejects with. */
 export function openJournalOn(host: JournalHost, options: JournalOptions = {}): KvStore {
   try {
     return assemble(host, openTablesHere(host.folder, host.files, host.scheduler), options, () => undefined);
@@ -77,11 +79,15 @@ function assemble(
   tables: TablesLink,
   options: JournalOptions,
   release: () => void,
+  thread: WriteThread | null = null,
 ): KvStore {
   const { folder, files, scheduler } = host;
+  const witness = new SyncWitness(files, folder, scheduler);
   const segments = new Segments(
     {
       ...host,
+      thread,
+      witness,
       segmentBytes: options.segmentBytes ?? 4 * 1024 * 1024,
       makeRoom: options.makeRoom ?? null,
       onBegun: (place) => {
@@ -93,7 +99,6 @@ function assemble(
     (segmentsIn(files, folder).at(-1) ?? 0) + 1,
     tables.found,
   );
-  const witness = new SyncWitness(files, folder, scheduler);
   const store = new JournalStore({ segments, tables, scheduler, witness, release });
   return store;
 }

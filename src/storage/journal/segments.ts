@@ -2,9 +2,11 @@ import { sleep } from "../../runtime/wait.js";
 import { constants } from "node:fs";
 import { join } from "node:path";
 import type { Scheduler } from "../../runtime/api.js";
+import type { SyncWitness } from "../sync-witness.js";
 import { segmentName } from "./catalog.js";
 import { call, type Files, isFull } from "./files.js";
 import type { JournalPlace } from "./journal-reader.js";
+import type { WriteThread } from "./write-thread.js";
 
 /** Linux caches what one write brings in one piece, and goes through all of that piece for each record in it. */
 const ZEROS = Buffer.alloc(64 * 1024);
@@ -31,6 +33,9 @@ export interface SegmentsHost {
   readonly folder: string;
   readonly files: Files;
   readonly scheduler: Scheduler;
+  /** Null: every write goes through `files`. */
+  readonly thread: WriteThread | null;
+  readonly witness: SyncWitness;
   /** How long a segment is, unless a record needs more. */
   readonly segmentBytes: number;
   /** Gives back a part of what was set aside for a full disk. Null: the first write without space is the last. */
@@ -96,6 +101,7 @@ export class Segments {
 
   /** Closes the files. Nothing is being written, and nothing will be. */
   async close(): Promise<void> {
+    if (this.#host.thread !== null) await this.#host.thread.close();
     await this.#end();
     const spare = (await this.#spare) ?? null;
     if (spare !== null) await this.#closeFile(spare.file);
@@ -164,7 +170,11 @@ export class Segments {
   }
 
   async #write(segment: Segment, record: Buffer): Promise<void> {
-    await this.#writeAll(segment.file, record, this.#place.offset);
+    const { thread, witness } = this.#host;
+    const { offset, record: number } = this.#place;
+    if (WRITE_THROUGH !== 0 && thread?.takes(record))
+      return witness.withBatch(number, (count) => thread.write(segment.file, record, offset, count));
+    await this.#writeAll(segment.file, record, offset);
     if (WRITE_THROUGH === 0)
       await call<void>((done) => this.#host.files.fdatasync(segment.file, done)).catch(syncFailed);
   }
