@@ -4,12 +4,14 @@
  */
 export type Id = string;
 
+const SHORT = 64;
+
 /** The id's bytes as a string of as many characters; empty for absent bytes. */
 export function idOf(bytes: Uint8Array | null | undefined): Id {
   if (!bytes || bytes.length === 0) return "";
-  return Buffer.isBuffer(bytes)
-    ? bytes.toString("latin1")
-    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
+  // Asking a short array for its buffer makes one.
+  if (bytes.length <= SHORT) return String.fromCharCode.apply(null, bytes as unknown as number[]);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
 }
 
 /** The bytes of an id, in memory of their own. */

@@ -108,10 +108,9 @@ export function effectIdentity(command: Decoded<v1.IBeginEffect>): Uint8Array {
 
 /** Eight bytes that stand for the arguments. */
 export function digestOf(identity: Uint8Array): Id {
-  const digest = new Uint8Array(8);
-  const view = new DataView(digest.buffer);
-  view.setInt32(0, hash32(identity, 0x9e3779b1));
-  view.setInt32(4, hash32(identity, 0x7f4a7c15));
+  const digest = Buffer.allocUnsafe(8);
+  digest.writeInt32BE(hash32(identity, 0x9e3779b1), 0);
+  digest.writeInt32BE(hash32(identity, 0x7f4a7c15), 4);
   return idOf(digest);
 }
 
