@@ -26,6 +26,8 @@ const only = process.env["ONLY"] || "";
 
 /** Clients that work at the same time while CPU time is measured, and while files are opened. */
 const IN_FLIGHT = 16;
+/** Of each of those clients. */
+const OPENS_AT_ONCE = 10;
 /** A busy client begins an operation this often. */
 const BUSY_EVERY_MS = 100;
 const RETRY_MS = 50;
@@ -114,7 +116,9 @@ async function manyClients(): Promise<void> {
     (ms) => ms < busySeconds * 1_000,
   );
   const peakMb = Math.max(...nodes.map((node) => node.memoryMb("VmHWM")));
-  const { moved, firstSeconds, allSeconds, others } = await killLeader();
+  const { moved, firstSeconds, allSeconds, others, cpuSeconds } = await killLeader();
+  const bare = await bareRequests();
+  const ratio = (of: number, to: number) => (of / to).toFixed(1);
   publish("clients", [
     where,
     table(
@@ -134,6 +138,10 @@ async function manyClients(): Promise<void> {
           "meanwhile, p99 of a busy client at each of the other two nodes",
           figure(others.percentile(0.99), "ms"),
         ],
+        ["their bare requests", figure(bare.seconds, "s")],
+        ["all files back, as a multiple of that", ratio(allSeconds, bare.seconds)],
+        ["CPU time of nodes and clients until all files are back", figure(cpuSeconds, "s")],
+        ["CPU time of the bare requests", figure(bare.cpuSeconds, "s")],
       ],
     ),
   ]);
@@ -143,7 +151,12 @@ async function openFiles(user: User): Promise<void> {
   mkdirSync(join(cluster.share, user.directory));
   for (const name of ["document", ...Array.from({ length: fileCount }, (_, i) => `file-${i}`)])
     writeFileSync(join(cluster.share, user.directory, name), name === "document" ? DATA : "");
-  for (let i = 0; i < fileCount; i++) user.files.push(await user.client.open(`${user.directory}\\file-${i}`));
+  // Opens that are in flight together share their commits.
+  for (let from = 0; from < fileCount; from += OPENS_AT_ONCE) {
+    const open = (_: unknown, i: number) => user.client.open(`${user.directory}\\file-${from + i}`);
+    const length = Math.min(OPENS_AT_ONCE, fileCount - from);
+    user.files.push(...(await Promise.all(Array.from({ length }, open))));
+  }
 }
 
 /** Each client alternates between a write to an open file and reading another file. Latency counts from when an operation was due. */
@@ -180,6 +193,7 @@ async function killLeader() {
       }
     }
   };
+  const cpuBefore = survivorsCpuSeconds();
   cluster.leader.process.kill("SIGKILL");
   let firstMs = 0;
   const comeBack = async (user: User, number: number) => {
@@ -194,5 +208,34 @@ async function killLeader() {
     busyTime(users.slice(1, 3), () => allMs === 0),
     Promise.all(moved.map(comeBack)).finally(() => (allMs = sinceKill())),
   ]);
-  return { moved: moved.length, firstSeconds: firstMs / 1_000, allSeconds: allMs / 1_000, others };
+  const cpuSeconds = survivorsCpuSeconds() - cpuBefore;
+  return {
+    moved: moved.length,
+    firstSeconds: firstMs / 1_000,
+    allSeconds: allMs / 1_000,
+    others,
+    cpuSeconds,
+  };
+}
+
+/**
+ * As many clients connect to the same two nodes at once and log in, which opens a session in the log. Then each sends a signed
+ * SMB2_ECHO of a reclaim's size for each file. They are new clients, so that the nodes have no handles to look after.
+ */
+async function bareRequests(): Promise<{ readonly seconds: number; readonly cpuSeconds: number }> {
+  const moved = users.filter(({ node }) => node === 0);
+  const [began, cpuBefore] = [performance.now(), survivorsCpuSeconds()];
+  const echo = async ({ files, directory }: User, number: number) => {
+    const client = await WindowsClient.connect(cluster.smb(1 + (number % 2)));
+    users.push({ client, node: 1 + (number % 2), directory, files: [] });
+    for (const file of files) await client.echoLikeReclaim(file);
+  };
+  await Promise.all(moved.map(echo));
+  return { seconds: (performance.now() - began) / 1_000, cpuSeconds: survivorsCpuSeconds() - cpuBefore };
+}
+
+/** Of the two followers and this process. */
+function survivorsCpuSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return cluster.followers.reduce((sum, node) => sum + node.cpuMs(), (user + system) / 1_000) / 1_000;
 }

@@ -6,6 +6,7 @@ import {
   HEADER,
   SMB2_CLOSE,
   SMB2_CREATE,
+  SMB2_ECHO,
   SMB2_FLAGS_RELATED_OPERATIONS,
   SMB2_LOCK,
   SMB2_OPLOCK_BREAK,
@@ -158,10 +159,20 @@ export class WindowsClient {
   }
 
   async reclaim(file: SmbFile): Promise<void> {
+    const response = await this.talker.create(file.name, this.reclaimOf(file));
+    file.id = succeeded(`reclaim ${file.name}`, response).file;
+  }
+
+  /** An SMB2_ECHO that is padded with the request for a reclaim. Its response has no such padding. */
+  async echoLikeReclaim(file: SmbFile): Promise<void> {
+    const body = Buffer.concat([fixed(4), createBody(file.name, this.reclaimOf(file))]);
+    await this.ask("echo", { command: SMB2_ECHO, body });
+  }
+
+  private reclaimOf(file: SmbFile): CreateOptions {
     const reconnect = Buffer.concat([file.id, file.createGuid, Buffer.from([this.durableFlags, 0, 0, 0])]);
     const contexts = context.list(["DH2C", reconnect], ["RqLs", leaseFor(file.name)]);
-    const response = await this.talker.create(file.name, { oplock: OPLOCK_LEVEL_LEASE, contexts });
-    file.id = succeeded(`reclaim ${file.name}`, response).file;
+    return { oplock: OPLOCK_LEVEL_LEASE, contexts };
   }
 
   async close(file: SmbFile): Promise<void> {
