@@ -91,7 +91,10 @@ export interface PeerInfo {
   readonly resumesById?: boolean;
 }
 
-export type CallOrigin = Pick<PeerInfo, "address" | "ingress">;
+export interface CallOrigin extends Pick<PeerInfo, "address" | "ingress"> {
+  /** Called whenever the call begins to wait for other clients or calls. */
+  readonly onWait?: (() => void) | undefined;
+}
 
 /** What a request of several steps is going to do with a path. */
 export interface Check {

@@ -24,7 +24,7 @@ import type { OwnedSession, UnloggedHandle, SessionChannel } from "./sessions/se
 const LEAVING_MS = 100;
 
 /** What comes with a call beside its request. */
-type CallScope = Pick<Call, "ingress" | "trail">;
+type CallScope = Pick<Call, "ingress" | "trail" | "onWait">;
 
 /** One client connection. It serves one session; a session has one channel or several, all of them equal. */
 export class Channel implements SessionChannel {
@@ -62,17 +62,17 @@ export class Channel implements SessionChannel {
 
   private audited(
     asked: v1.IFileRequest,
-    { address, ingress }: CallOrigin,
+    { address, ingress, onWait }: CallOrigin,
     given?: Trail,
   ): Promise<v1.IFileResponse> {
     const request = withConfiguredShare(this.core, asked);
     const { audit } = this.core.options.runtime;
     const { protocol, principal, loginName } = this.peer;
     if (audit === undefined || protocol === undefined)
-      return this.respond(request, { ingress, trail: given });
+      return this.respond(request, { ingress, trail: given, onWait });
     const target = this.owned === null ? { kind: "attach" as const } : targetOf(this.owned, this, request);
     const trail = new Trail();
-    return this.respond(request, { ingress, trail }).then((response) => {
+    return this.respond(request, { ingress, trail, onWait }).then((response) => {
       const client = { protocol, ...auditedUser(principal, loginName), address };
       if (target !== null) auditCall(audit, client, { target, request, response, trail });
       return response;
@@ -274,6 +274,7 @@ export class Channel implements SessionChannel {
       counted: [],
       directories: [],
       trail: scope.trail,
+      onWait: scope.onWait,
     };
     this.calls.set(id, call);
     return call;

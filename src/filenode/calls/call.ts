@@ -44,6 +44,8 @@ export interface Call extends Caller {
   callerGone: boolean;
   /** Told when the call is parked. */
   onParked?: () => void;
+  /** See `CallOrigin`. */
+  readonly onWait?: (() => void) | undefined;
   /**
    * Counters that count this call as in flight: not while it is parked, since nothing of it runs at this node
    * then.
@@ -113,6 +115,7 @@ export function findHandle(
  */
 export async function apart<T>(call: Call, wait: () => Promise<T>): Promise<T> {
   call.wasApart = true;
+  call.onWait?.();
   // The wait may be long, and a program that bypasses Holdfast may move them meanwhile.
   closeDirectories(call);
   for (const running of call.counted) running.end();

@@ -49,7 +49,7 @@ import {
   STATUS_USER_SESSION_DELETED,
 } from "./wire/status.js";
 
-/** A request that may wait for another client gets an interim response after this time. */
+/** A create or a lock gets an interim response once it has waited so long for another client. On a busy node more of them would add to the load. */
 const INTERIM_AFTER_MS = 20;
 /** Windows sends none for other requests (MS-SMB2 3.3.4.2). Here they get one late, to keep the client's request timer from expiring. */
 export const LATE_INTERIM_AFTER_MS = 5_000;
@@ -199,8 +199,17 @@ export class CompoundProcessor {
     if (isLast) request.goAsync = sendInterim;
     // Inside a compound only a CREATE goes asynchronous (MS-SMB2 3.3.5.2.7).
     const isEarly = command === SMB2_CREATE || (command === SMB2_LOCK && isLast);
-    const afterMs = isEarly ? INTERIM_AFTER_MS : LATE_INTERIM_AFTER_MS;
-    return this.connection.server.runtime.scheduler.after(afterMs, sendInterim);
+    const { scheduler } = this.connection.server.runtime;
+    const late = scheduler.after(LATE_INTERIM_AFTER_MS, sendInterim);
+    if (!isEarly) return late;
+    let early: Timer | undefined;
+    request.onWait = () => void (early ??= scheduler.after(INTERIM_AFTER_MS, sendInterim));
+    return {
+      cancel() {
+        late.cancel();
+        early?.cancel();
+      },
+    };
   }
 
   /** Returns the body of the response, and leaves its status in the request. */

@@ -59,6 +59,8 @@ export class Request implements Cancellation {
   goAsync: () => void = () => {
     throw new SmbError(STATUS_INTERNAL_ERROR);
   };
+  /** Called when it begins to wait for another client. */
+  onWait: (() => void) | undefined;
   /** It has had an interim response. */
   isAsync = false;
   cancelled = false;
@@ -118,7 +120,7 @@ export class Request implements Cancellation {
       replay,
       once,
       waits,
-      from: { address: this.connection.address, ingress: this.ingress },
+      from: { address: this.connection.address, ingress: this.ingress, onWait: this.onWait },
       cancellation: waits ? this : undefined,
     });
   }

@@ -45,7 +45,7 @@ function messagesTo(smb: SmbClient): string[] {
 }
 
 describe("SMB: interim responses", () => {
-  it("leave a compound whole when its commits are slow", async () => {
+  it("are not sent for a compound whose commits are slow", async () => {
     const world = new SmbWorld();
     const anna = await client(await world.server());
     messagesTo(anna);
@@ -63,15 +63,12 @@ describe("SMB: interim responses", () => {
     assert.deepEqual(
       responses.map(({ status, header }) => [status, header.Flags & SMB2_FLAGS_ASYNC_COMMAND]),
       [
-        [0, SMB2_FLAGS_ASYNC_COMMAND],
+        [0, 0],
         [0, 0],
         [0, 0],
       ],
     );
-    assert.deepEqual(messagesTo(anna), [
-      `${SMB2_CREATE}?`,
-      `${SMB2_CREATE} ${SMB2_QUERY_INFO} ${SMB2_CLOSE}`,
-    ]);
+    assert.deepEqual(messagesTo(anna), [`${SMB2_CREATE} ${SMB2_QUERY_INFO} ${SMB2_CLOSE}`]);
   });
 
   it("are not sent early for a rename or a close, but for a lock that waits", async () => {
@@ -86,7 +83,10 @@ describe("SMB: interim responses", () => {
     await world.until(must(anna, renameRequest(file, "new")));
     await world.until(must(anna, closeRequest(file)));
     void anna.ask(requests.lock(locked.file, EXCLUSIVE));
-    world.time.advance(20);
+    for (const ms of [50, 20]) {
+      await quiet();
+      world.time.advance(ms);
+    }
     assert.deepEqual(messagesTo(anna), [`${SMB2_SET_INFO}`, `${SMB2_CLOSE}`, `${SMB2_LOCK}?`]);
   });
 

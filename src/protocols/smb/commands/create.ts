@@ -244,6 +244,7 @@ async function whileOthersReconnect<T>(request: Request, attempt: () => Promise<
       const isDisconnected = HoldfastError.from(thrown).code === ErrorCode.FILE_NOT_AVAILABLE;
       if (!isDisconnected || clock.monotonicMs() >= untilMs) throw thrown;
     }
+    request.onWait?.();
     await sleep(scheduler, RETRY_MS);
     if (request.cancelled)
       throw new HoldfastError(ErrorCode.CANCELLED, "cancelled while other clients reconnect");
