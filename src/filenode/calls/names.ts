@@ -112,7 +112,10 @@ async function newNameFor(
 ): Promise<NewName> {
   const { vfs, share, record } = handle;
   const source = { vfs, share, fileId: record.fileId ?? "", directory: !!record.directory };
-  const resolveName = () => atPath(core, handle, (path) => newName({ path, ...source }));
+  const resolveName = () =>
+    newName({ path: handle.path, ...source }, (use) =>
+      atPath(core, handle, (path) => use({ path, ...source })),
+    );
   const name = await resolveName();
   const replaced = name.replace ? (name.targetPath ?? "") : null;
   return (await closeOrphans(core, call, inWayOfName(handle, replaced))) ? resolveName() : name;
@@ -126,17 +129,18 @@ interface Source extends Pick<Resolved, "vfs" | "share" | "path"> {
   readonly symlink?: boolean;
 }
 
+/** Runs `use` with the source where it is now. */
+type Locating = (use: (source: Source) => Promise<NewName>) => Promise<NewName>;
+
 /** The part of an effect request that describes the new name, which is resolved again for each attempt. */
 function newNameOf(
   core: NodeCore,
   call: Call,
   request: { targetPath?: string | null; replace?: boolean | null; ignoreCase?: boolean | null },
-): (source: Source) => Promise<NewName> {
+): (source: Source, located?: Locating) => Promise<NewName> {
   const asked = request.targetPath ?? "";
   const replace = request.replace ?? false;
-  return async (source) => {
-    if (isRemoved(source.path))
-      throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, "the file was removed");
+  const resolveTarget = (source: Source) => {
     const named = { share: source.share, path: asked, ignoreCase: request.ignoreCase };
     const creates = source.directory ? "directory" : "file";
     const wanted = {
@@ -147,7 +151,11 @@ function newNameOf(
       replaces: true,
       isTarget: true,
     } as const;
-    const { vfs, path, stat, permissions } = await resolve(core, call, named, wanted, source);
+    return resolve(core, call, named, wanted, source);
+  };
+  const describe = async (source: Source, { vfs, path, stat, permissions }: Resolved) => {
+    if (isRemoved(source.path))
+      throw new HoldfastError(ErrorCode.OBJECT_NAME_NOT_FOUND, "the file was removed");
     if (fileOfStream(path) !== fileOfStream(source.path))
       throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${source.path}: a stream stays with its file`);
     // A case variant of its own name is a new name.
@@ -176,6 +184,12 @@ function newNameOf(
       replace,
       ...(request.ignoreCase ? { asked: { targetPath: asked } } : {}),
     };
+  };
+  return async (source, located) => {
+    const target = await resolveTarget(source);
+    // A free name on a share without ACLs is the same wherever the file is now.
+    const isPlain = target.stat === null && target.permissions === null && fileOfStream(source.path) === null;
+    return isPlain || !located ? describe(source, target) : located((now) => describe(now, target));
   };
 }
 
