@@ -21,6 +21,9 @@ export interface CoordinatorClient {
 /** Reads this member's applied state, which is never behind a result or an event that the file node has got. */
 export type LockCheck = StateView["lockAgainst"];
 
+/** The same for what may have changed a file. */
+export type TouchCheck = StateView["isUntouched"];
+
 /** The same for the cluster's version and its shares. */
 export type ClusterView = StateView["cluster"];
 

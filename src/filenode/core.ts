@@ -1,7 +1,7 @@
 import { type Exposure, UNRESTRICTED } from "../access/exposure.js";
 import { type Accounts, ClusterAccounts } from "../auth/accounts.js";
 import { type Identity, localIdentity } from "../auth/identity.js";
-import type { ClusterView, CoordinatorClient, LockCheck, Take } from "../coordinator/api.js";
+import type { ClusterView, CoordinatorClient, LockCheck, Take, TouchCheck } from "../coordinator/api.js";
 import type { Runtime } from "../runtime/api.js";
 import { sleep } from "../runtime/wait.js";
 import { type Feature, supports } from "../state/versions.js";
@@ -37,6 +37,7 @@ export interface FileNodeOptions {
   readonly runtime: Runtime;
   readonly coordinator: CoordinatorClient;
   readonly lockAgainst: LockCheck;
+  readonly isUntouched: TouchCheck;
   readonly cluster: ClusterView;
   readonly lease: NodeLease;
   /** The shares that this node reaches, by name. */

@@ -20,6 +20,8 @@ export const filenodeLimits = {
   writesPerSyncMax: 32,
   /** Descriptors kept open between calls; a million idle handles need none. */
   openFilesMax: 4096,
+  /** For so long a handle may go by the stat of its open, if no client has changed the file. Other programs go unnoticed meanwhile. */
+  openStatKeptMs: 100,
   /** Handles of one session that show only attributes (`calls/attribute-handle.ts`); a further one closes the oldest. */
   attributeHandlesMax: 1024,
   /** Calls of one client connection in flight at once. */

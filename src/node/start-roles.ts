@@ -258,6 +258,7 @@ async function startFileNode(
     runtime,
     coordinator: client,
     lockAgainst: (io) => replica.state.lockAgainst(io),
+    isUntouched: (handle, revision) => replica.state.isUntouched(handle, revision),
     cluster: () => replica.state.cluster(),
     lease,
     shares,

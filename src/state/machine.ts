@@ -5,6 +5,7 @@ import { dispatch } from "./dispatch.js";
 import { dueCommands } from "./due.js";
 import { Loader } from "./loading.js";
 import { Store } from "./store.js";
+import { TouchedFiles } from "./touched-files.js";
 import { View } from "./view.js";
 import { Tx } from "./tx.js";
 
@@ -24,6 +25,7 @@ class Machine extends View implements StateMachine {
     const tx = new Tx(store, context.index, cluster.r.clusterTimeMs);
     const result = dispatch(tx, command);
     result.revision ??= context.index;
+    this.touched.note(tx.events, context.index);
     return { result, events: tx.events };
   }
 
@@ -34,6 +36,7 @@ class Machine extends View implements StateMachine {
   load(records: Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>): void {
     if (this.#loader === null) {
       this.store = new Store();
+      this.touched = new TouchedFiles();
       this.#loader = new Loader(this.store);
     }
     for (const record of records) this.#loader.take(record);

@@ -29,6 +29,7 @@ import type { SessionRecord } from "./tables/sessions.js";
 import type { HandleRecord } from "./tables/handle-row.js";
 import type { LeaseRecord } from "./tables/leases.js";
 import { shareBits } from "./tables/small-fields.js";
+import { TouchedFiles } from "./touched-files.js";
 import { Tx } from "./tx.js";
 
 /** How much a state holds. */
@@ -36,6 +37,8 @@ export type StateCounts = Readonly<Record<"sessions" | "handles" | "keys" | "loc
 
 /** The reading side. Small records are handed out as they are; handles, leases and keys are made from their rows. */
 export class View {
+  protected touched = new TouchedFiles();
+
   constructor(protected store: Store) {}
 
   cluster(): ClusterRecord {
@@ -176,6 +179,14 @@ export class View {
     const handle = this.store.handles.byId.get(idOf(id));
     if (!handle?.followsSession || !handle.holds) return null;
     return posixResult(new Tx(this.store, 0, this.cluster().clusterTimeMs), handle);
+  }
+
+  /**
+   * True if nothing but this handle can have changed the size, times or attributes of its file after that revision, as far as this
+   * member has applied. False also where it cannot tell: for directories, streams, and after a long time.
+   */
+  isUntouched(handle: v1.IHandleRecord, sinceRevision: number): boolean {
+    return this.touched.isUntouched(this.store, handle, sinceRevision);
   }
 
   /** True if a handle, a lease or a lock of the file stands in the way of a read that bypasses the log. */

@@ -19,15 +19,17 @@ const BUDGETS = {
 
 /** The same for all requests that an SMB client sends for one operation. */
 const SMB_BUDGETS = {
-  "under a delegation": { create: 10, read: 8, rename: 11, delete: 10, unlink: 10, mkdir: 9 },
+  "under a delegation": { create: 8, open: 2, read: 6, rename: 9, delete: 10, unlink: 10, mkdir: 9 },
   // The create is the first in its directory, and reads that for case variants.
-  "without a delegation": { create: 16, read: 8, rename: 11, delete: 14, unlink: 10, mkdir: 9 },
+  "without a delegation": { create: 14, open: 2, read: 6, rename: 9, delete: 10, unlink: 10, mkdir: 9 },
 };
 
 interface Trace {
   readonly calls: string[];
   /** Opens of a directory with O_PATH. Closing such a descriptor never reaches the storage. */
   readonly walks: string[];
+  /** Calls and walks that another thread than the event loop's has made. */
+  trips: number;
 }
 
 /** Sorts the lines of `strace -f -y` by the operation that the node had announced. */
@@ -47,13 +49,14 @@ function parse(text: string, share: string): Map<string, Trace> {
     if (isUnfinished) unfinished.set(thread, part);
     if (isWalk ? isUnfinished : isResumed) continue;
     const [, begun] = /\/begin ([^"]*)"/.exec(call) ?? [];
-    if (begun !== undefined) traces.set(begun, (trace = { calls: [], walks: [] }));
+    if (begun !== undefined) traces.set(begun, (trace = { calls: [], walks: [], trips: 0 }));
     else if (call.includes('/end"')) trace = undefined;
     if (!(call.includes(share) || call.includes('"/proc/self/fd/')) || call.startsWith("readlink")) continue;
     if (isWalk && trace !== undefined && thread === mainThread)
       assert.match(call, /RESOLVE_CACHED/, "a walk on the event loop may wait for the storage");
     // The kernel would have had to ask the storage, and has not.
     if (isWalk && call.includes("RESOLVE_CACHED") && call.includes("EAGAIN")) continue;
+    if (trace !== undefined && thread !== mainThread) trace.trips += 1;
     if (isWalk) {
       places.add(/= (\d+)</.exec(call)?.[1] ?? "");
       trace?.walks.push(call);
@@ -102,8 +105,15 @@ describe("system calls on the share", () => {
         const trace = traceOf(`${operation} ${where}`);
         const shown = trace.calls.join("\n");
         assert.ok(trace.calls.length > 0 && trace.calls.length <= calls, shown);
-        assert.equal(fsyncsIn(trace), { create: 2, read: 0 }[operation] ?? 1, shown);
+        assert.equal(fsyncsIn(trace), { create: 2, open: 0, read: 0 }[operation] ?? 1, shown);
       });
+
+  it("a persistent open and close over SMB makes at most two trips to the pool", () => {
+    for (const where of Object.keys(SMB_BUDGETS)) {
+      const { trips, walks, calls } = traceOf(`open ${where}`);
+      assert.ok(trips > 0 && trips <= 2, [...walks, ...calls].join("\n"));
+    }
+  });
 
   it("concurrent operations in one directory share its fsyncs", () => {
     const trace = traceOf("concurrent");

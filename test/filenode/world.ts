@@ -147,6 +147,7 @@ export class World {
       runtime: this.time.runtime(this.seed++),
       coordinator: options.coordinator ?? member.client(),
       lockAgainst: (io) => member.state.lockAgainst(io),
+      isUntouched: (handle, revision) => member.state.isUntouched(handle, revision),
       cluster: () => member.state.cluster(),
       lease,
       deferCommits: options.deferCommits ?? true,

@@ -164,6 +164,7 @@ export function keyMachine(): StateMachine & { readonly applied: number } {
     effectsOfSession: () => [],
     pending: () => [],
     preparingLocks: () => [],
+    isUntouched: () => false,
     obstructsReader: () => false,
     lockAgainst: () => undefined,
     testLock: () => null,

@@ -210,6 +210,7 @@ export async function onHandle<T>(
   core.admit(call.session);
   needAccess(handle, name);
   if (modifying && isInSnapshot(handle.path)) throw writeProtected(handle.path);
+  if (row.is === "change" && !KEEP_ATTRIBUTES.has(name)) handle.told = null;
   // From here on a close of the handle waits for it.
   handle.running.begin();
   call.counted.push(handle.running);
@@ -230,6 +231,9 @@ export async function onHandle<T>(
     if (ticket !== null) handle.sequence.release(ticket);
   }
 }
+
+/** After these a stat of the descriptor tells all that has changed. */
+const KEEP_ATTRIBUTES: ReadonlySet<HandleCall> = new Set(["write", "rename", "setDeletePending"]);
 
 async function enter(
   core: NodeCore,

@@ -3,13 +3,14 @@ import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { perform, performEarly } from "../effects/runs.js";
 import { dropHandle, entryInfo } from "../files/handles.js";
-import type { OpenHandle } from "../sessions/sessions.js";
+import { locate, type Located } from "../files/locate.js";
+import type { OpenHandle, Seen } from "../sessions/sessions.js";
 import { isSole, modeOf } from "../commit/policy.js";
 import { baseName } from "../../vfs/paths.js";
 import { closeLocally, noteWritten } from "../commit/local.js";
 import { type Call, findHandle, needPosix, type Reply, executeToEnd } from "./call.js";
 import { flush } from "./io.js";
-import { statOfHandle } from "./open-reply.js";
+import { recentStat, statOfHandle } from "./open-reply.js";
 
 /**
  * Closes a handle, after its calls in flight. A close whose response was lost is replayed when the handle is
@@ -89,6 +90,11 @@ async function failClose(core: NodeCore, call: Call, handle: OpenHandle, why: Ho
   throw why;
 }
 
+async function infoOf(locating: Promise<Located | null>): Promise<v1.IFileInfo | null> {
+  const file = await locating.catch(unlessLeaseLost);
+  return file && entryInfo(baseName(file.path), file.stat);
+}
+
 async function closeOnce(
   core: NodeCore,
   call: Call,
@@ -96,13 +102,16 @@ async function closeOnce(
   handle: OpenHandle | undefined,
 ): Promise<Reply> {
   let info: v1.IFileInfo | null = null;
+  let recent: Seen | null = null;
   if (handle !== undefined) {
     await handle.running.drained();
     const failure = await syncForClose(core, handle);
     if (failure !== null) return failClose(core, call, handle, failure);
     await recallHandles(core, call, handle);
-    const file = request.briefly ? null : await statOfHandle(core, handle).catch(unlessLeaseLost);
-    if (file !== null) info = entryInfo(baseName(file.path), file.stat);
+    if (!request.briefly) {
+      recent = recentStat(core, handle);
+      info = await infoOf(statOfHandle(core, handle, recent));
+    }
     if (!handle.unmodified) noteWritten(core, handle);
   } else if (call.request === null) {
     throw new HoldfastError(ErrorCode.FILE_CLOSED, "the handle is not open on this connection");
@@ -134,8 +143,11 @@ async function closeOnce(
   const isRepeat = result.repeated || close.repeated;
   if (close.perform && close.effect)
     await (isRepeat ? perform : performEarly)(core, close.effect, call.session);
-  core.admitReply(call.session);
   const stored = close.closeResult;
   if (stored && stored.length > 0) info = v1.FileInfo.decode(stored);
+  // By now this node has heard of what other clients did before the close.
+  if (handle && recent && !close.perform && !core.options.isUntouched(handle.record, recent.revision))
+    info = (await infoOf(locate(core, handle))) ?? info;
+  core.admitReply(call.session);
   return { close: { info } };
 }

@@ -5,8 +5,9 @@ import { v1 } from "../../wire/index.js";
 import type { Vfs, VfsStat } from "../../vfs/api.js";
 import type { NodeCore } from "../core.js";
 import { descriptor, fileInfo, openDescriptor } from "../files/handles.js";
-import type { OpenHandle } from "../sessions/sessions.js";
+import type { OpenHandle, Seen } from "../sessions/sessions.js";
 import { statWhileLocal } from "../commit/local.js";
+import { isSole } from "../commit/policy.js";
 import { locate, type Located } from "../files/locate.js";
 
 /**
@@ -23,7 +24,7 @@ export async function statGranted(
 
 /**
  * The same where `seen` is from just before the grant. If the file has not been written since, its DOS attributes are not read again.
- * A handle without a lease or the file's data caches nothing, and needs no second look.
+ * A handle without a lease or the file's data caches nothing, and needs no second look. Nor does one whose file is `untouched`.
  * One that is only for reading gets its descriptor here, which saves a lookup.
  */
 export async function statAgain(
@@ -31,6 +32,7 @@ export async function statAgain(
   handle: OpenHandle,
   vfs: Vfs,
   seen: VfsStat,
+  untouched: boolean,
 ): Promise<VfsStat | null> {
   const { leaseKey, fileId } = handle.record;
   const mayCache = !!leaseKey?.length || (!seen.directory && (handle.access & CONTENT) !== 0);
@@ -38,6 +40,7 @@ export async function statAgain(
   if (!mayCache && seen.fileId === fileId) return seen;
   const reads =
     (handle.access & DATA) === access.readData && !seen.directory && !handle.closed && handle.file === null;
+  if (untouched && !reads && seen.fileId === fileId) return seen;
   const now = await (reads ? openDescriptor(core, handle, vfs) : vfs.stat(handle.path, { bare: true })).catch(
     () => null,
   );
@@ -52,14 +55,33 @@ export async function statAgain(
 const CONTENT = access.readData | access.writeData | access.appendData;
 const DATA = CONTENT | access.delete;
 
-/** The file of an open handle. A sole one that was opened a moment ago under a delegation knows all but what it has written. */
-export async function statOfHandle(core: NodeCore, handle: OpenHandle): Promise<Located | null> {
-  const kept = statWhileLocal(core, handle);
+/** The stat of an open that was a moment ago, unless this node knows of a change by another handle. It may be behind. */
+export function recentStat(core: NodeCore, { told, record }: OpenHandle): Seen | null {
+  const ageMs = core.options.runtime.clock.monotonicMs() - (told?.atMs ?? 0);
+  if (told === null || ageMs > core.limits.openStatKeptMs) return null;
+  return core.options.isUntouched(record, told.revision) ? told : null;
+}
+
+/**
+ * The file of an open handle. A sole one that was opened a moment ago knows all but what it has written. With any other, the
+ * caller may pass `recent`, and has to check it again after a commit.
+ */
+export async function statOfHandle(
+  core: NodeCore,
+  handle: OpenHandle,
+  recent = isSole(handle) ? recentStat(core, handle) : null,
+): Promise<Located | null> {
+  const kept = statWhileLocal(core, handle) ?? recent?.stat ?? null;
   if (kept === null) return locate(core, handle);
   const { path } = handle;
   if (handle.unmodified || kept.directory) return { path, stat: kept };
-  const { size, modifiedMs, modifiedTicks } = await (await descriptor(core, handle)).stat();
-  return { path, stat: copyOf(kept, { size, modifiedMs, modifiedTicks, archived: false }) };
+  const {
+    size,
+    reservedBytes = 0,
+    modifiedMs,
+    modifiedTicks,
+  } = await (await descriptor(core, handle)).stat();
+  return { path, stat: copyOf(kept, { size, reservedBytes, modifiedMs, modifiedTicks, archived: false }) };
 }
 
 /** A client that took one of these for the outcome would give up a handle that the state has connected. */

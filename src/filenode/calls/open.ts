@@ -32,6 +32,8 @@ import { allocateNew, needSpace } from "./sparse.js";
 
 /** One attempt at an open, once its file is known. */
 interface Attempt {
+  /** What this node had applied before it resolved the file. */
+  readonly revision: number;
   readonly call: Call;
   readonly file: Resolved;
   readonly command: v1.IOpenHandle;
@@ -72,7 +74,7 @@ export async function openCall(core: NodeCore, call: Call, asked: v1.IOpenReques
         Object.assign(command, await aclFieldsOf(file, request));
       Object.assign(command, accessBeyondAcl(core, call, file, command));
       if (request.allocation && !call.replay) await needSpace(file, request);
-      return await grant(core, { call, file, command, request });
+      return await grant(core, { call, file, command, request, revision });
     } catch (error) {
       if (!overtaken(error) || tries >= core.limits.observationTriesMax) throw error;
     }
@@ -118,7 +120,7 @@ interface Opened {
 }
 
 async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandResult): Promise<Reply> {
-  const { call, file, command, request } = attempt;
+  const { call, file, command, request, revision } = attempt;
   const granted = result.open ?? {};
   const { open, created }: Opened =
     granted.status === v1.OpenResult.Status.PERFORM && granted.effect
@@ -140,11 +142,17 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
     if (!open.replayed && hasLostStreams(core, record)) await removeStreams(file.vfs, record.path ?? "");
   }
   const seen = call.wasApart || record.createAction !== v1.CreateAction.OPENED ? null : file.stat;
+  // Only a grant in the log shows that this node has heard of all that came before it. An older handle may have written.
+  const isNewInLog = !!result.revision && !open.replayed && (record.openSequence ?? 0) <= 1;
+  const untouched = isNewInLog && core.options.isUntouched(record, revision);
   const read = () =>
-    handle && seen ? statAgain(core, handle, file.vfs, seen) : statGranted(core, record, file.vfs);
+    handle && seen ? statAgain(core, handle, file.vfs, seen, untouched) : statGranted(core, record, file.vfs);
   let stat = created ?? (await (handle ? keptStat(handle, read) : read()));
   if (request.allocation && handle && stat && record.createAction !== v1.CreateAction.OPENED)
     stat = await allocateNew(core, handle, stat, request.allocation);
+  // The library's replay of a close would get the stored response, which is made before the commit.
+  if (handle && stat && !stat.link && request.unrecorded)
+    handle.told = { stat, revision, atMs: core.options.runtime.clock.monotonicMs() };
   core.admitReply(call.session);
   const reply = openReply(record, open, stat);
   reply.mode = (request.mode ?? 0) & OpenMode.all;

@@ -2,7 +2,7 @@ import type { Identity } from "../../auth/identity.js";
 import { Signal } from "../../runtime/signal.js";
 import { v1 } from "../../wire/index.js";
 import type { FileChannel, PeerInfo } from "../api.js";
-import type { Vfs, VfsFile } from "../../vfs/api.js";
+import type { Vfs, VfsFile, VfsStat } from "../../vfs/api.js";
 import type { Orphans } from "./orphans.js";
 import { ChannelSequence } from "./channel-sequence.js";
 import { idKey } from "../ids.js";
@@ -55,6 +55,12 @@ export class Running {
   }
 }
 
+/** A stat, and the revision that this node had applied before it. */
+export interface Seen {
+  readonly stat: VfsStat;
+  readonly revision: number;
+}
+
 /** A handle that this node serves. What must survive is in `record`, which is the state's; the rest is this owner's. */
 export class OpenHandle {
   readonly key: string;
@@ -74,6 +80,8 @@ export class OpenHandle {
   wroteMs = Number.NEGATIVE_INFINITY;
   /** This node has served it since it was opened, and so knows whether anything was written through it. */
   sinceOpen = false;
+  /** What its open has told the client, and when. Null: it may have changed more than the file's data and name since. */
+  told: (Seen & { readonly atMs: number }) | null = null;
   /** Each write is fsynced before its response. Otherwise a flush fsyncs, and so may the close. */
   writeThrough: boolean;
   readonly unsynced = new UnsyncedWrites();

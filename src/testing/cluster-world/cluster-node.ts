@@ -295,6 +295,7 @@ export class ClusterNode {
       runtime,
       coordinator: client,
       lockAgainst: (io) => replica.state.lockAgainst(io),
+      isUntouched: (handle, revision) => replica.state.isUntouched(handle, revision),
       cluster: () => replica.state.cluster(),
       lease,
       shares: served,

@@ -56,10 +56,11 @@ describe("SMB: a query in the compound of a create", () => {
     assert.deepEqual([sizes, stats], [[5, 5], 1]);
   });
 
-  it("with a lease, which caches the size, it looks again after the grant", async () => {
+  it("with a lease, which caches the size, it looks again after the grant if the file has another handle", async () => {
     const { anna, run } = await scene();
     const lease = { oplock: 0xff, contexts: context.list(["RqLs", leaseOf(GUID, 7)]) };
     const opening = create("a", { disposition: OPEN, access: READ_ATTRIBUTES, ...lease });
+    assert.equal((await run(anna, opening, query())).stats, 1);
     assert.equal((await run(anna, opening, query())).stats, 2);
   });
 

@@ -104,6 +104,7 @@ export class LoopbackNodes {
       runtime,
       coordinator: withSlowCommits(this.coordinator.client(), realScheduler, () => this.commitMs),
       lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
+      isUntouched: (handle, revision) => this.coordinator.state.isUntouched(handle, revision),
       cluster: () => this.coordinator.state.cluster(),
       lease,
       shares: new Map([["demo", this.onDisk?.vfs ?? new MemoryVfs(this.files, name)]]),

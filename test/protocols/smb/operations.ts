@@ -43,6 +43,7 @@ export function smbOperations(client: SmbClient) {
     send({ command: SMB2_CREATE, body: createBody(name, options) }, ...[...more, CLOSE].map(related));
   return {
     create: (name) => opening(`${name}.new`, { disposition: Disposition.CREATE, ...leased(name) }),
+    open: (name) => opening(name, { disposition: Disposition.OPEN, ...leased(name) }),
     read: (name) =>
       opening(name, { disposition: Disposition.OPEN, access: FILE_GENERIC_READ, ...leased(name) }, READ),
     rename: (name) => opening(name, DELETING, renameRequest(NO_FILE, `${name}.new`)),

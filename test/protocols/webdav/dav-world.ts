@@ -179,6 +179,7 @@ export class DavWorld {
       runtime: this.runtime,
       coordinator,
       lockAgainst: (io) => this.coordinator.state.lockAgainst(io),
+      isUntouched: (handle, revision) => this.coordinator.state.isUntouched(handle, revision),
       cluster: () => this.coordinator.state.cluster(),
       lease,
       shares,
