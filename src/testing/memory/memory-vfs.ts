@@ -13,6 +13,7 @@ import { isReadOnlyMode, shownMode, storedMode } from "../../vfs/posix-labels.js
 import { linkRejected } from "../../vfs/posix-walk.js";
 import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { isBelow } from "../../wire/paths.js";
 import { type MemoryInode, type MemoryShare, namesOf } from "./memory-share.js";
 
 /** What an operation of the share is called when a fault is chosen for it. */
@@ -96,6 +97,8 @@ export class MemoryVfs implements Vfs {
       const inode = this.must(from);
       const target = this.find(to);
       if (target === inode) return;
+      if (isBelow(to, from))
+        throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `rename ${from} to ${to}: that is inside it`);
       if (target !== undefined) checkReplace(inode, target, to);
       const source = this.directoryOf(from);
       const destination = this.directoryOf(to);
