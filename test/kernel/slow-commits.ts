@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Lab } from "../lab/lab.js";
 import type { LabNode } from "../lab/node.js";
 
-/** Holds up every commit for longer than a CREATE may take without an interim response, and for less than an election. */
+/** Holds up every commit for some 40 ms, which is less than an election takes. */
 export async function withSlowCommits(
   lab: Lab,
   work: () => Promise<unknown>,
