@@ -3,6 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../test/lab/lab.js";
 import type { LabNode } from "../../test/lab/node.js";
+import { nfsRule } from "../../src/cli/deploy/nfs-rule.js";
 import { end, isAlive } from "../../test/lab/processes.js";
 import { SERVICE_ID } from "../../test/service-user.js";
 import type { NfsServer } from "./nfs-server.js";
@@ -36,6 +37,9 @@ export class Ganesha implements NfsServer {
 
   async start(): Promise<void> {
     await makeDirectories(this.lab, this.directory, "ganesha-recovery");
+    // The rule that shortens Holdfast's pause, in a table of its own.
+    const input = nfsRule(this.port).replaceAll("inet holdfast", "inet ganesha");
+    for (const { host } of this.lab.nodes) await host.must(["nft", "--file", "-"], { input });
     // Without NLM it ends the grace period as soon as all clients have reclaimed.
     writeFileSync(
       this.#config,

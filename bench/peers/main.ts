@@ -16,19 +16,18 @@ import { failover } from "./failover.js";
 import { smallFiles, warmUpHoldfast } from "./files.js";
 import { Ganesha, GANESHA_PROGRAMS } from "./ganesha.js";
 import { CIFS_PROGRAMS, kernelReclaim } from "./kernel-reclaim.js";
-import { holdfastNfs, NFS_CONFIG, NFS_SHARE } from "./nfs-server.js";
+import { holdfastNfs, NFS_SHARE } from "./nfs-server.js";
 import { nfs, NFS_PROGRAMS } from "./nfs.js";
 import { reclaim } from "./reclaim.js";
 import type { Report } from "./results.js";
 import { addCephUser } from "./storage.js";
 import { say } from "./waiting.js";
 
-const FENCED = fenced("ceph");
 const ON_CEPH: LabOptions = {
-  ...FENCED,
+  ...fenced("ceph"),
   shares: [...SHARES, NFS_SHARE],
   virtualIp: true,
-  config: (node, lab) => ({ ...FENCED.config(node, lab), ...NFS_CONFIG }),
+  servesNfs: true,
 };
 const ON_LOCAL_DISK: LabOptions = { storage: "local", virtualIp: true };
 

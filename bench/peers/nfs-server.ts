@@ -1,12 +1,8 @@
-import { VIRTUAL_IP } from "../../test/lab/addresses.js";
-import { type Lab, USERS } from "../../test/lab/lab.js";
+import { NFS_PORT, VIRTUAL_IP } from "../../test/lab/addresses.js";
+import type { Lab } from "../../test/lab/lab.js";
 import { throughKill } from "./clusters.js";
 
-const NFS_PORT = 2049;
-
-/** What the nodes need to serve NFS: a key of their configuration, and a share. */
-export const NFS_CONFIG = { nfs: { listen: `0.0.0.0:${NFS_PORT}` } };
-export const NFS_SHARE = { name: "exported", nfs: [{ from: "10.77.0.0/24", as: `user:${USERS[0]}` }] };
+export const NFS_SHARE = { name: "exported" };
 
 /** An NFS server on the lab's hosts and storage, at a virtual IP. */
 export interface NfsServer {
