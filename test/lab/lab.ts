@@ -45,7 +45,7 @@ export interface LabOptions {
   readonly storage: StorageKind;
   /** Runs keepalived on each node's host. */
   readonly virtualIp?: boolean;
-  /** Exports every share over NFS to the lab's network, as anna. */
+  /** Exports every continuously available share over NFS to the lab's network, as anna. */
   readonly servesNfs?: boolean;
   /** Each is a directory of its name on the storage, unless it has a `path`. Default: one share, `demo`. */
   readonly shares?: readonly ({ readonly name: string } & Record<string, unknown>)[];
@@ -170,10 +170,13 @@ export class Lab {
   }
 
   #shares(): { path: string }[] {
-    const shares = this.options.shares ?? [{ name: "demo" }];
-    const exports =
-      this.options.servesNfs === true ? { nfs: [{ from: "10.77.0.0/24", as: "user:anna" }] } : {};
-    return shares.map((share) => ({ path: join(this.mountPoint, share.name), ...exports, ...share }));
+    const shares: NonNullable<LabOptions["shares"]> = this.options.shares ?? [{ name: "demo" }];
+    const exported = { nfs: [{ from: "10.77.0.0/24", as: "user:anna" }] };
+    return shares.map((share) => ({
+      path: join(this.mountPoint, share.name),
+      ...(this.options.servesNfs === true && share["continuouslyAvailable"] !== false ? exported : {}),
+      ...share,
+    }));
   }
 
   get usersFile(): string {
