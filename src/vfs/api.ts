@@ -116,6 +116,8 @@ export interface VfsFile {
 export interface ListOptions {
   /** For POSIX sessions: a symbolic link is an entry of its own, and each stat has `posix`. */
   readonly posix?: boolean;
+  /** Of `names`: also the hidden names of files that were removed while they were open. */
+  readonly withRemoved?: boolean;
 }
 
 export interface StatOptions extends ListOptions {

@@ -76,7 +76,8 @@ export const ABSENT: ReadonlySet<ErrorCode> = new Set([
 export async function removeDirectoryTree(vfs: Vfs, path: string): Promise<void> {
   if ((await vfs.stat(path)) === null) return;
   const held: string[] = [];
-  for await (const names of vfs.names(path)) held.push(...names);
+  // With its symbolic links, whether the share follows them or not.
+  for await (const names of vfs.names(path, { posix: true })) held.push(...names);
   for (let i = 0; i < held.length; i += AT_ONCE)
     await Promise.all(held.slice(i, i + AT_ONCE).map((name) => removeTemporary(vfs, `${path}/${name}`)));
   await removeEmptyDirectory(vfs, path);

@@ -272,7 +272,8 @@ export class PosixVfs implements Vfs {
   async *names(path: string, options?: ListOptions): AsyncGenerator<readonly string[]> {
     const entries = await this.entries(path);
     try {
-      for await (const names of servedNames(entries, options?.posix || this.options.listsLinks))
+      const withLinks = options?.posix || this.options.listsLinks;
+      for await (const names of servedNames(entries, withLinks, options?.withRemoved))
         yield this.snapshots.listed(path, names);
     } catch (error) {
       throw fileError(error, placeOf(path));

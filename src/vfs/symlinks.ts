@@ -6,7 +6,7 @@ import { lstat, readlink } from "node:fs/promises";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { parentOf } from "../wire/paths.js";
 import type { Vfs, VfsStat } from "./api.js";
-import { isClientName } from "./paths.js";
+import { isClientName, rejectReservedAlias } from "./paths.js";
 import { toVfsStat } from "./posix-stat.js";
 import type { PosixVfs } from "./posix-vfs.js";
 import { routedVfs } from "./routed-vfs.js";
@@ -62,7 +62,8 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     const link = await linkAt(path);
     if (link === null) return null;
     const target = await targetOf(path);
-    const stat = target === null ? null : await posix.stat(target).catch(orNull);
+    const statOf = (path: string) => rejectReservedAlias(posix, path).then(() => posix.stat(path));
+    const stat = target === null ? null : await statOf(target).catch(orNull);
     if (target === null || stat === null) return { ...link.own, link: null };
     return { ...stat, fileId: link.own.fileId, readOnly: false, link: { target, fileId: stat.fileId } };
   }

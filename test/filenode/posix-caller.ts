@@ -4,8 +4,8 @@ import { TestClient, type TestNode } from "./world.js";
 
 /** A client with a POSIX session, for tests of names. */
 export class PosixCaller extends TestClient {
-  static async at(node: TestNode, byte: number): Promise<PosixCaller> {
-    const client = new PosixCaller(new Uint8Array(16).fill(byte));
+  static async at(node: TestNode, byte: number, principal = "alice"): Promise<PosixCaller> {
+    const client = new PosixCaller(new Uint8Array(16).fill(byte), principal);
     client.dial(node);
     const open = { clientGuid: client.guid, timeoutMs: 60_000, protocolVersion: 1, posix: true };
     client.info = (await client.must({ attach: { open } })).session ?? {};

@@ -146,7 +146,7 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
       assert.equal(lstatSync(disk.at("d")).mode & 0o7777, 0o755);
       await one.change({ setAttributes: { share, path: "", posix: { mode: 0o750 } } });
       assert.equal((await one.stat("")).posix?.mode, 0o750);
-      await bob.refused(ErrorCode.INVALID_PARAMETER, { setAttributes: { share, path: "d" } });
+      await bob.refused(ErrorCode.NOT_SUPPORTED, { setAttributes: { share, path: "d" } });
     });
 
     it("truncates by path under the share modes and locks of others", async () => {

@@ -79,7 +79,9 @@ export function needPosix({ record }: OwnedSession, what: string, posix = true):
     ErrorCode.NOT_SUPPORTED,
     `${what} is ${posix ? "only" : "not"} for POSIX sessions`,
     {
-      next: posix ? "open the session with posix" : "send posix_lock",
+      next: posix
+        ? "open the session with posix"
+        : "use another kind of session, or the call for POSIX sessions",
     },
   );
 }

@@ -23,7 +23,7 @@ import { type HandleCall, WRITES_DATA } from "../../access/table.js";
 import { mapGeneric } from "../../acl/rights.js";
 import type { VfsStat } from "../../vfs/api.js";
 import { readLink } from "../../vfs/directory.js";
-import { isElsewhere } from "../files/expected.js";
+import { orIfMoved } from "../files/expected.js";
 
 /** Size, times and attributes of what a handle has open, or of a path. */
 export async function statCall(core: NodeCore, call: Call, request: v1.IStatRequest): Promise<Reply> {
@@ -83,9 +83,7 @@ export function changedMeanwhile(path: string): HoldfastError {
 /** Another link may have taken the name since the stat. */
 async function linkTarget({ vfs, path }: Resolved, { fileId }: VfsStat): Promise<string> {
   const [text] = await Promise.allSettled([readLink(vfs, path)]);
-  const now = await vfs
-    .stat(path, { bare: true })
-    .catch((error: unknown) => (isElsewhere(error) ? null : Promise.reject(error)));
+  const now = await vfs.stat(path, { bare: true }).catch(orIfMoved);
   if (now?.fileId !== fileId) throw changedMeanwhile(path);
   if (text.status === "rejected") throw text.reason;
   return text.value;

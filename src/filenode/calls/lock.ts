@@ -6,6 +6,7 @@ import type { NodeCore } from "../core.js";
 import { resolveShare } from "../resolve.js";
 import { type Call, handleOf, needPosix, onHandle, type Reply, executeToEnd } from "./call.js";
 import { closeOrphans, inWayOfLock } from "./orphans.js";
+import { findById } from "./posix-names.js";
 
 /**
  * Locks and unlocks ranges. The state grants them, together with the lock sequence (semantics.md B3). The
@@ -66,8 +67,16 @@ export async function testLockCall(core: NodeCore, call: Call, request: v1.ITest
   };
   const { error, conflict } = await core.options.coordinator.query({ lock }, call.deadlineMs);
   if (error) throw HoldfastError.fromDetail(error);
+  const isHidden =
+    !!conflict && core.aclMode(share) !== "off" && !(await maySee(core, call, share, lock.fileId));
   core.admitReply(session);
-  return { testLock: { conflict: conflict ?? null } };
+  return { testLock: { conflict: isHidden ? null : (conflict ?? null) } };
+}
+
+/** A file that was removed is only for those who have it open. */
+async function maySee(core: NodeCore, call: Call, share: string, fileId: string): Promise<boolean> {
+  const found = await findById(core, call, share, fileId);
+  return found !== null && (!found.removed || !!found.handle);
 }
 
 function checkedLock(lock: v1.IPosixLock | null | undefined) {

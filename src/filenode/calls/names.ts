@@ -7,10 +7,10 @@ import { type Named, resolve, type Resolved, type Wanted } from "../resolve.js";
 import { sameEntry } from "../effects/same-entry.js";
 import { baseName, parentOf } from "../../vfs/paths.js";
 import type { OpenHandle } from "../sessions/sessions.js";
-import { type Call, handleOf, onHandle, type Reply } from "./call.js";
+import { type Call, handleOf, needPosix, onHandle, type Reply } from "./call.js";
 import { type EffectRequest, effectCall } from "./effect.js";
 import { closeOrphans, inWayOfName } from "./orphans.js";
-import { labelsOfNew, needPosixSession } from "./posix-change.js";
+import { labelsOfNew } from "./posix-change.js";
 import { stagedFiles } from "./staged-files.js";
 import { MAKES_DIRECTORY, needPuts, stagedId } from "./put.js";
 import { fileOfStream, isRemoved } from "../../wire/paths.js";
@@ -81,7 +81,7 @@ export function linkCall(core: NodeCore, call: Call, request: v1.ILinkRequest): 
 
 /** As through a handle, it is for those who may write the file. */
 function linkByPath(core: NodeCore, call: Call, request: v1.ILinkRequest): Promise<Reply> {
-  needPosixSession(call, "a link by path");
+  needPosix(call.session, "a link by path");
   const newName = newNameOf(core, call, request);
   return byPath(
     core,
@@ -168,13 +168,9 @@ function newNameOf(
           `${source.path} is a symbolic link to ${targetPath}, which it would destroy`,
         );
     }
-    const targetFileId = await (call.session.record.posix ? posixTargetOf : targetOf)(
-      vfs,
-      source,
-      targetPath,
-      target,
-      replace,
-    );
+    const targetFileId = await (call.session.record.posix
+      ? posixTargetOf({ vfs, share: source.share, path: targetPath, permissions }, source, target, replace)
+      : targetOf(vfs, source, targetPath, target, replace));
     const leaves = source.fileId !== "" && !source.symlink && parentOf(targetPath) !== parentOf(source.path);
     return {
       vfs,
@@ -219,15 +215,14 @@ async function targetOf(
 
 /** The same as for rename(2): a file replaces a file, read-only or not, and a directory an empty directory. */
 async function posixTargetOf(
-  vfs: Vfs,
-  { share, path, fileId, directory }: Source,
-  targetPath: string,
+  at: Place,
+  { path, fileId, directory }: Source,
   target: VfsStat | null,
   replace: boolean,
 ): Promise<string> {
   if (target === null || !replace || fileId === "") return target?.fileId ?? "";
-  if (target.fileId === fileId) return (await sameEntry(vfs, path, targetPath)) ? "" : fileId;
-  await checkRemovable(vfs, share, targetPath, target, directory);
+  if (target.fileId === fileId) return (await sameEntry(at.vfs, path, at.path)) ? "" : fileId;
+  await checkMayGo(at, target, directory);
   return target.fileId;
 }
 
@@ -236,17 +231,10 @@ async function posixTargetOf(
  * handle.
  */
 export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
-  return byPath(core, call, request, DELETES, async ({ vfs, share, path, stat, permissions }) => {
+  return byPath(core, call, request, DELETES, async (resolved) => {
+    const { share, path, stat } = resolved;
     const there = existing(call, path, stat);
-    // The usual error names some of the content.
-    if (
-      permissions !== null &&
-      there?.directory &&
-      request.directory &&
-      (await vfs.list(path, "", 1)).names.length > 0
-    )
-      throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
-    if (there !== null) await checkRemovable(vfs, share, path, there, request.directory ?? false);
+    if (there !== null) await checkMayGo(resolved, there, request.directory ?? false);
     return {
       kind: v1.EffectKind.EFFECT_DELETE,
       share,
@@ -254,6 +242,20 @@ export function removeCall(core: NodeCore, call: Call, request: v1.IRemoveReques
       fileId: there?.fileId ?? "",
       directory: request.directory ?? false,
     };
+  });
+}
+
+type Place = Pick<Resolved, "vfs" | "share" | "path" | "permissions">;
+
+/** `checkRemovable`, whose error names some of a directory's content: an ACL may hide that. */
+function checkMayGo(
+  { vfs, share, path, permissions }: Place,
+  stat: VfsStat,
+  directory: boolean,
+): Promise<void> {
+  return checkRemovable(vfs, share, path, stat, directory).catch((error: unknown) => {
+    if (permissions === null || HoldfastError.from(error).code !== ErrorCode.DIRECTORY_NOT_EMPTY) throw error;
+    throw new HoldfastError(ErrorCode.DIRECTORY_NOT_EMPTY, `${path}: the directory is not empty`);
   });
 }
 

@@ -8,85 +8,71 @@ import { atPath, locate, type Located, mustLocate } from "../files/locate.js";
 import { permissionsOn, resolve, type Resolved } from "../resolve.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 import { blockAllWrites, withWriteBarrier } from "./barrier.js";
-import { type Call, handleOf, onHandle, position, type Reply } from "./call.js";
+import { type Call, handleOf, needPosix, onHandle, position, type Reply } from "./call.js";
 import { effectOnce, type EffectRequest, untilNotOvertaken } from "./effect.js";
 import { checkTime, missing } from "./info.js";
-import { encodedChange, isSymlink, needPosixSession } from "./posix-change.js";
+import { encodedChange, isSymlink } from "./posix-change.js";
 
-/** The file to change. */
-type Subject = Located & Pick<Resolved, "share" | "vfs"> & { readonly handle?: OpenHandle };
-
-/** `size` is null if it stays. */
-interface Change {
-  readonly posixAttributes: Uint8Array;
-  readonly size: number | null;
-}
+/** The file to change, and the caller's rights to it. */
+type Subject = Located & Pick<Resolved, "share" | "vfs" | "rights"> & { readonly handle?: OpenHandle };
 
 export async function setAttributesCall(
   core: NodeCore,
   call: Call,
   request: v1.ISetAttributesRequest,
 ): Promise<Reply> {
-  needPosixSession(call, "set_attributes");
+  needPosix(call.session, "set_attributes");
   for (const time of [request.modified, request.accessed]) checkTime(time);
   const size = (request.size ?? null) === null ? null : position(request.size, "size");
-  const change = { posixAttributes: encodedChange(request), size };
   const { mode, uid, gid } = request.posix ?? {};
   const setsLabels = (mode ?? uid ?? gid ?? null) !== null;
-  // A truncation changes the times anyway.
+  // Linux sends a time with each truncation.
   const needed =
     (size === null ? 0 : access.writeData) | (size === null || setsLabels ? access.writeAttributes : 0);
-  if (request.handle) return byHandle(core, call, handleOf(call.session, request.handle), change, needed);
+  if (request.handle) {
+    const handle = handleOf(call.session, request.handle);
+    const set = () => apply(core, call, request, size, () => ofHandle(core, call, handle, needed));
+    return onHandle(core, call, handle, size === null ? "stat" : "setEndOfFile", set, true);
+  }
   core.admit(call.session);
-  const reply = await apply(core, call, change, async () => {
-    const { share, vfs, path, stat } = await resolve(core, call, request, {
-      use: "write",
-      access: needed,
-      allowsRoot: true,
-    });
+  const reply = await apply(core, call, request, size, async () => {
+    const wanted = { use: "write", access: needed, allowsRoot: true } as const;
+    const { share, vfs, path, stat, rights } = await resolve(core, call, request, wanted);
     if (stat === null) return missing(path);
     if (size !== null && stat.readOnly && !stat.directory)
       throw new HoldfastError(ErrorCode.ACCESS_DENIED, `${path} is read-only`);
-    return { share, vfs, path, stat };
+    return { share, vfs, path, stat, rights };
   });
   core.admitReply(call.session);
   return reply;
 }
 
 /** As for fchmod(2), any handle will do for labels and times: the ACL decides, as it does by path. */
-function byHandle(
-  core: NodeCore,
-  call: Call,
-  handle: OpenHandle,
-  change: Change,
-  needed: number,
-): Promise<Reply> {
-  const { share, vfs } = handle;
-  const set = async () => {
-    if (needed & access.writeAttributes & ~handle.access && core.aclMode(share) !== "off") {
-      const permissions = await permissionsOn(core, call, handle);
-      const directory = !!handle.record.directory;
-      await atPath(core, handle, (path) => permissions.check({ path, directory }, access.writeAttributes));
-    }
-    return apply(core, call, change, async () => ({
-      ...(await mustLocate(core, handle)),
-      share,
-      vfs,
-      handle,
-    }));
-  };
-  return onHandle(core, call, handle, change.size === null ? "stat" : "setEndOfFile", set, true);
+async function ofHandle(core: NodeCore, call: Call, handle: OpenHandle, needed: number): Promise<Subject> {
+  const { share, vfs, record } = handle;
+  const check = async (path: string) =>
+    (await permissionsOn(core, call, handle)).check(
+      { path, directory: !!record.directory },
+      needed,
+      handle.access,
+    );
+  const rights = core.aclMode(share) === "off" ? access.all : await atPath(core, handle, check);
+  return { ...(await mustLocate(core, handle)), share, vfs, handle, rights };
 }
 
+/** `size` is null if it stays. */
 function apply(
   core: NodeCore,
   call: Call,
-  { posixAttributes, size }: Change,
+  request: v1.ISetAttributesRequest,
+  size: number | null,
   find: () => Promise<Subject>,
 ): Promise<Reply> {
   return untilNotOvertaken(core, call, async () => {
     const seenRevision = core.revision;
-    const { stat, ...subject } = await find();
+    const { stat, rights, ...subject } = await find();
+    // Without that right only a truncation gets here, and leaves the time that the storage gives it.
+    const posixAttributes = encodedChange(rights & access.writeAttributes ? request : {});
     const { share, path, vfs } = subject;
     const { fileId, directory } = stat;
     const effect = { ...subject, fileId, directory, posixAttributes, seenRevision };

@@ -1,14 +1,7 @@
-/** What the changes of a POSIX session have in common: who may ask, and how labels and times go into an intent. */
+/** How the labels and times of a POSIX session go into an intent. */
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import type { Caller } from "../resolve.js";
-
-export function needPosixSession({ session }: Caller, what: string): void {
-  if (session.record.posix) return;
-  throw new HoldfastError(ErrorCode.INVALID_PARAMETER, `${what} is for POSIX sessions`, {
-    next: "open the session with posix",
-  });
-}
 
 const MODE_BITS = 0o7777;
 /** For chown(2), no change. */

@@ -11,13 +11,12 @@ import { indexedPath } from "../files/directory-index.js";
 import { staleFileId } from "../files/expected.js";
 import { locate, pathsDuring } from "../files/locate.js";
 import { closeDirectories, resolve, resolveShare } from "../resolve.js";
-import type { Call, Reply } from "./call.js";
+import { type Call, needPosix, type Reply } from "./call.js";
 import { byPath } from "./names.js";
-import { needPosixSession } from "./posix-change.js";
 
 /** A link has no labels. */
 export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequest): Promise<Reply> {
-  needPosixSession(call, "symlink");
+  needPosix(call.session, "symlink");
   const description = Buffer.from(request.target ?? "");
   if (description.length === 0 || description.includes(0))
     throw new HoldfastError(ErrorCode.INVALID_PARAMETER, "the target of the link is empty, or has a NUL");
@@ -39,16 +38,25 @@ export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequ
 }
 
 export async function locateCall(core: NodeCore, call: Call, request: v1.ILocateRequest): Promise<Reply> {
-  needPosixSession(call, "locate");
+  needPosix(call.session, "locate");
   core.admit(call.session);
-  const [share, fileId] = [request.share ?? "", request.fileId ?? ""];
+  const fileId = request.fileId ?? "";
+  const found = await findById(core, call, request.share ?? "", fileId);
+  if (found === null) throw staleFileId(fileId);
+  core.admitReply(call.session);
+  return { locate: found };
+}
+
+/** Null: the file is not found, or the caller may not stat it. */
+export async function findById(
+  core: NodeCore,
+  call: Call,
+  share: string,
+  fileId: string,
+): Promise<v1.ILocateReply | null> {
   const vfs = asPosix(resolveShare(core, core.identityOf(call.session), share, "read"));
-  if (fileId === "") throw staleFileId(fileId);
+  if (fileId === "") return null;
   const leadsThere = (path: string) => reaches(core, call, { share, path }, fileId);
-  const answer = (reply: v1.ILocateReply): Reply => {
-    core.admitReply(call.session);
-    return { locate: reply };
-  };
 
   const handles = await handlesOf(core, call, share, fileId);
   const own = handles.find(({ sessionId }) => sessionId === call.session.id);
@@ -60,24 +68,24 @@ export async function locateCall(core: NodeCore, call: Call, request: v1.ILocate
       removed ||= isRemoved(path ?? "");
       if (path === undefined || path === last || isRemoved(path)) break;
       // A handle goes by the access that it was granted.
-      if (record.path === own?.path || (await leadsThere(path))) return answer({ path, handle });
+      if (record.path === own?.path || (await leadsThere(path))) return { path, handle };
       last = path;
     }
-  if (removed) return answer({ removed, handle });
+  if (removed) return { removed, handle };
 
   for (let tries = 0, last = ""; tries < core.limits.observationTriesMax; tries++) {
     const path = await indexedPath(vfs, fileId);
     if (path === null) break;
-    if (await leadsThere(path)) return answer({ path });
+    if (await leadsThere(path)) return { path };
     // A rename changes the index after the storage, and its node may have died in between.
     const { error, effects } = await core.options.coordinator.query({ effects: { share, directory: path } });
     if (error) throw HoldfastError.fromDetail(error);
     const moves = (effects ?? []).flatMap((effect) => pathsDuring(effect, path));
-    for (const moved of moves) if (await leadsThere(moved)) return answer({ path: moved });
+    for (const moved of moves) if (await leadsThere(moved)) return { path: moved };
     if (path === last && moves.length === 0) break;
     last = path;
   }
-  throw staleFileId(fileId);
+  return null;
 }
 
 async function handlesOf(

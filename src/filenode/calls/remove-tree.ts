@@ -10,7 +10,7 @@ import { goneName } from "../effects/sweep.js";
 import { ensureEffectsDirectory } from "../../vfs/names.js";
 import { removeFromWorkspaces } from "../effects/workspace.js";
 import { checkChangeable, checkDeletable, guardsFiles } from "../../vfs/permissions.js";
-import type { Call, Reply } from "./call.js";
+import { type Call, needPosix, type Reply } from "./call.js";
 import { byPath, checkRemovable, DELETES, existing } from "./names.js";
 import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
 
@@ -19,6 +19,8 @@ import { deniedBelow, eachEntry, isSubtree } from "./walk.js";
  * storage afterwards, without the log.
  */
 export async function removeTreeCall(core: NodeCore, call: Call, request: v1.IRemoveRequest): Promise<Reply> {
+  // The handles below would follow the rename, and lose their files.
+  needPosix(call.session, "the removal of a tree", false);
   const targetPath = goneName(
     call.session.id,
     call.request === null ? core.options.runtime.random.bytes(8) : call.request,

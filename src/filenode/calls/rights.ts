@@ -20,8 +20,9 @@ export function authorize(core: NodeCore, call: Call, request: v1.IFileRequest):
   const who = FILE_REQUESTS[target.kind];
   if (who === "client") return request;
   checkIngress(core, call, target.share);
-  const { open, lock } = request;
-  const writes = who !== "reader" || (open && useOf(open) === "write") || lock?.elements?.some(isExclusive);
+  const { open, lock, posixLock } = request;
+  const locks = posixLock ? [{ ...posixLock.lock, unlock: !!posixLock.unlock }] : lock?.elements;
+  const writes = who !== "reader" || (open && useOf(open) === "write") || locks?.some(isExclusive);
   const right = checkShareRight(core, core.identityOf(call.session), target.share, writes ? "write" : "read");
   return open && right === "read" ? copyOf(request, { open: forReader(open) }) : request;
 }

@@ -1,10 +1,11 @@
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
+import { isRemoved, REMOVED } from "../../wire/paths.js";
 import type { NodeCore } from "../core.js";
 import { cleanLeftovers } from "./index.js";
 import type { Vfs } from "../../vfs/api.js";
 import { EFFECTS_DIRECTORY } from "../../vfs/paths.js";
-import { removeDirectoryTree } from "../../vfs/names.js";
+import { removeDirectoryTree, removeIfThere } from "../../vfs/names.js";
 import { allWorkspaces } from "./workspace.js";
 
 /** Removes what effects and sessions of failed nodes left on the shares; several nodes may do it at once. */
@@ -26,11 +27,42 @@ async function sweepOnce(core: NodeCore, share: string): Promise<void> {
   };
   await cleanLeftovers(vfs, () => pending(({ id }) => id ?? 0)).catch(() => 0);
   await clearGone(vfs, () => pending(({ targetPath }) => targetPath ?? "")).catch(() => undefined);
+  await clearRemoved(core, vfs, () => pending(({ id }) => id ?? 0)).catch(() => undefined);
   const isOver = async (sessionId: number) => {
     const result = await coordinator.query({ sessionId });
     return result.error?.code === ErrorCode.UNKNOWN_SESSION;
   };
   await core.staging.sweep(share, isOver).catch(() => undefined);
+}
+
+/**
+ * Removes the files that were kept for handles which the state no longer has, as after the restore of a snapshot. The outcome of an
+ * effect gives its handles their hidden name, so the effects are asked for first.
+ */
+async function clearRemoved(
+  core: NodeCore,
+  vfs: Vfs,
+  pendingNow: () => Promise<ReadonlySet<number>>,
+): Promise<void> {
+  const found: string[] = [];
+  for await (const names of vfs.names(EFFECTS_DIRECTORY, { withRemoved: true }))
+    found.push(...names.filter(isRemoved));
+  if (found.length === 0) return;
+  const pending = await pendingNow();
+  const isInUse = async (path: string) => {
+    // Several shares may have one directory.
+    for (const { name } of core.options.cluster().shares) {
+      const { error, handles } = await core.options.coordinator.query({ file: { share: name ?? "", path } });
+      if (error) throw HoldfastError.fromDetail(error);
+      if (handles?.length) return true;
+    }
+    return false;
+  };
+  for (const name of found) {
+    const path = `${EFFECTS_DIRECTORY}/${name}`;
+    if (!pending.has(Number(name.slice(REMOVED.length))) && !(await isInUse(path)))
+      await removeIfThere(vfs, path);
+  }
 }
 
 const GONE = "gone-";

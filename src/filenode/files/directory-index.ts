@@ -15,7 +15,7 @@ import { withoutBirth } from "../../wire/file-ids.js";
 import { limits } from "../../wire/limits.js";
 import { baseName, parentOf } from "../../wire/paths.js";
 import { outcomeClassOf } from "../effects/outcome.js";
-import { isElsewhere } from "./expected.js";
+import { isElsewhere, orIfMoved } from "./expected.js";
 
 const INDEX = `${EFFECTS_DIRECTORY}/directories`;
 /** An id may come from a client. */
@@ -123,11 +123,6 @@ async function makeLink(vfs: Vfs, path: string, text: string): Promise<boolean> 
 async function readEntry(vfs: Vfs, fileId: string): Promise<string> {
   if (!FILE_ID.test(fileId)) return "";
   return readLink(vfs, `${INDEX}/${fileId}`).catch((error: unknown) => orIfRejected(error, ""));
-}
-
-function orIfMoved(error: unknown): null {
-  if (isElsewhere(error)) return null;
-  throw error;
 }
 
 /** What the storage rejects for good makes an id stale, and fails no call. */

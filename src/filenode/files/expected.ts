@@ -41,6 +41,11 @@ export function isElsewhere(error: unknown): boolean {
   return ABSENT.has(error.code) || (error.code === ErrorCode.ACCESS_DENIED && errnoOf(error.cause) === "");
 }
 
+export function orIfMoved(error: unknown): null {
+  if (isElsewhere(error)) return null;
+  throw error;
+}
+
 export function staleFileId(fileId: string): HoldfastError {
   const id = JSON.stringify(fileId.slice(0, 80));
   return new HoldfastError(ErrorCode.STALE_FILE_ID, `the file with the id ${id} was moved or removed`, {

@@ -13,6 +13,7 @@ import { isSole } from "../commit/policy.js";
 import type { NodeCore } from "../core.js";
 import { hiddenNames, loserOf } from "../effects/keep-open.js";
 import type { OpenHandle } from "../sessions/sessions.js";
+import { orIfMoved } from "./expected.js";
 
 /** A handle's record, and its share. */
 type Opened = Pick<OpenHandle, "record" | "vfs">;
@@ -33,7 +34,8 @@ export async function locate(core: NodeCore, { record, vfs }: Opened): Promise<L
   let known = "";
   for (let tries = 0; tries < core.limits.observationTriesMax; tries++) {
     for (const path of paths) {
-      const stat = await statIfThere(vfs, path);
+      // A symbolic link may have taken the old name of a directory above it.
+      const stat = await vfs.stat(path).catch(orIfMoved);
       if (stat !== null && isFileOf(record, stat)) return { path, stat };
     }
     const file = { share: record.share ?? "", path: record.fileId ?? "" };

@@ -161,7 +161,7 @@ function deleteEffect(tx: Tx, handle: HandleRow, reason: CloseReason, parentKey:
 
 /** Its file has lost its name, and is kept only for its handles (semantics.md P7). */
 function isKept(handle: HandleRow): boolean {
-  return handle.session.r.posix && isRemoved(handle.path);
+  return handle.isPosix && isRemoved(handle.path);
 }
 
 /** Clients that only cache a handle of a file that is to be deleted are asked to close it. */

@@ -333,7 +333,7 @@ function targetFree(tx: Tx, attempt: EffectAttempt): Step {
     return reject(ErrorCode.OBJECT_NAME_COLLISION, `${text} exists already`);
   const open = [...holders, ...openStreams(tx, share, target)].filter((other) => !closeForgotten(tx, other));
   if (open.length === 0 || keepOpen(effect, open)) return null;
-  const inWay = open.filter((other) => !(effect.posix && other.session.r.posix));
+  const inWay = open.filter((other) => !(effect.posix && other.isPosix));
   const stuck = inWay.find((other) => !canGiveUp(tx, other, actorOf(attempt)));
   if (stuck === undefined) {
     const leases = new Set(inWay.flatMap((other) => tx.store.leases.of(other) ?? []));

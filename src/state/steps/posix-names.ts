@@ -14,7 +14,7 @@ const { EFFECT_DELETE, EFFECT_RENAME } = v1.EffectKind;
 
 /** A close that deletes does so at once, by the path that the handle has: that must not be changing. */
 function mayMove(handle: HandleRow): boolean {
-  return handle.session.r.posix && !handle.deleteInitial && !handle.deleteSet && !isRemoved(handle.path);
+  return handle.isPosix && !handle.deleteInitial && !handle.deleteSet && !isRemoved(handle.path);
 }
 
 /** True if the handle does not stop this effect on a directory above it. */
@@ -41,7 +41,7 @@ export function mayResize(tx: Tx, effect: v1.IEffectRecord, handle: HandleRow | 
   const [before, after] = [effect.sizeBefore ?? 0, effect.length ?? 0];
   const changed = { offset: Math.min(before, after), length: Math.abs(after - before), exclusive: true };
   const isLocked = (holder: HandleRow) =>
-    !holder.session.r.posix && holder.locks.against(changed, () => true) !== undefined;
+    !holder.isPosix && holder.locks.against(changed, () => true) !== undefined;
   if (changed.length === 0 || !holders.some(isLocked)) return null;
   return {
     refuse: fail(ErrorCode.FILE_LOCK_CONFLICT, `${effect.share}:${effect.path}: a part of it is locked`),

@@ -8,9 +8,10 @@ import type {
   VfsSpace,
   VfsStat,
 } from "../../vfs/api.js";
-import { baseName, parentOf, RESERVED_PREFIX } from "../../vfs/paths.js";
+import { baseName, parentOf } from "../../vfs/paths.js";
 import { isReadOnlyMode, shownMode, storedMode } from "../../vfs/posix-labels.js";
 import { linkRejected } from "../../vfs/posix-walk.js";
+import { isHiddenName } from "../../vfs/served-names.js";
 import { page } from "../../vfs/sorted-parts.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import { isBelow } from "../../wire/paths.js";
@@ -203,7 +204,7 @@ export class MemoryVfs implements Vfs {
     const names = await this.run("list", path, () =>
       [...namesOf(this.directory(path))].flatMap(([name, inode]) => (isShown(inode, options) ? [name] : [])),
     );
-    yield names.filter((name) => !name.startsWith(RESERVED_PREFIX));
+    yield names.filter((name) => !isHiddenName(name, options?.withRemoved));
   }
 
   async unlisted(path: string): Promise<readonly string[]> {
