@@ -2,6 +2,8 @@ import type { Random } from "../../runtime/api.js";
 import type { PosixLabels } from "../../vfs/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 
+const FILE_BYTES_MAX = 2 ** 32;
+
 /** A file or directory of the memory share. Hard links are several names of one. */
 export interface MemoryInode {
   readonly fileId: string;
@@ -123,6 +125,12 @@ export class MemoryShare {
   }
 
   write(inode: MemoryInode, change: MemoryWrite): void {
+    // As EFBIG.
+    if (change.offset + (change.data?.length ?? 0) > FILE_BYTES_MAX)
+      throw new HoldfastError(
+        ErrorCode.LIMIT_EXCEEDED,
+        `a file in memory has at most ${FILE_BYTES_MAX} bytes`,
+      );
     inode.data = applied(inode.data, change);
     inode.unsynced.push(change);
     this.touch(inode);
