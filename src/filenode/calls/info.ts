@@ -90,7 +90,7 @@ async function linkTarget({ vfs, path }: Resolved, { fileId }: VfsStat): Promise
 }
 
 /** What an open with MAXIMUM_ALLOWED would be granted. */
-async function maximalAccess(
+export async function maximalAccess(
   core: NodeCore,
   call: Call,
   place: Pick<Resolved, "share" | "vfs" | "path">,

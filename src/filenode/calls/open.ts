@@ -28,6 +28,7 @@ import { accessBeyondAcl, checkDisposition, openCommand, replacesContent, wanted
 import { closeOrphans, inWayOfOpen } from "./orphans.js";
 import { withinAcl } from "./rights.js";
 import { accessAsCreator, aclFieldsOf } from "./security.js";
+import { maximalAccess } from "./info.js";
 import { allocateNew, needSpace } from "./sparse.js";
 
 /** One attempt at an open, once its file is known. */
@@ -153,10 +154,11 @@ async function complete(core: NodeCore, attempt: Attempt, result: v1.ICommandRes
   // The library's replay of a close would get the stored response, which is made before the commit.
   if (handle && stat && !stat.link && request.unrecorded)
     handle.told = { stat, revision, atMs: core.options.runtime.clock.monotonicMs() };
-  core.admitReply(call.session);
   const reply = openReply(record, open, stat);
   reply.mode = (request.mode ?? 0) & OpenMode.all;
   if (file.permissions !== null) reply.maximalAccess = file.rights;
+  if (stat?.posix) reply.maximalAccess = await maximalAccess(core, call, file, stat).catch(() => 0);
+  core.admitReply(call.session);
   return { open: reply };
 }
 

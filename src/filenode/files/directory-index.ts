@@ -38,7 +38,9 @@ export class DirectoryIndex {
    * have moved meanwhile: their ids must not be told.
    */
   async add(vfs: Vfs, directories: readonly Seen[]): Promise<ReadonlySet<string>> {
-    const fresh = directories.filter((seen) => this.lacks(seen));
+    const fresh: Seen[] = [];
+    for (const seen of directories)
+      if (this.lacks(seen) && !(await this.stillHas(vfs, seen))) fresh.push(seen);
     if (fresh.length === 0) return new Set();
     const written: Seen[] = [];
     try {
@@ -60,6 +62,15 @@ export class DirectoryIndex {
     const { path, stat } = seen;
     if (path === "" || !stat.directory) return false;
     return this.known.get(stat.fileId) !== stampOf(seen) && FILE_ID.test(stat.fileId);
+  }
+
+  /** Each change of a directory alters its stamp, if it has no birth time. Had it been removed, its entry would be gone. */
+  private async stillHas(vfs: Vfs, seen: Seen): Promise<boolean> {
+    const { fileId } = seen.stat;
+    if (!this.known.get(fileId)?.startsWith(`${seen.path}\0`)) return false;
+    if (baseName(await readEntry(vfs, fileId)) !== baseName(seen.path)) return false;
+    this.known.set(fileId, stampOf(seen));
+    return true;
   }
 
   private async write(share: Vfs, directories: readonly Seen[], written: Seen[]): Promise<void> {
