@@ -136,6 +136,8 @@ export const limits = {
   /** NFS: connections and clients of a node. */
   nfsConnectionsMax: 4_096,
   nfsClientsMax: 4_096,
+  /** NFS: of the connections, those from addresses without an export. */
+  nfsStrangersMax: 32,
   /** NFS: a connection without a session by then ends. */
   nfsSessionWithinMs: 30_000,
   /** NFS: one RPC record, in either direction: a read or write with the operations around it. */
@@ -153,8 +155,8 @@ export const limits = {
   nfsLeaseMs: 10_000,
   /** NFS: how long a silent client keeps its opens and locks. */
   nfsStateMs: 90_000,
-  /** NFS: how long a blocking lock waits in the queue. Its client polls after that. */
-  nfsLockWaitMs: 3_000,
+  /** NFS: how long a blocking lock waits in the queue. Linux polls after that, and holds up the first locks of its user meanwhile. */
+  nfsLockWaitMs: 1_000,
   /** NFS: files whose path a node remembers. */
   nfsPathsMax: 200_000,
   /** NFS: entries of a directory that can be listed, and of all listings that a node keeps. */

@@ -3,7 +3,7 @@ import { ErrorCode, type HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { type CallOptions, Caller } from "../caller.js";
-import { bytesOfKey, digestOf, fileSessionIdOf, KEY_BYTES } from "./ids.js";
+import { bytesOfKey, digestOf, fileSessionIdOf, KEY_BYTES, keyOf } from "./ids.js";
 import { type NfsParts, Unanswered } from "./model.js";
 import { hasCode } from "./wire/status.js";
 
@@ -89,6 +89,12 @@ export class Account {
       this.handleSuffixes.set(share, suffix);
     }
     return { persistent: Buffer.concat([bytesOfKey(open), suffix]) };
+  }
+
+  /** The same at every node. Request ids begin again in a session that follows an expired one; its stateids must not. */
+  newHandleId(share: string, { slot, sequence }: v1.IRequestId): Buffer {
+    return this.handleOf(share, keyOf(this.channel.session?.createdMs ?? 0, slot ?? 0, sequence ?? 0))
+      .persistent;
   }
 
   /** The session stays, with its handles, for the next node. */

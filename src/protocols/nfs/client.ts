@@ -87,8 +87,8 @@ export class NfsClient {
   /** CREATE_SESSION. Its retry changes nothing. */
   createSession(id: SessionId): SessionId {
     const last = this.session?.id;
-    if (last?.number === id.number) return last;
-    if (last !== undefined && id.number < last.number) throw new NfsError("SEQ_MISORDERED");
+    if (last?.number === id.number && this.hasSession) return last;
+    if (last !== undefined && id.number <= last.number) throw new NfsError("SEQ_MISORDERED");
     this.session = { id, slots: Array.from({ length: id.slots }, () => new Slot(0)) };
     return id;
   }

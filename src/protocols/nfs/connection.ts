@@ -11,9 +11,8 @@ import { BadXdr, XdrReader, type XdrWriter } from "./wire/xdr.js";
 
 /** A socket, or its stand-in. */
 export interface Transport {
-  send(pieces: readonly Uint8Array[]): void;
-  /** The client does not read its responses. */
-  isCongested(): boolean;
+  /** Resolves when the kernel has taken the bytes, or the socket has closed. */
+  send(pieces: readonly Uint8Array[]): Promise<void>;
   setReading(reads: boolean): void;
   /** With a TCP reset: after an orderly close, Linux may wait 3 s before it connects again. */
   reset(): void;
@@ -25,7 +24,7 @@ const REQUESTS_IN_FLIGHT_MAX = limits.slotsPerSession + 8;
 /** The RPC calls of one TCP connection. Its end changes no state: the client goes on with another. */
 export class ServerConnection implements Connection {
   isEnded = false;
-  private readonly exports: Exports;
+  readonly exports: Exports;
   private readonly queue: Buffer[] = [];
   private readonly onEnd: (() => void)[] = [];
   private readonly sessionTimer: Timer;
@@ -52,8 +51,8 @@ export class ServerConnection implements Connection {
     this.serve();
   }
 
-  /** Begins what waits. A client that sends faster than it is served, or does not read, is not read either. */
-  serve(): void {
+  /** A request is in flight until its response is sent. So a client that sends too fast, or does not read, is not read either. */
+  private serve(): void {
     while (!this.isEnded && this.hasRoom()) {
       const record = this.queue.shift();
       if (record === undefined) break;
@@ -80,8 +79,7 @@ export class ServerConnection implements Connection {
   }
 
   private hasRoom(): boolean {
-    const isFull = this.requests >= REQUESTS_IN_FLIGHT_MAX || this.bytes >= limits.nfsBytesInFlightMax;
-    return !isFull && !this.transport.isCongested();
+    return this.requests < REQUESTS_IN_FLIGHT_MAX && this.bytes < limits.nfsBytesInFlightMax;
   }
 
   private async run(record: Buffer): Promise<void> {
@@ -89,7 +87,7 @@ export class ServerConnection implements Connection {
     this.bytes += record.length;
     try {
       const reply = await this.answer(new XdrReader(record));
-      if (!this.isEnded) this.transport.send(endRecord(reply));
+      if (!this.isEnded) await this.transport.send(endRecord(reply));
       doneWith(record);
     } catch (thrown) {
       this.abort(thrown);

@@ -12,6 +12,8 @@ export interface ShareFile {
   /** Empty for the share's root, whose filehandle thus outlives a change of the storage. */
   readonly fileId: string;
   info?: v1.IFileInfo | undefined;
+  /** From an open. It holds for as long as its `info` is the one above. */
+  readonly opened?: v1.IStatReply | undefined;
   /** An open of it that the compound has used. */
   handle?: v1.IHandleId | undefined;
 }

@@ -32,7 +32,7 @@ export async function atPath<T>(
   for await (const place of placesOf(compound, file)) {
     if (typeof place !== "string") {
       if (useRemoved !== undefined) return useRemoved(place);
-      break;
+      continue;
     }
     paths.learn(file, place);
     const result = await unlessStale(use(place));
@@ -95,6 +95,7 @@ export async function statOf(
     compound.call(file, { stat: { ...asked, share: file.export.share, path }, expected: { fileId } });
   const { stat } = await (handle ? byHandle(handle) : atPath(compound, file, byPath, byHandle));
   file.info = stat?.info ?? {};
+  compound.server.paths.saw(file, file.info);
   return stat ?? {};
 }
 

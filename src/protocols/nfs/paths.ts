@@ -1,4 +1,5 @@
 import { keepLast } from "../../runtime/keep-last.js";
+import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ShareFile } from "./filehandles.js";
 
@@ -13,6 +14,8 @@ export interface Hint {
   readonly path: string;
   /** The latest first. They find a closed file below a directory that was renamed, or by another of its links. */
   readonly entries: readonly Entry[];
+  /** Of a directory, for what is created in it. A client asks for its attributes before that. */
+  labels?: v1.IPosixAttributes | undefined;
 }
 
 const ENTRIES_MAX = 4;
@@ -25,6 +28,14 @@ export class Paths {
     return this.hints.get(keyOf(file));
   }
 
+  saw(file: ShareFile, { directory, posix }: v1.IFileInfo): void {
+    if (!directory) return;
+    if (file.fileId === "" && !this.hints.has(keyOf(file)))
+      this.hints.set(keyOf(file), { path: "", entries: [] });
+    const hint = this.of(file);
+    if (hint !== undefined) hint.labels = { mode: posix?.mode ?? 0, gid: posix?.gid ?? 0 };
+  }
+
   learn(file: ShareFile, path: string, entry?: Entry): void {
     const key = keyOf(file);
     const known = this.hints.get(key)?.entries ?? [];
@@ -33,6 +44,7 @@ export class Paths {
     const entries = entry === undefined ? known : [entry, ...known.filter(isOther)].slice(0, ENTRIES_MAX);
     this.hints.delete(key);
     this.hints.set(key, { path, entries });
+    if (file.info !== undefined) this.saw(file, file.info);
     // A tenth at a time: a Map is slow to find its oldest entry after many were deleted.
     if (this.hints.size > limits.nfsPathsMax) keepLast(this.hints, 0.9 * limits.nfsPathsMax);
   }

@@ -36,6 +36,8 @@ export function nfsServer(parts: NfsParts, onDropped = () => {}): NfsServer {
 export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
   const { scheduler } = parts.runtime;
   const connections = new Set<ServerConnection>();
+  /** From addresses without an export. They are told so, which makes `mount` fail with a reason. */
+  const strangers = new Set<ServerConnection>();
   const floor = new AcceptFloor(scheduler, () => parts.revision());
   let isStopping = false;
   let stopRaising = () => {};
@@ -52,11 +54,14 @@ export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
       if (isStopping || connections.size >= limits.nfsConnectionsMax) return void socket.destroy();
       const connection = serve(server, socket, revision);
       connections.add(connection);
+      if (!connection.exports.exist()) strangers.add(connection);
       socket.once("close", () => {
         connections.delete(connection);
+        strangers.delete(connection);
         connection.reset();
         floor.raise();
       });
+      if (strangers.size > limits.nfsStrangersMax && strangers.has(connection)) connection.reset();
     });
   const pause = new ListenPause("NFS", parts.runtime, {
     shut,
@@ -94,16 +99,16 @@ export function nfsProtocol(parts: NfsParts, listener: Listener): Protocol {
 /** Serves one client until its socket closes. */
 function serve(server: NfsServer, socket: Socket, revision: number): ServerConnection {
   const transport: Transport = {
-    send(pieces) {
-      socket.cork();
-      for (const piece of pieces)
-        socket.write(
-          piece,
-          piece.length < limits.pieceBytesMax ? undefined : (error) => error ?? doneWith(piece),
-        );
-      socket.uncork();
-    },
-    isCongested: () => socket.writableLength >= limits.nfsBytesInFlightMax,
+    send: (pieces) =>
+      new Promise((resolve) => {
+        socket.cork();
+        for (const piece of pieces)
+          socket.write(piece, (error) => {
+            if (!error) doneWith(piece);
+            if (piece === pieces.at(-1)) resolve();
+          });
+        socket.uncork();
+      }),
     setReading: (reads) => void (reads ? socket.resume() : socket.pause()),
     reset: () =>
       void (socket.writableEnded || socket.destroyed ? socket.destroy() : socket.resetAndDestroy()),
@@ -113,7 +118,6 @@ function serve(server: NfsServer, socket: Socket, revision: number): ServerConne
   const framer = recordFramer((record) => connection.receive(record));
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEP_ALIVE_MS);
-  socket.on("drain", () => connection.serve());
   socket.on("error", () => {});
   const take = (chunk: Buffer) => {
     try {

@@ -2,15 +2,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import type { Protocol } from "../../../src/protocols/api.js";
-import { nfsProtocol } from "../../../src/protocols/nfs/server.js";
+import { ServerConnection } from "../../../src/protocols/nfs/connection.js";
+import { nfsProtocol, nfsServer } from "../../../src/protocols/nfs/server.js";
 import { recordFramer } from "../../../src/protocols/nfs/wire/rpc.js";
 import { BadXdr } from "../../../src/protocols/nfs/wire/xdr.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
 import { limits } from "../../../src/wire/limits.js";
+import { quiet } from "../../filenode/world.js";
 import { repeats, seedOr } from "../../soak.js";
 import { type Head, NfsTalker, overTcp, recordOf } from "./client.js";
 import * as ops from "./operations.js";
-import { useNfs } from "./world.js";
+import { HOST, useNfs } from "./world.js";
 
 const LAST = 2 ** 31;
 const fragment = (data: Buffer, flag = 0) => ops.bytesOf((to) => to.u32(flag + data.length));
@@ -130,6 +132,19 @@ describe("bad input over NFS", function () {
     assert.equal(await (await world.mount("b")).statusOn(kept.fh, ops.lockt()), "DENIED");
   });
 
+  it("a client that reads no responses is not served on", async () => {
+    let [sent, reads] = [0, true];
+    const transport = {
+      send: () => new Promise<void>(() => (sent += 1)),
+      setReading: (to: boolean) => void (reads = to),
+      reset() {},
+    };
+    const connection = new ServerConnection(nfsServer(at.world.partsOf("n1")), transport, HOST, 0);
+    for (let i = 0; i < 1000; i++) connection.receive(recordOf([], { procedure: 0 }).subarray(4));
+    await quiet();
+    assert.deepEqual([sent, reads], [limits.slotsPerSession + 8, false]);
+  });
+
   it("a connection without a session ends", async () => {
     const wire = at.world.connect();
     at.world.pass(limits.nfsSessionWithinMs);
@@ -161,6 +176,17 @@ describe("bad input over NFS", function () {
         await new Promise((resolve) => socket.once("close", resolve));
       }
       assert.deepEqual([await talker.list(), talker.connects], [[], 1]);
+    });
+
+    it("connections from addresses without an export are few", async () => {
+      at.world.export("demo", {});
+      const answers = [];
+      for (let i = 0; i <= limits.nfsStrangersMax; i++) {
+        // The reset may come before the connect is reported.
+        const wire = await overTcp(port).catch(() => null);
+        answers.push(((await wire?.call(recordOf([], { procedure: 0 }))) ?? null) !== null);
+      }
+      assert.equal(answers.indexOf(false), limits.nfsStrangersMax);
     });
 
     it("far more requests than slots are all answered", async () => {

@@ -108,13 +108,10 @@ describe("NFS exports", () => {
       [await a.read(file), await a.on(fh, ops.accessOf), await a.on(a.root, ops.accessOf)],
       ["text", 0x01, 0x03],
     );
-    for (const operation of [
-      ops.open("f"),
-      ops.open("g", { access: ops.READ, create: "unchecked" }),
-      ops.open("f", { access: ops.READ, create: "unchecked", size: 0 }),
-    ])
+    for (const operation of [ops.open("f"), ops.open("g", { access: ops.READ, create: "unchecked" })])
       assert.equal(await a.statusOn(a.root, operation), "ACCESS");
     assert.equal(await a.statusOn(fh, ops.lock(file.stateid)), "ACCESS");
+    await a.open("f", { access: ops.READ, create: "unchecked", size: 0 });
     assert.equal(await a.read(file), "text");
   });
 

@@ -126,6 +126,21 @@ describe("NFS through failovers", () => {
     assert.equal(await b.statusOn(mine.fh, ops.lockt()), "DENIED");
   });
 
+  it("a slot whose call was given up while it waited is of use again once that has ended", async () => {
+    const { a, world } = at;
+    const b = await world.mount("b");
+    const [mine, theirs] = [await a.create("f"), await b.open("f")];
+    const held = await b.on(theirs.fh, ops.lock(theirs.stateid));
+    const waiting = [a.nextSequence(), ops.putfh(mine.fh), ops.lock(mine.stateid, { blocks: true })];
+    const givenUp = world.connect().call(recordOf(waiting));
+    await b.status();
+    await world.failOver();
+    assert.equal(await givenUp, null);
+    assert.equal(await a.statusOn(a.root, ops.mkdir("d")), "DELAY");
+    await b.on(theirs.fh, ops.unlock(held));
+    await a.mkdir("d");
+  });
+
   it("a resume takes the same number of commits for one open file and for 300", async () => {
     const { a, world } = at;
     const commitsOfReturn = async () => {

@@ -51,6 +51,25 @@ describe("files over NFS", () => {
     assert.equal(await a.on(file.fh, ops.accessOf), 0x2d);
   });
 
+  it("a setgid directory hands its group down, also at a node that has not seen it", async () => {
+    const { a, world } = at;
+    const directory = await a.mkdir("d");
+    await a.on(directory, ops.setattr({ mode: 0o2775, group: "7" }));
+    const below = await a.mkdir("e", directory);
+    await world.failOver();
+    const shown = async (fh: Buffer) => {
+      const { mode, owner_group } = await a.on(fh, ops.getattr);
+      return [mode, owner_group];
+    };
+    assert.deepEqual(
+      [await shown((await a.create("f", below)).fh), await shown(below)],
+      [
+        [0o644, "7"],
+        [0o2755, "7"],
+      ],
+    );
+  });
+
   it("sets owner, size and times, also before 1970", async () => {
     const { a } = at;
     const fh = await a.put("f", "text");

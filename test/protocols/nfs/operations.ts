@@ -66,16 +66,18 @@ export interface Settings {
   readonly size?: number;
   readonly mode?: number;
   readonly owner?: string;
+  readonly group?: string;
   readonly modified?: readonly [seconds: bigint, ns: number];
 }
 
-function settings(to: XdrWriter, { size, mode, owner, modified }: Settings): XdrWriter {
+function settings(to: XdrWriter, { size, mode, owner, group, modified }: Settings): XdrWriter {
   const bits: number[] = [];
   const values = bytesOf((writer) => {
     const next = (bit: number) => (bits.push(bit), writer);
     if (size !== undefined) next(Attribute.size).u64(size);
     if (mode !== undefined) next(Attribute.mode).u32(mode);
     if (owner !== undefined) next(Attribute.owner).string(owner);
+    if (group !== undefined) next(Attribute.owner_group).string(group);
     if (modified !== undefined) next(Attribute.time_modify_set).u32(1).u64(modified[0]).u32(modified[1]);
   });
   return writeBitmap(to, bits).opaque(values);

@@ -30,6 +30,14 @@ describe("NFS beside clients with SMB's rules, at another node", () => {
     assert.equal(await at.a.statusOn(fh, ops.read(mine.stateid)), "LOCKED");
   });
 
+  it("their lock refuses a truncation, and the open that has asked for it can be closed", async () => {
+    await at.world.until(other.must(lockOf(await other.openFile("f")), { request: other.requestId() }));
+    const mine = await at.a.open("f", { create: "unchecked", size: 0 });
+    assert.equal(await at.a.statusOn(fh, ops.setattr({ size: 0 }, mine.stateid)), "LOCKED");
+    assert.equal((await at.a.on(fh, ops.getattr)).size, 4);
+    await at.a.close(mine);
+  });
+
   it("a lock over NFS refuses their locks, reads and writes", async () => {
     const [mine, theirs] = [await at.a.open("f"), await other.openFile("f")];
     await at.a.on(fh, ops.lock(mine.stateid));

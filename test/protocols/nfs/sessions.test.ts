@@ -136,6 +136,8 @@ describe("NFS clients and sessions", () => {
       assert.equal(await b.statusOn(file.fh, ops.lockt()), "OK");
       assert.equal(await a.status(), "BADSESSION");
       await a.mount();
+      await a.create("g");
+      assert.equal(await a.statusOn(file.fh, ops.write(file.stateid, 0, "x")), "BAD_STATEID");
       assert.equal(await a.statusOn(file.fh, ops.open(null, { reclaim: true })), "NO_GRACE");
     });
 

@@ -93,8 +93,7 @@ export class NfsWorld extends World {
   connect(address = HOST, name = this.serving): Wire {
     const calls = new Calls();
     const transport = {
-      send: (pieces: readonly Uint8Array[]) => calls.framer.take(Buffer.concat(pieces)),
-      isCongested: () => false,
+      send: async (pieces: readonly Uint8Array[]) => calls.framer.take(Buffer.concat(pieces)),
       setReading() {},
       reset: () => calls.end(),
     };

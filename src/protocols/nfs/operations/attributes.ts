@@ -74,11 +74,16 @@ export const accessOf: Operation = async (compound, args, result) => {
   const asked = args.u32() & ACCESS4_ALL;
   const { file } = compound;
   const granted =
-    file === PSEUDO_ROOT
-      ? ACCESS4_READ | ACCESS4_LOOKUP
-      : grantedBy(await statOf(compound, file, { maximalAccess: true }));
+    file === PSEUDO_ROOT ? ACCESS4_READ | ACCESS4_LOOKUP : grantedBy(await accessTo(compound, file));
   result.u32(asked).u32(asked & granted);
 };
+
+async function accessTo(compound: Compound, file: ShareFile): Promise<v1.IStatReply> {
+  const { opened, info } = file;
+  return opened?.maximalAccess && opened.info === info
+    ? opened
+    : statOf(compound, file, { maximalAccess: true });
+}
 
 function grantedBy({ info, maximalAccess }: v1.IStatReply): number {
   const given = (bits: number, granted: number) => ((maximalAccess ?? 0) & bits ? granted : 0);
@@ -108,6 +113,7 @@ export const setattr: Operation = async (compound, args, result) => {
   if (settings.bits.length > 0) {
     const { stat } = await compound.change(file, (send) => setAttributes(compound, file, settings, send));
     file.info = stat?.info ?? undefined;
+    if (file.info !== undefined) compound.server.paths.saw(file, file.info);
   }
   writeBitmap(result, settings.bits);
 };

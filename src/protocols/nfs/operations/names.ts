@@ -1,4 +1,5 @@
 /** The operations that change a directory. */
+import { ErrorCode } from "../../../wire/errors.js";
 import type { v1 } from "../../../wire/index.js";
 import { limits } from "../../../wire/limits.js";
 import { Attribute, changeOf, readSettings, type Settings, writeBitmap } from "../attributes.js";
@@ -7,22 +8,35 @@ import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
 import { atEntry, atPath, infoOf, lookUp, readName } from "../files.js";
 import { Unanswered } from "../model.js";
 import { FileType } from "../wire/opcodes.js";
-import { NfsError } from "../wire/status.js";
+import { hasCode, NfsError } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 
 /** What a new file gets with its create. The client sets the rest afterwards. */
 const AT_CREATE: readonly number[] = [Attribute.mode, Attribute.owner, Attribute.owner_group];
 
-export function labelsOf({ credential }: Compound, { posix }: Settings): v1.IPosixAttributes {
-  return { ...credential, ...posix };
+const S_ISGID = 0o2000;
+
+/** A new entry has its creator's ids, or the group of a directory that hands it down. */
+export async function labelsOf(
+  compound: Compound,
+  directory: ShareFile,
+  { posix }: Settings,
+  isDirectory = false,
+): Promise<v1.IPosixAttributes> {
+  const parent =
+    compound.server.paths.of(directory)?.labels ?? (await afterwards(infoOf(compound, directory)))?.posix;
+  const labels = { ...compound.credential, ...posix };
+  if (!((parent?.mode ?? 0) & S_ISGID)) return labels;
+  const mode = isDirectory && typeof posix.mode === "number" ? { mode: posix.mode | S_ISGID } : {};
+  return { ...labels, gid: posix.gid ?? parent?.gid ?? labels.gid, ...mode };
 }
 
 export function bitsAtCreate({ bits }: Settings): number[] {
   return bits.filter((bit) => AT_CREATE.includes(bit));
 }
 
-/** What is read after a change is done must not turn it into an error. */
-async function afterwards<T>(read: Promise<T>): Promise<T | null> {
+/** What goes with a change must not turn it into an error. Null: it has failed. */
+export async function afterwards<T>(read: Promise<T>): Promise<T | null> {
   try {
     return await read;
   } catch (thrown) {
@@ -53,7 +67,7 @@ export const create: Operation = async (compound, args, result) => {
   const target = type === FileType.NF4LNK ? readTarget(args) : null;
   const name = readName(args);
   const settings = readSettings(args, compound.server.runtime.clock.wallMs());
-  const posix = labelsOf(compound, settings);
+  const posix = await labelsOf(compound, directory, settings, target === null);
   await compound.change(directory, (send) =>
     atEntry(compound, directory, name, (at, expected) =>
       send(
@@ -81,12 +95,15 @@ function readTarget(args: XdrReader): string {
 export const remove: Operation = async (compound, args, result) => {
   const directory = compound.shareFile("ROFS");
   const name = readName(args);
-  await compound.change(directory, async (send) => {
-    const { info } = await lookUp(compound, directory, name);
-    return atEntry(compound, directory, name, (at, expected) =>
-      send({ remove: { ...at, directory: !!info?.directory }, expected }),
-    );
-  });
+  await compound.change(directory, (send) =>
+    atEntry(compound, directory, name, (at, expected) =>
+      // That rejection comes before the log, so the request id is still unused.
+      send({ remove: at, expected }).catch((thrown: unknown) => {
+        if (!hasCode(thrown, ErrorCode.FILE_IS_A_DIRECTORY)) throw thrown;
+        return send({ remove: { ...at, directory: true }, expected });
+      }),
+    ),
+  );
   await writeChangeInfo(compound, directory, result);
 };
 

@@ -7,11 +7,11 @@ import { Attribute, readSettings, type Settings, writeBitmap } from "../attribut
 import type { Compound, Operation, Send } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
 import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
-import { digestOf, KEY_BYTES, keyOf, readStateid, type Stateid, writeStateid } from "../ids.js";
+import { digestOf, KEY_BYTES, readStateid, type Stateid, writeStateid } from "../ids.js";
 import { hasCode, NFS4_OK, NfsError, Status } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { setAttributes } from "./attributes.js";
-import { bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
+import { afterwards, bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
 
 export const OPEN4_SHARE_READ = 1;
 export const OPEN4_SHARE_WRITE = 2;
@@ -101,26 +101,23 @@ export const open: Operation = async (compound, args, result) => {
   const creates = disposition !== v1.Disposition.OPEN;
   if (creates && name === null) throw new NfsError("INVAL");
   const current = compound.shareFile(creates ? "ROFS" : "ISDIR");
-  const { slot, sequence } = compound.requestId;
+  const account = await compound.client.account(current.export.principal);
   const request: v1.IOpenRequest = {
     ...sharing,
     disposition,
     kind: v1.HandleKind.PERSISTENT,
     wantFile: true,
     timeoutMs: limits.nfsStateMs,
-    handleId: (await compound.handleOf(current, keyOf(slot ?? 0, sequence ?? 0))).persistent,
+    handleId: account.newHandleId(current.export.share, compound.requestId),
     openOwner: digestOf(limits.guidBytes, owner),
-    posix: creates ? labelsOf(compound, settings) : null,
+    posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
   };
   const { reply, file } = await openOnce(compound, current, name, request);
   const isNew = creates && reply.createAction === v1.CreateAction.CREATED;
   const bits = isNew ? bitsAtCreate(settings) : [];
   compound.current = { file };
-  if (settings.size === 0) {
-    if (!isNew) await truncate(compound, file);
-    bits.unshift(Attribute.size);
-  }
+  if (settings.size === 0 && (isNew || (await truncate(compound, file)))) bits.unshift(Attribute.size);
   writeOpenStateid(compound, result, reply);
   if (creates) await writeChangeInfo(compound, current, result, isNew);
   else result.bool(false).u64(0).u64(0);
@@ -150,7 +147,11 @@ async function openOnce(
     // A stored response has nothing of the file but its id.
     const info = reply.info?.posix ? reply.info : undefined;
     const fileId = reply.info?.fileId ?? "";
-    return { reply, file: { export: current.export, fileId, info, handle: reply.handle ?? undefined } };
+    const opened = { info: reply.info ?? null, maximalAccess: reply.maximalAccess ?? 0 };
+    return {
+      reply,
+      file: { export: current.export, fileId, info, opened, handle: reply.handle ?? undefined },
+    };
   } catch (thrown) {
     if (!(thrown instanceof HoldfastError) || NO_MATTER_OF_TYPE.has(thrown.code)) throw thrown;
     const found =
@@ -165,12 +166,15 @@ const NO_MATTER_OF_TYPE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.STALE_FILE_ID,
 ]);
 
-/** It takes no request id, which the open has used, and may be repeated as it is (semantics.md B5). */
-async function truncate(compound: Compound, file: ShareFile): Promise<void> {
-  const { stat } = await setAttributes(compound, file, { posix: {}, size: 0 }, (body) =>
-    compound.call(file, body),
-  );
-  file.info = stat?.info ?? undefined;
+/**
+ * It takes no request id, which the open has used, and may be repeated as it is (semantics.md B5). False: it was refused. The open
+ * succeeds all the same, since the client has to learn of its stateid. Linux then tries SETATTR, and reports that error.
+ */
+async function truncate(compound: Compound, file: ShareFile): Promise<boolean> {
+  const send = (body: v1.IFileRequest) => compound.call(file, body);
+  const response = await afterwards(setAttributes(compound, file, { posix: {}, size: 0 }, send));
+  file.info = response?.stat?.info ?? undefined;
+  return response !== null;
 }
 
 function writeOpenStateid(

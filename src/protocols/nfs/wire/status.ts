@@ -86,7 +86,10 @@ const STATUSES: Statuses = {
   CANNOT_DELETE: "ACCESS",
   // The name stays until a client of another protocol closes the file.
   DELETE_PENDING: "ACCESS",
-  UNKNOWN_SHARE: "STALE",
+  // It is exported, but this node does not serve it yet.
+  UNKNOWN_SHARE: "DELAY",
+  // The slot's former call still waits, and its client has given it up.
+  SEQUENCE_MISORDERED: "DELAY",
   STALE_FILE_ID: "STALE",
   STORAGE_FAILED: "IO",
   // A client of another protocol is away, and holds the file. Nothing was done.
