@@ -5,11 +5,25 @@ import type { LabNode } from "../../lab/node.js";
 import { WITHIN_MS } from "../../lab/processes.js";
 import { repeats } from "../../soak.js";
 import { until } from "../../until.js";
+import { script } from "../client.js";
 import { assertPosixCases, mountedGuest, NFS_PACKAGES, NfsClients } from "./client.js";
 
 const KILLS = repeats(3, 10);
 const KILL_PAUSE_MS = 2_000;
 const TIMED_MAX = 10;
+
+const EVERYDAY = String.raw`
+  mkdir -m 1777 everyday; cd everyday; df .
+  cp -a /bin/echo .; test "$(/v4.2/everyday/echo runs)" = runs
+  echo a long line >f; echo short >f; echo more >>f; test "$(cat /v4.2/everyday/f)" = $'short\nmore'
+  dd if=/dev/urandom of=direct bs=64k count=2 oflag=direct; cmp direct /v4.2/everyday/direct
+  python3 -c 'import mmap; f = open("f", "r+b"); m = mmap.mmap(f.fileno(), 0); m[0:1] = b"S"; m.close(); f.close()'
+  grep -q Short /v4.2/everyday/f
+  setpriv --reuid 1000 --regid 1000 --clear-groups sh -ec 'mkdir own; echo x >own/f; chmod 600 own/f; mv own/f own/g'
+  test "$(stat -c '%u %g %a' /v4.2/everyday/own/g)" = '1000 1000 600'
+  mkdir /part; mount -t nfs -o vers=4.1,nconnect=2,nosharecache holdfast:/demo/everyday/own /part; cmp /part/g own/g; umount /part
+  touch 'a:b\c' 'x.' 'ü'; test "$(ls /v4.2/everyday | wc -l)" = 7
+  exec 3<f; cd ..; rm -r everyday; read -r line <&3; test "$line" = Short`;
 
 describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
   this.timeout(900_000);
@@ -30,6 +44,27 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
 
   it("everyday POSIX works between two clients, and locks answer as the local kernel's", () =>
     assertPosixCases(guest));
+
+  it("everyday commands work, also for another user and on a mount of a directory with several connections", async () => {
+    await script(guest, EVERYDAY, "/v4.1");
+  });
+
+  it("the commands and metrics show the clients, and a transfer harms none", async () => {
+    const shown = async (...words: string[]) => (await lab().cli(...words)).stdout;
+    assert.match(await shown("sessions"), /Linux NFSv4\.1 nfs1/);
+    assert.match(await shown("handles"), /demo:\/records/);
+    assert.match(await shown("locks"), /demo:\/records.*advisory/);
+    const node = await clients.serving();
+    const metrics = await (await fetch(`http://${node.http}/metrics`)).text();
+    assert.match(metrics, /nfs_clients\S* 2\n/);
+    assert.match(metrics, /nfs_operations_total\{[^}]*operation="WRITE"/);
+    const other = lab().nodes.find((each) => each !== node) as LabNode;
+    await clients.pauseOf(
+      () => must("transfer", "--node", node.name, "--to", other.name),
+      () => {},
+    );
+    await clients.assertNothingLost();
+  });
 
   it("a kill pauses writes, opens and locks for at most 2 s, also if a third client dies with the node", async () => {
     const pauses: number[] = [];
