@@ -2,11 +2,13 @@ import type { Exposure, Ingress } from "../access/exposure.js";
 import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import type { PathProperties } from "../vfs/metadata.js";
+import type { NameLog } from "../vfs/name-log.js";
 import type { Trail } from "../runtime/audit.js";
 import type { v1 } from "../wire/index.js";
 import type { ShareFeatures } from "../vfs/api.js";
 
 export type { NodeLease } from "../runtime/api.js";
+export type { Entry } from "../vfs/name-log.js";
 
 /**
  * The interface of the file node. A protocol (`src/protocols`) opens a channel for a client connection, sends
@@ -21,6 +23,8 @@ export interface FileNode {
   readonly shareNames: readonly string[];
   /** WebDAV's dead properties in a share. It authorizes nothing: use it for paths that a call of the client has just passed. */
   propertiesOf(share: string): PathProperties | undefined;
+  /** Where NFS records the names of the files whose ids it tells. It authorizes nothing either. */
+  nameLogOf(share: string): NameLog;
   /** The identity of a peer now. Keep no copy: groups change. */
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity;
   /** A session's peer has authenticated again and may be in other groups now. */

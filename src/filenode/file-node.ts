@@ -3,6 +3,7 @@ import type { Accounts } from "../auth/accounts.js";
 import type { Identity } from "../auth/identity.js";
 import { sleep } from "../runtime/wait.js";
 import { PathProperties } from "../vfs/metadata.js";
+import { NameLog } from "../vfs/name-log.js";
 import { HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import type { AclMode, FileChannel, FileNode, PeerInfo, ShareRight } from "./api.js";
@@ -32,6 +33,7 @@ const LOAD_RETRY_MS = 200;
 export class FileNodeImpl implements FileNode {
   readonly core: NodeCore;
   private readonly channels = new Set<Channel>();
+  private readonly nameLogs = new Map<string, NameLog>();
   private endWatch: () => void = () => {};
   private endLost: () => void = () => {};
   private retry: { cancel(): void } | null = null;
@@ -90,6 +92,13 @@ export class FileNodeImpl implements FileNode {
     const { shares, runtime } = this.core.options;
     const vfs = shares.get(share);
     return vfs && new PathProperties(vfs, runtime.random);
+  }
+
+  nameLogOf(share: string): NameLog {
+    const { core, nameLogs } = this;
+    const log = nameLogs.get(share) ?? new NameLog(() => core.vfs(share), core.node, core.options.runtime);
+    nameLogs.set(share, log);
+    return log;
   }
 
   identityOf(peer: Pick<PeerInfo, "principal" | "identity">): Identity {

@@ -55,6 +55,8 @@ export class Compound {
   sequence: Sequence | null = null;
   /** Set by SEQUENCE for a retry: the whole response. */
   cachedReply: Buffer | null = null;
+  /** The response waits for these. They never reject. */
+  readonly recording = new Set<Promise<void>>();
   /** Of the operation that runs, from zero. */
   place = 0;
 

@@ -1,4 +1,5 @@
 /** From filehandles to the paths that the file node works with. */
+import type { Entry } from "../../filenode/api.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -10,6 +11,8 @@ import type { XdrReader } from "./wire/xdr.js";
 
 /** How often a file is followed that others keep renaming. */
 const LOCATES_MAX = 8;
+/** How many of its former names are tried. */
+const ENTRIES_MAX = 16;
 
 /** Where a file may be: a path, or the handle of one that was removed while it is open. */
 type Place = string | v1.IHandleId;
@@ -55,10 +58,24 @@ async function* placesOf(compound: Compound, file: ShareFile): AsyncGenerator<Pl
     tried = found.path;
     yield tried ?? "";
   }
-  for (const { directoryId, name } of compound.server.paths.of(file)?.entries ?? []) {
+  let entries = 0;
+  for await (const { directoryId, name } of entriesOf(compound, file)) {
+    if (++entries > ENTRIES_MAX) return;
     const directory = await locate(directoryId);
     if (directory && !directory.removed) yield childPath(directory.path ?? "", name);
   }
+}
+
+/** The names that this node remembers, and then those that any node has recorded. */
+async function* entriesOf({ server }: Compound, file: ShareFile): AsyncGenerator<Entry> {
+  const seen = new Set<string>();
+  const recorded = server.node.nameLogOf(file.export.share).entriesOf(file.fileId);
+  for (const source of [server.paths.of(file)?.entries ?? [], recorded])
+    for await (const entry of source) {
+      const key = `${entry.directoryId}/${entry.name}`;
+      if (!seen.has(key) && isName(entry.name)) yield entry;
+      seen.add(key);
+    }
 }
 
 function unlessStale<T>(call: Promise<T>): Promise<{ value: T } | undefined> {
@@ -104,30 +121,40 @@ export async function infoOf(compound: Compound, file: ShareFile): Promise<v1.IF
   return file.info ?? (await statOf(compound, file)).info ?? {};
 }
 
-export function lookUp(compound: Compound, directory: ShareFile, name: string): Promise<ShareFile> {
-  return atEntry(compound, directory, name, async (stat, expected) => {
-    const info = (await compound.call(directory, { stat, expected })).stat?.info ?? {};
-    return entryOf(compound, directory, { path: stat.path, name }, info);
-  });
+export async function lookUp(compound: Compound, directory: ShareFile, name: string): Promise<ShareFile> {
+  const { stat } = await atEntry(compound, directory, name, (stat, expected) =>
+    compound.call(directory, { stat, expected }),
+  );
+  return entryOf(compound, directory, name, stat?.info ?? {});
 }
 
-/** A file whose filehandle is about to be given out. */
+/**
+ * A file whose filehandle is about to be given out. Linux looks a stale one up again, but not where it has no name, as in the
+ * `O_PATH` descriptor through which tar and rsync set modes. So the next node has to know the name too.
+ */
 export function entryOf(
-  { server }: Compound,
+  compound: Compound,
   directory: ShareFile,
-  { path, name }: { path: string; name: string },
+  name: string,
   info: v1.IFileInfo,
 ): ShareFile {
-  const file = { export: directory.export, fileId: info.fileId ?? "", info };
-  server.paths.learn(file, path, { directoryId: directory.fileId, name });
+  const { paths, node } = compound.server;
+  // A stored response has nothing of the file but its id.
+  const file = { export: directory.export, fileId: info.fileId ?? "", info: info.posix ? info : undefined };
+  const entry = { directoryId: directory.fileId, name };
+  const isNew = paths.learn(file, childPath(paths.of(directory)?.path ?? "", name), entry);
+  if (isNew && !info.directory)
+    compound.recording.add(node.nameLogOf(file.export.share).append(file.fileId, entry));
   return file;
 }
+
+const isName = (name: string) => !["", ".", ".."].includes(name) && !/[/\0]/.test(name);
 
 /** component4. */
 export function readName(args: XdrReader): string {
   const name = args.utf8();
   if (name === null || name === "") throw new NfsError("INVAL");
   if (Buffer.byteLength(name) > limits.nameBytesMax) throw new NfsError("NAMETOOLONG");
-  if (name === "." || name === ".." || /[/\0]/.test(name)) throw new NfsError("BADNAME");
+  if (!isName(name)) throw new NfsError("BADNAME");
   return name;
 }

@@ -1,13 +1,8 @@
+import type { Entry } from "../../filenode/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { ShareFile } from "./filehandles.js";
-
-/** A name in a directory. */
-export interface Entry {
-  readonly directoryId: string;
-  readonly name: string;
-}
 
 /** Where a file was seen last. Each use is checked by the file node, so it may be out of date. */
 export interface Hint {
@@ -36,7 +31,8 @@ export class Paths {
     if (hint !== undefined) hint.labels = { mode: posix?.mode ?? 0, gid: posix?.gid ?? 0 };
   }
 
-  learn(file: ShareFile, path: string, entry?: Entry): void {
+  /** True: the entry is new. */
+  learn(file: ShareFile, path: string, entry?: Entry): boolean {
     const key = keyOf(file);
     const known = this.hints.get(key)?.entries ?? [];
     const isOther = ({ directoryId, name }: Entry) =>
@@ -47,6 +43,7 @@ export class Paths {
     if (file.info !== undefined) this.saw(file, file.info);
     // A tenth at a time: a Map is slow to find its oldest entry after many were deleted.
     if (this.hints.size > limits.nfsPathsMax) keepLast(this.hints, 0.9 * limits.nfsPathsMax);
+    return entry !== undefined && known.every(isOther);
   }
 }
 

@@ -26,6 +26,7 @@ export async function processCompound(compound: Compound, args: XdrReader, reply
   let cached: Buffer | null = null;
   try {
     await runAll(compound, args, reply);
+    for (const recorded of compound.recording) await recorded;
     if (compound.cachedReply !== null) {
       reply.cut(start);
       reply.fixed(compound.cachedReply);

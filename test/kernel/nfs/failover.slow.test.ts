@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import type { Guest } from "../../lab/guest/guest.js";
 import { useLab } from "../../lab/mocha.js";
 import type { LabNode } from "../../lab/node.js";
@@ -51,7 +52,7 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
 
   it("the commands and metrics show the clients, and a transfer harms none", async () => {
     const shown = async (...words: string[]) => (await lab().cli(...words)).stdout;
-    assert.match(await shown("sessions"), /Linux NFSv4\.1 nfs1/);
+    assert.match(await shown("sessions", "-o", "wide"), /Linux NFSv4\.1 nfs1/);
     assert.match(await shown("handles"), /demo:\/records/);
     assert.match(await shown("locks"), /demo:\/records.*advisory/);
     const node = await clients.serving();
@@ -64,6 +65,21 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
       () => {},
     );
     await clients.assertNothingLost();
+  });
+
+  it("a descriptor that opens nothing at the server outlives a kill", async () => {
+    const program =
+      'import os, sys; f = os.open("closed", os.O_PATH); print(flush=True); sys.stdin.read(); os.chmod(f"/proc/self/fd/{f}", 0o600)';
+    await script(guest, "touch closed", "/v4.1");
+    const { stdio, result } = guest.spawn(["python3", "-c", program], { cwd: "/v4.1" });
+    await once(stdio, "data");
+    const node = await clients.serving();
+    await clients.pauseOf(
+      () => node.kill(),
+      () => node.start(),
+    );
+    stdio.end();
+    assert.deepEqual([(await result).stderr, await script(guest, "stat -c %a /v4.2/closed")], ["", "600\n"]);
   });
 
   it("a kill pauses writes, opens and locks for at most 2 s, also if a third client dies with the node", async () => {

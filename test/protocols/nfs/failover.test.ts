@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { TestClient } from "../../filenode/world.js";
 import { type NfsTalker, type OpenFile, recordOf } from "./client.js";
 import * as ops from "./operations.js";
 import { HOST, type NfsWorld, useNfs } from "./world.js";
@@ -104,12 +105,44 @@ describe("NFS through failovers", () => {
     assert.equal(await a.read(file), "012");
   });
 
-  it("a closed file is stale at a node that has not seen it, and has the same filehandle by its name", async () => {
+  it("a closed file is found at every node, however its filehandle was learned", async () => {
+    const { a, world } = at;
+    const other = await TestClient.make(1).open(world.nodeOf("n3"));
+    const directory = await a.mkdir("d");
+    const foreign = async (path: string) => {
+      const { handle } = await other.openFile(path);
+      await other.must({ close: { handle: handle ?? null } }, { request: other.requestId() });
+    };
+    const ways = [
+      () => a.put("created", "text", directory),
+      async () => (await a.must(ops.putfh(directory), ops.symlink("l", "x"), ops.getfh))[2],
+      () => foreign("d/looked-up").then(() => a.lookUp("d/looked-up")),
+      async () => {
+        await foreign("d/listed");
+        const { entries } = await a.on(directory, ops.readdir(0n));
+        return entries.find(({ name }) => name === "listed")?.filehandle ?? assert.fail();
+      },
+    ];
+    const filehandles: Buffer[] = [];
+    for (const learn of ways) filehandles.push(await learn());
+    await a.must(...a.renaming(directory, "created", a.root, "renamed"));
+    await a.must(...a.renaming(a.root, "d", a.root, "e"));
+    for (let i = 0; i < 3; i++) {
+      await world.failOver();
+      for (const fh of filehandles) assert.deepEqual((await a.on(fh, ops.getattr)).filehandle, fh);
+    }
+  });
+
+  it("a closed file that another protocol has renamed is stale, and has the same filehandle by its new name", async () => {
     const { a, world } = at;
     const fh = await a.put("f", "text");
-    await world.failOver();
+    const other = await TestClient.make(1).open(world.nodeOf("n3"));
+    await other.must(
+      { rename: { share: "demo", path: "f", targetPath: "g" } },
+      { request: other.requestId() },
+    );
     assert.equal(await a.statusOn(fh, ops.getattr), "STALE");
-    assert.deepEqual(await a.lookUp("f"), fh);
+    assert.deepEqual(await a.lookUp("g"), fh);
     assert.equal((await a.on(fh, ops.getattr)).size, 4);
   });
 

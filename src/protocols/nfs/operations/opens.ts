@@ -137,21 +137,16 @@ async function openOnce(
       ? atPath(compound, current, (path) =>
           send({ open: { ...request, share, path }, expected: { fileId: current.fileId } }),
         )
-      : atEntry(compound, current, name, async (at, expected) => {
-          const response = await send({ open: { ...request, ...at }, expected });
-          entryOf(compound, current, { path: at.path, name }, response.open?.info ?? {});
-          return response;
-        });
+      : atEntry(compound, current, name, (at, expected) => send({ open: { ...request, ...at }, expected }));
   try {
     const reply = (await compound.change(current, sendOpen)).open ?? {};
-    // A stored response has nothing of the file but its id.
-    const info = reply.info?.posix ? reply.info : undefined;
-    const fileId = reply.info?.fileId ?? "";
-    const opened = { info: reply.info ?? null, maximalAccess: reply.maximalAccess ?? 0 };
-    return {
-      reply,
-      file: { export: current.export, fileId, info, opened, handle: reply.handle ?? undefined },
-    };
+    const info = reply.info ?? {};
+    const file =
+      name === null
+        ? { ...current, info: info.posix ? info : undefined }
+        : entryOf(compound, current, name, info);
+    const opened = { info, maximalAccess: reply.maximalAccess ?? 0 };
+    return { reply, file: { ...file, opened, handle: reply.handle ?? undefined } };
   } catch (thrown) {
     if (!(thrown instanceof HoldfastError) || NO_MATTER_OF_TYPE.has(thrown.code)) throw thrown;
     const found =

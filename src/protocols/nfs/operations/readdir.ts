@@ -5,7 +5,6 @@ import type { Compound, Operation } from "../compound.js";
 import { PSEUDO_ROOT, type ShareFile } from "../filehandles.js";
 import { atPath, entryOf } from "../files.js";
 import { COOKIE_END, FIRST_COOKIE, type Listed, Listing } from "../listings.js";
-import { childPath } from "../paths.js";
 import { NfsError } from "../wire/status.js";
 import { describe } from "./attributes.js";
 
@@ -81,24 +80,18 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
     fileId,
   } = directory;
   const key = [compound.client.clientId, principal, share, fileId].join("/");
-  const list = (asked: v1.IListRequest) =>
-    atPath(compound, directory, async (path) => {
-      const response = await compound.call(directory, {
-        list: { ...asked, share, path },
-        expected: { fileId },
-      });
-      return { path, page: response.list ?? {} };
-    });
+  const list = async (asked: v1.IListRequest) => {
+    const at = (path: string) =>
+      compound.call(directory, { list: { ...asked, share, path }, expected: { fileId } });
+    return (await atPath(compound, directory, at)).list ?? {};
+  };
   return {
-    listing: await listings.of(key, isStart, () => readNames(async (asked) => (await list(asked)).page)),
+    listing: await listings.of(key, isStart, () => readNames(list)),
     async filesOf(listed) {
-      const { path, page } = await list({ names: listed.map(({ name }) => name) });
-      const files = new Map<string, ShareFile>();
-      for (const info of page.entries ?? []) {
-        const name = info.name ?? "";
-        files.set(name, entryOf(compound, directory, { path: childPath(path, name), name }, info));
-      }
-      return files;
+      const { entries } = await list({ names: listed.map(({ name }) => name) });
+      return new Map(
+        (entries ?? []).map((info) => [info.name ?? "", entryOf(compound, directory, info.name ?? "", info)]),
+      );
     },
     end: () => listings.end(key),
   };

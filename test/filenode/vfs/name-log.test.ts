@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
+import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import { Prng } from "../../../src/testing/sim/prng.js";
+import { KEPT_BYTES, KEPT_SEGMENTS, NameLog, SEGMENT_BYTES } from "../../../src/vfs/name-log.js";
+import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
+import { TestTime } from "../world.js";
+
+const DIRECTORY = ".holdfast/names";
+
+describe("the log of names", () => {
+  let share: MemoryShare;
+  beforeEach(() => void (share = new MemoryShare()));
+  const logAt = (node: string, faults?: MemoryFaults) =>
+    new NameLog(() => new MemoryVfs(share, node, faults), node, new TestTime().runtime(1));
+  const namesOf = async (log: NameLog, fileId: string) => {
+    const names = [];
+    for await (const { name } of log.entriesOf(fileId)) names.push(name);
+    return names;
+  };
+  const segments = async () => (await new MemoryVfs(share, "n9").list(DIRECTORY, "", 100)).names;
+
+  it("gives another node the names of a file, the newest first, also after a power cut", async () => {
+    const [writer, reader] = [logAt("n1"), logAt("n2")];
+    assert.deepEqual(await namesOf(reader, "a"), []);
+    await writer.append("a", { directoryId: "", name: "first" });
+    assert.deepEqual(await namesOf(reader, "a"), ["first"]);
+    const odd = '\n["b","d","x"]\n';
+    await Promise.all([
+      writer.append("a", { directoryId: "d", name: odd }),
+      writer.append("ab", { directoryId: "d", name: "other" }),
+    ]);
+    share.powerCut(new Prng([1, 2, 3, 4]));
+    assert.deepEqual([await namesOf(reader, "a"), await namesOf(reader, "b")], [[odd, "first"], []]);
+  });
+
+  it("keeps a bounded number of bytes and of segments for each node", async () => {
+    await logAt("n11").append("kept", { directoryId: "", name: "f" });
+    const log = logAt("n1");
+    const count = KEPT_BYTES / SEGMENT_BYTES + 2;
+    for (let i = 0; i < count; i++)
+      await log.append(`${i}`, { directoryId: "", name: "n".repeat(SEGMENT_BYTES) });
+    assert.deepEqual([(await namesOf(log, "0")).length, (await namesOf(log, `${count - 1}`)).length], [0, 1]);
+    for (let i = 0; i < KEPT_SEGMENTS + 2; i++) await logAt("n1").append("a", { directoryId: "", name: "f" });
+    assert.deepEqual([(await segments()).length, await namesOf(log, "kept")], [KEPT_SEGMENTS + 1, ["f"]]);
+  });
+
+  it("fails nothing on a full share, and goes on afterwards", async () => {
+    let isFull = true;
+    const log = logAt("n1", () => {
+      if (isFull) throw new HoldfastError(ErrorCode.DISK_FULL, "full");
+    });
+    await log.append("a", { directoryId: "", name: "lost" });
+    isFull = false;
+    await log.append("a", { directoryId: "", name: "f" });
+    assert.deepEqual(await namesOf(log, "a"), ["f"]);
+  });
+
+  it("skips damaged records", async () => {
+    const random = new Prng([5, 6, 7, 8]);
+    const vfs = new MemoryVfs(share, "n1");
+    await logAt("n1").append("a", { directoryId: "", name: "f" });
+    const pieces = ['["a",', '"x"', ",", "]", "\n", "1", "null", "\0", "[", '"'];
+    const damaged = Array.from({ length: 5000 }, () => pieces[random.below(pieces.length)]).join("");
+    await (await vfs.create(`${DIRECTORY}/junk`)).write(0, Buffer.from(damaged));
+    assert.deepEqual(
+      (await namesOf(logAt("n2"), "a")).filter((name) => name === "f"),
+      ["f"],
+    );
+  });
+});
