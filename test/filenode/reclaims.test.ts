@@ -109,6 +109,46 @@ describe("reclaims under a delegation", () => {
     assert.equal(await log.rounds(() => alice.read(open)), 0);
   });
 
+  it("the first writes through reclaimed handles share that commit, also under a new channel sequence", async () => {
+    await begin(20);
+    alice.channelSequence = 1;
+    const opens: v1.IOpenReply[] = [];
+    for (let n = 0; n < 20; n++) opens.push(await reclaim(n));
+    const delegated = opens.slice(DELEGATE_AFTER);
+    const writeAll = async () => {
+      for (const open of delegated) await alice.write(open, 0, "text");
+    };
+    assert.equal(await log.rounds(writeAll), 1);
+    assert.equal(inState(19)?.channelSequence, 1);
+    alice.channelSequence = 0;
+    await alice.refused(ErrorCode.FILE_NOT_AVAILABLE, {
+      write: { handle: delegated[0]?.handle ?? null, data: Buffer.from("old") },
+    });
+  });
+
+  for (const when of ["before", "after"])
+    it(`such a write breaks a lease that another client has got ${when} the commit`, async () => {
+      await begin(8);
+      const leased = (client: TestClient, tag: number) =>
+        client.openFile("shared", {
+          createGuid: numbered(tag, 99),
+          desiredAccess: access.readData | (tag === 2 ? access.writeData : 0),
+          lease: { ...leaseOf(99), state: 3 },
+        });
+      ids[99] = (await leased(alice, 2)).handle?.persistent as Uint8Array;
+      await failOver();
+      for (let n = 0; n < DELEGATE_AFTER; n++) await reclaim(n);
+      const open = await reclaim(99);
+      assert.equal(inState(99)?.connected, false);
+      if (when === "after") await pass(LINGER_MS);
+      assert.equal((await leased(bob, 3)).lease?.state, 3);
+      await alice.write(open, 0, "text");
+      assert.deepEqual(
+        bob.notices.map(({ leaseBreak }) => leaseBreak?.breakTo),
+        [0],
+      );
+    });
+
   it("a repeat of the call gets the same handle", async () => {
     await underDelegation();
     const id = alice.requestId();

@@ -1,4 +1,5 @@
 /** Reclaims that a node decides under its session's delegation (semantics.md C14). */
+import { sequenceAge } from "../../wire/channel-sequence.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
@@ -39,23 +40,28 @@ export async function reclaimLocally(
   // The state has yet to hear of its reclaim, or of its close.
   if (session.handles.has(key) || session.closesInFlight.has(key)) return null;
   Object.assign(open.handle, { sessionId: session.id, volatileId: under.nextNumber, replayEligible: false });
+  // It is committed with the reclaim. Otherwise the next request on each handle would await a commit of its own (semantics.md B4).
+  const channelSequence = reclaim.channelSequence ?? 0;
+  if (sequenceAge(open.handle.channelSequence ?? 0, channelSequence) === "newer")
+    open.handle.channelSequence = channelSequence;
   takeHandle(core, session, { open, revision: core.revision });
   const handle = session.handles.get(key);
   if (handle === undefined) return null;
   handle.commitState.reclaimed = { request: reclaim.request ?? null, result: open, isCommitted: false };
-  record(core, session, under, handle);
+  record(core, under, handle, channelSequence);
   return { open };
 }
 
 /** Reclaims share a command until it is sent. */
-function record(core: NodeCore, session: OwnedSession, under: Delegation, handle: OpenHandle): void {
+function record(core: NodeCore, under: Delegation, handle: OpenHandle, channelSequence: number): void {
+  const { session } = handle;
   const last = core.deferred.commandsOf(session.id).at(-1);
-  const shared =
-    last?.useDelegation?.id === under.id && core.deferred.isUnsent(last) && last.useDelegation.reclaimed;
+  const use = last !== undefined && core.deferred.isUnsent(last) ? last.useDelegation : null;
+  const shared = use?.id === under.id && use.channelSequence === channelSequence && use.reclaimed;
   const id = handle.record.id as Uint8Array;
   const number = under.nextNumber++;
   if (shared && shared.length < limits.reclaimsPerCommandMax) return void shared.push(id);
-  const useDelegation = { fence: session.fence(), id: under.id, number, reclaimed: [id] };
+  const useDelegation = { fence: session.fence(), id: under.id, number, channelSequence, reclaimed: [id] };
   void core.deferred.linger(session.id, { useDelegation }, (result) =>
     committed(core, session, useDelegation, result),
   );
@@ -69,10 +75,13 @@ function committed(
 ): void {
   // After an error the session has left this node. Its handles are reclaimed again where it goes.
   const closed = new Set((error ? reclaimed : (reclaims?.closed ?? [])).map(idKey));
+  // After later events it may be out of date.
+  const unleased = new Set((revision ?? 0) < core.revision ? [] : reclaims?.unleased?.map(idKey));
   for (const [i, id] of reclaimed.entries()) {
     const handle = session.handles.get(idKey(id));
     if (handle?.record.volatileId !== number + i || !handle.commitState.reclaimed) continue;
     handle.commitState.reclaimed.isCommitted = true;
+    if (unleased.has(handle.key)) handle.openFile.leasesBroken(handle.record.leaseKey);
     if (!closed.has(handle.key)) continue;
     dropHandle(core, handle);
     if (!error) session.notify({ handleClosed: id });

@@ -8,9 +8,11 @@ import { LeaseBit } from "../../wire/lease-state.js";
 import { limits } from "../../wire/limits.js";
 import { idOf } from "../ids.js";
 import { FOR_RECLAIMS, successorOf, updateDelegation } from "../steps/delegation-rows.js";
+import { endsNoLease } from "../steps/breaks.js";
 import { pendingCloseOf } from "../steps/bulk-close.js";
 import { openResult } from "../steps/new-handle.js";
 import { resumeHandle } from "../steps/resuming.js";
+import { advanceSequence } from "../steps/using.js";
 import { barrierOf } from "../steps/write-barriers.js";
 import type { HandleRow } from "../tables/handle-row.js";
 import type { SessionRow } from "../tables/sessions.js";
@@ -51,7 +53,7 @@ export function recordReclaims(
   tx: Tx,
   session: SessionRow,
   delegation: v1.IDelegation | undefined,
-  { id, number, reclaimed }: Decoded<v1.IUseDelegation>,
+  { id, number, reclaimed, channelSequence }: Decoded<v1.IUseDelegation>,
 ): v1.ICommandResult {
   const nextNumber = number + reclaimed.length;
   const isFirst = delegation !== undefined && number >= (delegation.nextNumber ?? 0);
@@ -61,15 +63,19 @@ export function recordReclaims(
     return fail(ErrorCode.INVALID_ARGUMENT, `reclaims ${id} ${number} ${reclaimed.length}`);
   if (isFirst) updateDelegation(tx, session, delegation, { nextNumber });
   const closed: Uint8Array[] = [];
+  const unleased: Uint8Array[] = [];
   const tails: v1.IOpenResult[] = [];
   for (const [i, handleId] of reclaimed.entries()) {
     const handle = tx.store.handles.byId.get(idOf(handleId));
     const volatileId = number + i;
-    if (isFirst && handle !== undefined && isReclaimable(tx, session, handle))
+    if (isFirst && handle !== undefined && isReclaimable(tx, session, handle)) {
       resumeHandle(tx, session, handle, { keepReplayEligible: false, volatileId });
+      advanceSequence(tx, handle, channelSequence);
+    }
     if (!handle?.isOpen || handle.volatileId !== volatileId) closed.push(new Uint8Array(handleId));
     else if (barrierOf(tx, handle.share, handle.fileId) !== null)
       tails.push({ ...openResult(tx, handle, false), reconnected: true });
+    else if (endsNoLease(tx, handle)) unleased.push(new Uint8Array(handleId));
   }
-  return { reclaims: { closed, tails } };
+  return { reclaims: { closed, tails, unleased } };
 }
