@@ -127,7 +127,7 @@ describe("reclaims under a delegation", () => {
   });
 
   for (const when of ["before", "after"])
-    it(`such a write breaks a lease that another client has got ${when} the commit`, async () => {
+    it(`such a write breaks a lease that another client has got under the same key ${when} the commit`, async () => {
       await begin(8);
       const leased = (client: TestClient, tag: number) =>
         client.openFile("shared", {

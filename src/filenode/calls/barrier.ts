@@ -62,7 +62,7 @@ export async function untilBarrierLifted(
         call,
         { breakLeases: { fence, handleId, operation: "write", end } },
         ({ effect }) => {
-          handle.openFile.leasesBroken(handle.record.leaseKey);
+          handle.openFile.leasesBroken(handle.record);
           barrier.opened(effect?.tailClosed ? (effect.tailFrom ?? 0) : null);
         },
       );

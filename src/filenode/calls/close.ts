@@ -43,7 +43,7 @@ function deferClose(core: NodeCore, handle: OpenHandle, closeHandle: v1.ICloseHa
  */
 async function recallHandles(core: NodeCore, call: Call, handle: OpenHandle): Promise<void> {
   const { record, openFile } = handle;
-  if (!record.deleteOnCloseInitial || isSole(handle) || !openFile.leasesPossible(record.leaseKey)) return;
+  if (!record.deleteOnCloseInitial || isSole(handle) || !openFile.leasesPossible(record)) return;
   const breakLeases = { fence: call.session.fence(), handleId: record.id ?? null, operation: "delete" };
   await executeToEnd(core, call, { breakLeases });
 }

@@ -103,7 +103,7 @@ export async function asWrite(
   // for writes in flight, and a lease holder may have to write there before it acknowledges a break. The two
   // would deadlock.
   for (let allowed = false; ; ) {
-    if (file.leasesPossible(handle.record.leaseKey)) {
+    if (file.leasesPossible(handle.record)) {
       await breakLeases(core, call, handle);
       allowed = false;
     } else if (file.barrier.against(end, allowed) === null) break;
@@ -136,7 +136,7 @@ export async function asWrite(
 async function breakLeases(core: NodeCore, call: Call, handle: OpenHandle): Promise<void> {
   const handleId = handle.record.id ?? null;
   const command = { breakLeases: { fence: call.session.fence(), handleId, operation: "write" } };
-  await executeToEnd(core, call, command, () => handle.openFile.leasesBroken(handle.record.leaseKey));
+  await executeToEnd(core, call, command, () => handle.openFile.leasesBroken(handle.record));
   handle.record = { ...handle.record, replayEligible: false };
 }
 

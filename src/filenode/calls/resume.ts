@@ -167,8 +167,7 @@ function prepare(core: NodeCore, handle: OpenHandle, broken: v1.ICommandResult |
   const open = async () => (handle.closed || handle.record.directory ? null : descriptor(core, handle));
   (handle.session.record.previousOwner ? core.afterTakeover(handle.share, open) : open()).catch(() => {});
   // Anything but DONE: another client has to be waited for, and the write asks again.
-  if (broken?.effect?.status === v1.EffectResult.Status.DONE)
-    handle.openFile.leasesBroken(handle.record.leaseKey);
+  if (broken?.effect?.status === v1.EffectResult.Status.DONE) handle.openFile.leasesBroken(handle.record);
 }
 
 /** The response for one handle, as its own reconnect would get it. */

@@ -212,7 +212,7 @@ function isLocalChange(core: NodeCore, handle: OpenHandle): boolean {
   const { delegated } = handle.commitState;
   if (delegated === null || delegated.hasEffects || !isSoleAndSettled(core, handle, 1)) return false;
   return (
-    !handle.openFile.leasesPossible(handle.record.leaseKey) &&
+    !handle.openFile.leasesPossible(handle.record) &&
     core.delegations.isFree(handle.session, delegated.under, handle)
   );
 }

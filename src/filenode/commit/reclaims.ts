@@ -81,7 +81,7 @@ function committed(
     const handle = session.handles.get(idKey(id));
     if (handle?.record.volatileId !== number + i || !handle.commitState.reclaimed) continue;
     handle.commitState.reclaimed.isCommitted = true;
-    if (unleased.has(handle.key)) handle.openFile.leasesBroken(handle.record.leaseKey);
+    if (unleased.has(handle.key)) handle.openFile.leasesBroken(handle.record);
     if (!closed.has(handle.key)) continue;
     dropHandle(core, handle);
     if (!error) session.notify({ handleClosed: id });

@@ -1,10 +1,9 @@
 import { sleep } from "../../runtime/wait.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
-import { sameBytes } from "../../wire/same-bytes.js";
 import { v1 } from "../../wire/index.js";
 import type { NodeCore } from "../core.js";
 import { descriptor } from "./handles.js";
-import type { OpenFile } from "./open-file.js";
+import { leaseIdOf, type OpenFile } from "./open-file.js";
 import type { OpenHandle } from "../sessions/sessions.js";
 
 /** A file node learns of an event at another node within this time. */
@@ -108,11 +107,11 @@ function grantedOn(
   record: v1.IHandleRecord,
   sessionId: number | null | undefined,
 ): void {
-  file.leaseGranted(record.leaseKey ?? new Uint8Array(0));
+  file.leaseGranted(record);
   const nowMs = core.options.runtime.clock.monotonicMs();
   const sinceMs = core.sessions.has(sessionId ?? 0) ? nowMs : nowMs - HEARD_WITHIN_MS;
   for (const writer of file.writers) {
-    if (sameBytes(writer.record.leaseKey, record.leaseKey)) continue;
+    if (leaseIdOf(writer.record) === leaseIdOf(record)) continue;
     if (!file.isWriting(writer) && writer.wroteMs <= sinceMs) continue;
     const handleId = writer.record.id ?? null;
     const breakLeases = { fence: writer.session.fence(), handleId, operation: "write" };

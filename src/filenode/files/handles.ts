@@ -40,7 +40,7 @@ export function takeHandle(core: NodeCore, session: OwnedSession, result: v1.ICo
     handle.commitState.granted(record);
     if (record.sole) openFile.sole = handle;
     if (open.unleased) {
-      openFile.leasesBroken(record.leaseKey);
+      openFile.leasesBroken(record);
       core.files.unlisted.add(openFile);
     }
   }

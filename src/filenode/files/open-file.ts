@@ -2,6 +2,7 @@ import type { LockCheck } from "../../coordinator/api.js";
 import { keepLast } from "../../runtime/keep-last.js";
 import { Signal } from "../../runtime/signal.js";
 import { WriteBarrier } from "./write-barrier.js";
+import type { v1 } from "../../wire/index.js";
 import { idKey } from "../ids.js";
 
 /** An I/O in flight. */
@@ -10,6 +11,13 @@ interface RunningIo {
   readonly offset: number;
   readonly length: number;
   readonly write: boolean;
+}
+
+type Leased = Pick<v1.IHandleRecord, "clientGuid" | "leaseKey">;
+
+/** Two clients may choose the same key (semantics.md F3). Empty: the handle has no lease. */
+export function leaseIdOf({ clientGuid, leaseKey }: Leased): string {
+  return leaseKey?.length ? idKey(clientGuid) + idKey(leaseKey) : "";
 }
 
 /** What this node knows of a file that it has or had open: its own I/O in flight, and what that has to wait for. */
@@ -25,7 +33,7 @@ export class OpenFile<Handle = unknown> {
   readonly barrier = new WriteBarrier();
   /** Handles that have written here since they were opened. */
   readonly writers = new Set<Handle>();
-  /** How many of the grants were broken for writes under a lease key. */
+  /** How many of the grants were broken for writes under a lease. */
   private readonly broken = new Map<string, number>();
   private readonly running = new Set<RunningIo>();
   private readonly ended = new Signal();
@@ -42,21 +50,21 @@ export class OpenFile<Handle = unknown> {
     return this.lockCheck({ share: this.share, fileId: this.fileId, handleId, offset, length, write });
   }
 
-  /** True when leases may conflict with a write of a handle with this lease key. */
-  leasesPossible(key: Uint8Array | null | undefined): boolean {
-    return (this.broken.get(idKey(key)) ?? 0) < this.leaseGrants;
+  /** True when leases may conflict with a write of this handle. */
+  leasesPossible(handle: Leased): boolean {
+    return (this.broken.get(leaseIdOf(handle)) ?? 0) < this.leaseGrants;
   }
 
   /** All leases of others that were granted until now are broken. */
-  leasesBroken(key: Uint8Array | null | undefined): void {
-    this.broken.set(idKey(key), this.leaseGrants);
+  leasesBroken(handle: Leased): void {
+    this.broken.set(leaseIdOf(handle), this.leaseGrants);
   }
 
-  /** There is a lease now that a write may have to break: not one under the same key. */
-  leaseGranted(key: Uint8Array): void {
-    const ownAlone = !this.leasesPossible(key);
+  /** There is a lease now that a write may have to break: not one under the same lease. */
+  leaseGranted(handle: Leased): void {
+    const ownAlone = !this.leasesPossible(handle);
     this.leaseGrants += 1;
-    if (ownAlone) this.leasesBroken(key);
+    if (ownAlone) this.leasesBroken(handle);
   }
 
   /** True while a write of this handle is in flight. */
