@@ -134,7 +134,11 @@ export class NameLog {
 
   private async readAt(name: string, offset: number, length: number): Promise<Uint8Array> {
     const file = await this.vfs().open(`${DIRECTORY}/${name}`, { write: false });
-    return file.read(offset, length).finally(() => file.close());
+    try {
+      return await file.read(offset, length);
+    } finally {
+      await file.close();
+    }
   }
 }
 

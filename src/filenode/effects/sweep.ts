@@ -44,6 +44,7 @@ async function clearRemoved(
   vfs: Vfs,
   pendingNow: () => Promise<ReadonlySet<number>>,
 ): Promise<void> {
+  if ((await vfs.stat(EFFECTS_DIRECTORY)) === null) return;
   const found: string[] = [];
   for await (const names of vfs.names(EFFECTS_DIRECTORY, { withRemoved: true }))
     found.push(...names.filter(isRemoved));

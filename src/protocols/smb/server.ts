@@ -1,6 +1,5 @@
 import type { Socket } from "node:net";
 import { RejectionLog } from "../../auth/users/rejection-log.js";
-import type { Runtime } from "../../runtime/api.js";
 import { readInto } from "../../runtime/read-into.js";
 import { limits } from "../../wire/limits.js";
 import { doneWith } from "../../wire/piece.js";

@@ -18,7 +18,7 @@ export function bytesOf(write: (to: XdrWriter) => unknown): Buffer {
 export function op<Result = undefined>(
   name: OpName | number,
   write: (args: XdrWriter) => unknown = () => {},
-  read = (_: XdrReader) => undefined as Result,
+  read: (result: XdrReader) => Result = () => undefined as Result,
 ): Operation<Result> {
   return { opcode: typeof name === "number" ? name : Op[name], args: bytesOf(write), read };
 }
