@@ -54,7 +54,7 @@ describe("programs on NFS mounts of Linux 6.1 notice no failover", function () {
     const shown = async (...words: string[]) => (await lab().cli(...words)).stdout;
     assert.match(await shown("sessions", "-o", "wide"), /Linux NFSv4\.1 nfs1/);
     assert.match(await shown("handles"), /demo:\/records/);
-    assert.match(await shown("locks"), /demo:\/records.*advisory/);
+    assert.match(await shown("locks"), /to end +exclusive, advisory/);
     const node = await clients.serving();
     const metrics = await (await fetch(`http://${node.http}/metrics`)).text();
     assert.match(metrics, /nfs_clients\S* 2\n/);
