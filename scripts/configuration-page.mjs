@@ -11,7 +11,7 @@ A YAML file, given with \`holdfast node --config FILE\`. [deploy/n1.yaml](../dep
 whether a file is right, and starts nothing. A field that is not in these tables is refused.
 
 A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000\`) and, above both, on the command line (\`--set
-options.leaseMs=2000\`): \`name\`, \`data\`, \`store\`, \`audit.file\`, \`deferCommits\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, and what stands
+options.leaseMs=2000\`): \`name\`, \`data\`, \`store\`, \`audit.file\`, \`deferCommits\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, \`nfs.listen\`, and what stands
 below \`dav\`, \`listen\`, \`advertise\`, \`tls\` and \`options\`, but for \`tls.operators\`.
 
 Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. A required field below \`smb\`, \`dav\`, \`console\` or \`tls\`

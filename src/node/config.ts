@@ -153,7 +153,7 @@ function setPath(raw: Record<string, unknown>, path: string, text: string): void
 function scalar(text: string, field: string): unknown {
   if (field === "trustedProxies" || field === "corsOrigins")
     return text.split(/[\s,]+/).filter((each) => each !== "");
-  if (field !== "insecure") return text;
+  if (field !== "insecure" && field !== "deferCommits") return text;
   return text === "true" ? true : text === "false" ? false : text;
 }
 

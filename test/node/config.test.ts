@@ -192,7 +192,8 @@ describe("node configuration", () => {
         HOLDFAST_NODE_DATA: "/other",
         HOLDFAST_ENDPOINTS: "x",
       };
-      const config = loadConfig({ file, env, settings: ["options.leaseMs=1300"] });
+      const config = loadConfig({ file, env, settings: ["options.leaseMs=1300", "deferCommits=false"] });
+      assert.equal(config.deferCommits, false);
       assert.equal(config.options.leaseMs, 1300);
       assert.equal(config.options.tickMs, 21);
       assert.equal(config.data, "/other");
