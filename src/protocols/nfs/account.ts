@@ -22,19 +22,19 @@ export class Account {
   private isLost = false;
 
   constructor(
-    { node, runtime }: NfsParts,
+    parts: NfsParts,
     { clientId, address }: { readonly clientId: bigint; readonly address: string },
     principal: string,
     /** The session is not served here any more. */
     private readonly onLost: (reason: string) => void,
   ) {
-    this.sessionId = fileSessionIdOf(clientId, principal);
+    this.sessionId = fileSessionIdOf(parts.clusterUid(), clientId, principal);
     const ingress = { address, encrypted: false };
     const peer = { principal, address, ingress, protocol: "nfs", resumesById: true };
-    this.channel = node.connect(peer, ({ notice }) => {
+    this.channel = parts.node.connect(peer, ({ notice }) => {
       if (notice?.closing || notice?.moveTo) this.lose(notice.closing || "its session has moved");
     });
-    this.caller = new Caller(this.channel, runtime, (error) => this.lostBy(error));
+    this.caller = new Caller(this.channel, parts.runtime, (error) => this.lostBy(error));
   }
 
   /** Null before `open` or `resume`. */

@@ -18,9 +18,15 @@ export function clientIdOf(guid: Buffer, verifier: Buffer): bigint {
   return digestOf(8, guid.toString("hex"), verifier.toString("hex")).readBigUInt64BE();
 }
 
-/** Of the file node's session in which a client acts as this principal. */
-export function fileSessionIdOf(clientId: bigint, principal: string): number {
-  return limits.proposedSessionIdMin + Number(digestOf(8, clientId, principal).readBigUInt64BE() >> 12n);
+/**
+ * Of the file node's session in which a client acts as this principal. A restored cluster has another uid, and may lack locks that
+ * the client holds: it has to learn that its state is gone.
+ */
+export function fileSessionIdOf(clusterUid: string, clientId: bigint, principal: string): number {
+  return (
+    limits.proposedSessionIdMin +
+    Number(digestOf(8, clusterUid, clientId, principal).readBigUInt64BE() >> 12n)
+  );
 }
 
 /** sessionid4. */

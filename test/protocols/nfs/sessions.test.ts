@@ -109,6 +109,17 @@ describe("NFS clients and sessions", () => {
     assert.equal(await a.status(), "BADSESSION");
   });
 
+  it("a cluster of another uid, as after a restore, tells a client that its state is gone, and frees it", async () => {
+    const { a, world } = at;
+    const file = await a.create("f");
+    await a.on(file.fh, ops.lock(file.stateid));
+    world.clusterUid = "1".repeat(32);
+    await world.failOver();
+    assert.equal(await a.status(), "BADSESSION");
+    await a.mount();
+    assert.equal(await (await world.mount("b")).statusOn(file.fh, ops.lockt()), "OK");
+  });
+
   it("an unmount ends the session, and the host mounts again under the same id", async () => {
     const { a } = at;
     await a.create("f");

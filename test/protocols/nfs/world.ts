@@ -24,6 +24,7 @@ export class NfsWorld extends World {
   readonly audited: AuditEntry[] = [];
   /** The node that has the virtual IP. */
   serving = "n1";
+  clusterUid = "0".repeat(32);
   rights: (principal: string, share: string) => ShareRight = () => "write";
   private readonly other = new MemoryShare(() => 1_700_000_000_000);
   private readonly exposures = new Map<string, Exposure>();
@@ -59,7 +60,7 @@ export class NfsWorld extends World {
       runtime: { ...this.time.runtime(99), log: this.log, audit },
       node: Object.create(this.nodeOf(name).node, { exposureOf: { value: exposureOf } }) as FileNode,
       shares: () => ["demo", "other"],
-      clusterUid: () => "0".repeat(32),
+      clusterUid: () => this.clusterUid,
       revision: () => this.revision,
     };
   }
