@@ -22,9 +22,9 @@ export interface MemoryInode {
   createdMs: number;
   createdTicks: number;
   links: number;
-  readonly number: number;
+  readonly number?: number;
   /** Stands for ctime: the share's count of changes at its last one. */
-  changed: number;
+  changed?: number;
   accessedMs?: number;
   labels?: PosixLabels;
   /** Of a symbolic link. */
