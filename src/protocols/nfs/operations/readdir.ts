@@ -97,7 +97,7 @@ async function entriesOf(compound: Compound, directory: ShareFile, isStart: bool
   };
 }
 
-async function readNames(list: (asked: v1.IListRequest) => Promise<v1.IListReply>): Promise<Listing> {
+export async function readNames(list: (asked: v1.IListRequest) => Promise<v1.IListReply>): Promise<Listing> {
   const listing = new Listing();
   for (let page: v1.IListReply = { more: true, listing: 1 }; page.more; ) {
     page = await list({ namesOnly: true, after: page.after ?? "", listing: page.listing ?? 0 });
