@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { askAny } from "../../src/admin/ask.js";
 import { consoleOnLoopback } from "../../src/cli/commands/console.js";
 import { makeContext } from "../../src/cli/context.js";
@@ -71,6 +71,11 @@ async function keepPicture(page: Page, name: string): Promise<void> {
   const directory = process.env["PICTURES"];
   if (directory !== undefined)
     await page.screenshot({ path: join(directory, `${name}.png`), fullPage: true });
+}
+
+/** An element that is drawn again while it is measured has no box. */
+function placeOf(element: Locator): Promise<object> {
+  return until("the element to be drawn", WITHIN_MS, () => element.boundingBox());
 }
 
 /** The console that nodes serve, for people who sign in. */
@@ -254,7 +259,7 @@ describe("a node's console", function () {
       const row = page.locator("tbody tr", { hasText: "kept.txt" });
       const button = row.getByRole("button", { name: "Close…" });
       await button.waitFor();
-      const place = await button.boundingBox();
+      const place = await placeOf(button);
       const tools = await page.context().newCDPSession(page);
       await tools.send("Performance.enable", { timeDomain: "threadTicks" });
       const measured = async () => {
@@ -300,7 +305,7 @@ describe("a node's console", function () {
       const drawn = await page.evaluate<number>("globalThis.drawn");
       assert.ok(drawn <= words * ROWS_A_PAGE, `${drawn} rows drawn, ${told}`);
       assert.equal(await page.evaluate("globalThis.moves"), 0);
-      assert.deepEqual(await button.boundingBox(), place);
+      assert.deepEqual(await placeOf(button), place);
 
       const newest = await session.open("demo:/newest.txt", { disposition: "open-if" });
       await page.getByRole("button", { name: "Show 1 newer" }).click();
@@ -328,14 +333,14 @@ describe("a node's console", function () {
       await row.getByRole("button", { name: "Close…" }).click();
       const question = page.getByRole("heading", { name: /^Close this file of/ });
       await question.waitFor();
-      const place = await row.boundingBox();
+      const place = await placeOf(row);
       const scrolled = await page.evaluate<number>("scrollY");
       assert.ok(scrolled > 0);
       const live = page.evaluate(LIVE_ELSEWHERE);
       await cluster.kill("n1");
       await live;
       assert.equal(await page.evaluate("scrollY"), scrolled);
-      assert.deepEqual(await row.boundingBox(), place);
+      assert.deepEqual(await placeOf(row), place);
       assert.ok(await question.isVisible());
       await page.getByRole("button", { name: "Close the file" }).click();
       await row.waitFor({ state: "detached" });
