@@ -8,19 +8,21 @@ export interface Call {
   readonly line: string;
 }
 
-/** The calls that can reach a file server. */
+/** The calls that can reach an SMB server. */
 const CALLS = [
   ...["openat", "close", "read", "write", "pread64", "pwrite64", "copy_file_range", "fsync", "fdatasync"],
   ...["ftruncate", "fallocate", "flock", "fcntl", "getdents64", "newfstatat", "statx", "access", "chdir"],
   ...["mkdir", "mkdirat", "rmdir", "unlink", "unlinkat", "rename", "renameat", "renameat2", "link", "linkat"],
   ...["chmod", "fchmod", "fchmodat", "utimensat", "dup2", "lseek"],
-  ...["symlink", "symlinkat", "readlinkat", "fchown", "fchownat", "lchown"],
 ];
 
+/** Those that reach only an NFS server. */
+export const NFS_CALLS = ["symlink", "symlinkat", "readlinkat", "fchown", "fchownat", "lchown"];
+
 /** Programs hide or reword errors, and say nothing of waits. Before a command, these words record both in `file`. */
-export function strace(file: string): string[] {
+export function strace(file: string, more: readonly string[] = []): string[] {
   const format = ["-qq", "-ttt", "-T", "-y", "-s0", "--signal=none", "--status=successful,failed"];
-  return ["strace", "-f", ...format, `--trace=${CALLS.join(",")}`, "-o", file];
+  return ["strace", "-f", ...format, `--trace=${[...CALLS, ...more].join(",")}`, "-o", file];
 }
 
 const LINE = /^\d+ +([\d.]+) (\w+)\(.*\) += (?:(?:-1|\?) (E\w+))?.* <([\d.]+)>$/;

@@ -29,6 +29,7 @@ export class Workload {
     private readonly guest: Guest,
     private readonly points: readonly [string, string],
     private readonly programs: Readonly<Record<string, Program>>,
+    private readonly moreCalls: readonly string[],
   ) {
     this.#tree = join(guest.shared, "tree");
   }
@@ -45,8 +46,9 @@ export class Workload {
     guest: Guest,
     points: readonly [string, string],
     programs: Readonly<Record<string, Program>>,
+    moreCalls: readonly string[] = [],
   ): Promise<Workload> {
-    const workload = new Workload(lab, guest, points, programs);
+    const workload = new Workload(lab, guest, points, programs, moreCalls);
     // Linux makes one name at a time in a directory: in a common one, a program would wait for all others.
     await guest.must(["mkdir", ...Object.keys(programs)], { cwd: points[1] });
     await lab.client.must(bash(MAKE_TREE), { env: { TREE: workload.#tree } });
@@ -104,7 +106,10 @@ export class Workload {
     const [a, b] = turn % 2 === 0 ? this.points : this.points.toReversed();
     const env = { A: `${a}/${name}`, B: `${b}/${name}`, NOBRL: `${a}-nobrl/${name}`, TREE: this.#tree };
     const trace = join(this.guest.shared, name.replace("/", "-"));
-    const command = [...strace(trace), ...bash(`mkdir $A; cd $A; ${this.programs[program]?.run}`)];
+    const command = [
+      ...strace(trace, this.moreCalls),
+      ...bash(`mkdir $A; cd $A; ${this.programs[program]?.run}`),
+    ];
     const result = await this.guest.run(command, { env: { ...env, LC_ALL: "C" }, timeoutMs: Infinity });
     const calls = callsOf(readFileSync(trace, "utf8"));
     if (calls.length === 0) throw new Error(`strace has recorded nothing of ${name}: ${result.stderr}`);

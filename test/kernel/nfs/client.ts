@@ -16,6 +16,7 @@ import { until } from "../../until.js";
 import { PACKAGES } from "../client.js";
 import { errorsOf } from "../errors.js";
 import type { Round } from "../programs.js";
+import { NFS_CALLS } from "../trace.js";
 import { Workload } from "../workload.js";
 import { Writer, writerRepeating } from "../writer.js";
 import { NFS_PROGRAMS } from "./programs.js";
@@ -83,7 +84,7 @@ export class NfsClients {
   ) {}
 
   static async start(lab: Lab, guest: Guest): Promise<NfsClients> {
-    const workload = await Workload.on(lab, guest, POINTS, NFS_PROGRAMS);
+    const workload = await Workload.on(lab, guest, POINTS, NFS_PROGRAMS, NFS_CALLS);
     const writer = new Writer(guest, POINTS[0], "records", writerRepeating([]));
     await writer.progress();
     const rival = new Writer(guest, POINTS[1], "records", RIVAL);
