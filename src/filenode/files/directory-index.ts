@@ -2,7 +2,7 @@
  * Finds a directory by its id (semantics.md P9). `.holdfast/directories/ID` is a symbolic link with the text `PARENT-ID/NAME`: one
  * system call writes it whole, and one fsync serves a listing. The ancestors of a directory that has an entry have one too.
  *
- * A rename moves the directory, and then looks for its entry. Whoever makes an entry writes it, and then looks for the directory.
+ * A rename moves the directory, and then looks for its entry. A node that makes an entry writes it, and then looks for the directory.
  * So one of the two sees the other. An entry is only a hint: the path that it gives is checked by a stat.
  */
 import { keepLast } from "../../runtime/keep-last.js";
