@@ -80,6 +80,19 @@ describe("NFS through failovers", () => {
     assert.equal(await a.read(await a.open("f")), "new");
   });
 
+  it("a repeated remove succeeds although its directory has another path by then", async () => {
+    const { a, world } = at;
+    const directory = await a.mkdir("d");
+    await a.put("f", "text", directory);
+    a.loseNextResponse(async () => {
+      await world.failOver();
+      const b = await world.mount("b");
+      await b.must(...b.renaming(b.root, "d", b.root, "e"));
+    });
+    await a.on(directory, ops.remove("f"));
+    assert.deepEqual(await a.list(directory), []);
+  });
+
   it("a repeated refusal is a refusal", async () => {
     const { a, world } = at;
     await a.put("f", "text");
