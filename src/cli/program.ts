@@ -20,11 +20,14 @@ import { addShares } from "./program/shares.js";
 import { addUsers } from "./program/users.js";
 import { usageError } from "./usage-error.js";
 
-const EXIT_TABLE = `
+/** Those of every command whose help names no others. */
+export const EXIT_CODES = `Exit codes: 0 ok, 1 failure, 2 usage, 3 degraded, 4 unavailable or no quorum,
+5 precondition failed, 6 nothing to change, 7 outcome unknown, 124 timed out.`;
+
+const AFTER = `
 Run "holdfast COMMAND --help" for options and examples. To begin: holdfast up
 
-Exit codes: 0 ok, 1 failure, 2 usage, 3 degraded, 4 unavailable or no quorum,
-5 precondition failed, 6 nothing to change, 7 outcome unknown, 124 timed out.`;
+${EXIT_CODES}`;
 
 /** The whole command line. */
 export function buildProgram(): Command {
@@ -40,7 +43,7 @@ export function buildProgram(): Command {
     .option("--tls-cert <file>", "client certificate (or HOLDFAST_TLS_CERT)")
     .option("--tls-key <file>", "client key (or HOLDFAST_TLS_KEY)")
     .option("--stale", "read the contacted node's local state, without a quorum")
-    .addHelpText("after", EXIT_TABLE)
+    .addHelpText("after", AFTER)
     .configureHelp(HELP_LAYOUT)
     .helpOption("-h, --help", "show this help")
     .exitOverride();

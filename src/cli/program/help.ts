@@ -3,7 +3,8 @@ import { type Command, type CommandOptions, Help, type Option } from "commander"
 /** The headings of `holdfast --help`, in the order shown. */
 export const GROUPS = ["Try", "Inspect", "Files and users", "Maintain", "Recover"] as const;
 
-const CONNECTION = ["--endpoints", "--timeout", "--tls-ca", "--tls-cert", "--tls-key"];
+/** The global options that say how to reach a cluster. */
+export const CONNECTION = ["--endpoints", "--timeout", "--tls-ca", "--tls-cert", "--tls-key"];
 
 /** The global options that have an effect on each kind of command. Every command accepts all of them. */
 const GLOBALS = {
@@ -50,6 +51,9 @@ export function addCommand(
 export function examplesOf(command: Command): readonly string[] {
   return helpOf.get(command)?.examples ?? command.commands.flatMap((each) => examplesOf(each).slice(0, 1));
 }
+
+/** The text below a command's examples. */
+export const notesOf = (command: Command): string | undefined => helpOf.get(command)?.notes;
 
 function globalsOf(command: Command | null): readonly string[] {
   if (command === null) return [];
