@@ -8,14 +8,14 @@ const root = z.toJSONSchema(configSchema, { io: "input", unrepresentable: "any" 
 process.stdout.write(`# Configuration of a node
 
 A YAML file, given with \`holdfast node --config FILE\`. [deploy/n1.yaml](../deploy/n1.yaml) is one to begin with. \`--check\` says
-whether a file is right, and starts nothing. A field that is not in these tables is refused.
+whether a file is right, and starts nothing. A field that is not in this table is rejected.
 
 A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000\`) and, above both, on the command line (\`--set
 options.leaseMs=2000\`): \`name\`, \`data\`, \`store\`, \`audit.file\`, \`deferCommits\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, \`nfs.listen\`, and what stands
 below \`dav\`, \`listen\`, \`advertise\`, \`tls\` and \`options\`, but for \`tls.operators\`.
 
-Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. A required field below \`smb\`, \`dav\`, \`console\` or \`tls\`
-is needed only if that section is set. This page is made from the program: \`scripts/configuration-page.mjs\`.
+Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. A required field of a section such as \`smb\`, \`nfs\` or \`tls\`
+is needed only if that section is set. A switch that is unset is off, unless its row names another default. This page is made from the program: \`scripts/configuration-page.mjs\`.
 
 | field | default, and what it may be | |
 | --- | --- | --- |
@@ -36,7 +36,7 @@ function rows(path, schema) {
 }
 
 function value(field, required) {
-  const given = field.default === undefined ? (required ? "required" : "none") : written(field.default);
+  const given = field.default === undefined ? (required ? "required" : "unset") : written(field.default);
   const bounds =
     field.enum !== undefined
       ? field.enum.map(written).join(", ")

@@ -44,7 +44,7 @@ const consoleSchema = z.strictObject({
     .array(z.string().min(1).max(64))
     .min(1)
     .max(256)
-    .describe("Users who may sign in and change the cluster there."),
+    .describe("Local users who may sign in and change the cluster there."),
 });
 
 /** Every field of a node's configuration file. docs/configuration.md is made from it. */
@@ -105,7 +105,9 @@ export const configSchema = z.strictObject({
   shares: z
     .array(shareSchema)
     .default([])
-    .describe("The directories that file nodes serve. The same on all nodes."),
+    .describe(
+      "The directories that file nodes serve. The same on all nodes. A share that [`holdfast shares`](setting-up.md#shares) has changed or removed is stored in the cluster, and its entry here counts only for `path` and `adopt`.",
+    ),
   shareRoots: z
     .array(z.string().min(1))
     .default([])
@@ -130,7 +132,9 @@ export const configSchema = z.strictObject({
   console: consoleSchema
     .optional()
     .describe("Serves the web console, as `holdfast console` does on an operator's own computer."),
-  tls: tlsSchema.optional().describe("Mutual TLS: encrypts connections and authenticates callers."),
+  tls: tlsSchema
+    .optional()
+    .describe("Mutual TLS for gRPC and between nodes: encrypts connections and authenticates callers."),
   transport: z
     .enum(["tcp", "grpc"])
     .default("tcp")
@@ -141,9 +145,14 @@ export const configSchema = z.strictObject({
     .boolean()
     .default(true)
     .describe(
-      "`false` makes each response of this node wait for its commits, and requests no [delegations](semantics.md#c-effects-outside-the-state). It is slower, and promises no more. Nodes may differ.",
+      "`false` makes each response of this node wait for its commits, with no [deferred commits or delegations](deferred-commits.md). It is slower, and promises no more. Nodes may differ.",
     ),
-  insecure: z.boolean().default(false).describe("Allows listening beyond loopback without `tls`."),
+  insecure: z
+    .boolean()
+    .default(false)
+    .describe(
+      "Allows gRPC, health checks and the console beyond loopback without `tls`, and WebDAV without a certificate.",
+    ),
   labels: z
     .record(z.string().max(64), z.string().max(256))
     .default({})
@@ -152,9 +161,11 @@ export const configSchema = z.strictObject({
   audit: z
     .strictObject({ file: z.string().min(1).describe("The audit log file, on a local disk.") })
     .optional()
-    .describe("Writes an audit log: one JSON line for each access, denial and operator action."),
+    .describe("Writes an audit log: one JSON line for each open, change, denial and operator action."),
   fence: fenceSchema
     .prefault({})
-    .describe("How a node that is presumed dead is fenced, in addition to waiting for its lease to expire."),
+    .describe(
+      "How a node that is presumed dead is fenced, in addition to waiting for its lease to expire. At most one of `ceph`, `gluster` and `command`.",
+    ),
   options: optionsSchema.prefault({}).describe("Timeouts and limits."),
 });

@@ -45,7 +45,7 @@ export const optionsSchema = z.strictObject({
     limits.leaseMsDefault,
     100,
     60_000,
-    "The node lease: how long after a host fails its sessions fail over. The same on all nodes.",
+    "The node lease: how long after a host fails the failover of its sessions starts. The same on all nodes.",
   ),
   leaseHeartbeatMs: int(
     limits.leaseHeartbeatMsDefault,
@@ -101,7 +101,7 @@ export const optionsSchema = z.strictObject({
     250,
     1,
     60_000,
-    "A node whose own latency reaches this (p99) reports itself as degraded.",
+    "A node whose event loop runs later than this (p99) reports itself as degraded.",
   ),
 });
 

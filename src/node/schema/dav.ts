@@ -13,7 +13,7 @@ export const davSchema = z.strictObject({
     .min(1)
     .optional()
     .describe(
-      "The certificate file that clients see: one name for all nodes, trusted by the clients. Not the cluster's own certificate. " +
+      "The certificate file that clients see: one name for all nodes, trusted by the clients. `init` uses the node's own certificate. " +
         "Reloaded when it changes.",
     ),
   key: z.string().min(1).optional().describe("Its private key file."),

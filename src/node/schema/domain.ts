@@ -24,7 +24,7 @@ export const domainSchema = z
       .max(256)
       .optional()
       .describe(
-        "Users and groups, written as in a share's `users`, who have all rights to every file, whatever its ACL says.",
+        "Users and groups, written as in a share's `users`, whom no ACL restricts. A share's `users` and `writers` still do.",
       ),
   })
   .refine(({ keytab, winbind }) => keytab !== undefined || winbind, "keytab, winbind: true, or both");

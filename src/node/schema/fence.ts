@@ -49,8 +49,8 @@ const fields = z.strictObject({
     .boolean()
     .default(false)
     .describe(
-      "Files that the failed owner had open for writing are replaced by copies. Not covered: files that several sessions have open, and " +
-        "files with several hard links.",
+      "Files that the failed owner had open for writing are replaced by copies. Not covered: files that several sessions have open, " +
+        "that have several hard links, or that no persistent handle has open. Not with NFS.",
     ),
 });
 

@@ -92,7 +92,7 @@ export const shareSchema = z.strictObject({
   nfs: exportsSchema
     .optional()
     .describe(
-      "Exports the share over [NFS](nfs.md). The first entry that names a client's network counts. If unset, to none.",
+      "Exports the share over [NFS](nfs.md). The first entry that names a client's network counts. If unset, to none. Not with `encrypt` or `continuouslyAvailable: false`.",
     ),
   offlineFiles: z
     .enum(["none", "manual", "documents", "programs"])
@@ -117,7 +117,7 @@ export const shareSchema = z.strictObject({
     .boolean()
     .optional()
     .describe(
-      "Serves [symbolic links](streams-and-snapshots.md#symbolic-links) that stay inside the share. The same on all nodes.",
+      "Serves [symbolic links](streams-and-snapshots.md#symbolic-links) that stay inside the share. NFS has its links without this. The same on all nodes.",
     ),
   leases: z
     .enum(["all", "read"])

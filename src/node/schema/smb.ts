@@ -14,7 +14,7 @@ export const smbSchema = z.strictObject({
   minDialect: z
     .preprocess(dialectText, z.enum(["2.0.2", "2.1", "3.0", "3.0.2", "3.1.1"]))
     .default("2.0.2")
-    .describe("The oldest SMB dialect that clients may use."),
+    .describe("The oldest SMB dialect that clients may use. Default: `2.0.2`."),
   multichannel: z
     .boolean()
     .default(true)
