@@ -29,6 +29,8 @@ for word; do
   unit=${word%.service}
   case $verb in
     enable) touch "$state/$unit.enabled" ;;
+    disable) rm -f "$state/$unit.enabled" ;;
+    reset-failed) is_active || rm -f "$state/$unit.pid" ;;
     is-enabled) [ -e "$state/$unit.enabled" ] ;;
     is-active) is_active ;;
     is-failed) [ -e "$state/$unit.pid" ] && ! is_active ;;

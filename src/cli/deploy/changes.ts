@@ -10,12 +10,31 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
+import { HoldfastError } from "../../wire/errors.js";
+import type { CliContext } from "../context.js";
 import { attempt, run, unfit } from "./this-host.js";
 
-/** One thing that `install` does to a host. The functions here only look, and return what is left to do. */
+/** One thing that `install` or `uninstall` does to a host. The functions here only look, and return what is left to do. */
 export interface Change {
   readonly text: string;
   apply(): void | Promise<void>;
+}
+
+/** Prints each change and makes it, up to the first that fails. `next`: what to do then. */
+export async function applyAll(
+  context: CliContext,
+  changes: readonly Change[],
+  dryRun: boolean,
+  next: string,
+): Promise<void> {
+  for (const change of changes) {
+    context.out(dryRun ? `would ${change.text}` : change.text);
+    try {
+      if (!dryRun) await change.apply();
+    } catch (error) {
+      throw error instanceof HoldfastError ? error : unfit((error as Error).message, next);
+    }
+  }
 }
 
 export interface Account {
@@ -122,10 +141,12 @@ export const systemctl = (...words: string[]): Change => ({
 
 export const isActive = (unit: string): boolean => attempt(["systemctl", "is-active", "--quiet", unit]).ok;
 
+export const isEnabled = (unit: string): boolean => attempt(["systemctl", "is-enabled", "--quiet", unit]).ok;
+
 /** Leaves a unit enabled and running. `isStale`: its files change. */
 export function service(unit: string, isStale: boolean, verb = "restart"): Change[] {
   return [
-    ...(attempt(["systemctl", "is-enabled", "--quiet", unit]).ok ? [] : [systemctl("enable", unit)]),
+    ...(isEnabled(unit) ? [] : [systemctl("enable", unit)]),
     ...(!isActive(unit) ? [systemctl("start", unit)] : isStale ? [systemctl(verb, unit)] : []),
   ];
 }

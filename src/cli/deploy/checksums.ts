@@ -19,6 +19,10 @@ export class Checksums {
     for (const [, sum = "", name = ""] of text.matchAll(/^(\w+) {2}(.+)$/gm)) this.#digests.set(name, sum);
   }
 
+  get names(): string[] {
+    return [...this.#digests.keys()];
+  }
+
   originOf(name: string, content: Content): "written" | "edited" | "unknown" {
     const known = this.#digests.get(name);
     return known === undefined ? "unknown" : known === digest(content) ? "written" : "edited";

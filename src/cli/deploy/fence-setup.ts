@@ -8,10 +8,9 @@ import { GLUSTERD_SOCKET } from "../../fence/glusterd.js";
 import { glusterCaches } from "../../node/preflight/gluster-caches.js";
 import { FENCE_KEYRING } from "./bundle.js";
 import { type Account, type Change, file, put, systemctl } from "./changes.js";
+import { GLUSTERD_DROP_IN } from "./installed-files.js";
 import type { Site } from "./plan.js";
 import { attempt, run, unfit } from "./this-host.js";
-
-const GLUSTERD_DROP_IN = "/etc/systemd/system/glusterd.service.d/holdfast-socket.conf";
 
 interface Bundle {
   readonly path: string;
@@ -48,6 +47,16 @@ function cephKey({ path, config }: Bundle, account: Account): Change[] {
   return [{ text: `get or create the Ceph key client.${user}, as ${keyring}`, apply }];
 }
 
+/** The commands that open glusterd's socket to a group, and the drop-in that runs them at each start. */
+export function glusterdDropIn(gid: number): { commands: string[][]; content: string } {
+  const commands = [
+    ["/bin/chgrp", String(gid), GLUSTERD_SOCKET],
+    ["/bin/chmod", "g+w", GLUSTERD_SOCKET],
+  ];
+  const lines = commands.map((command) => `ExecStartPost=${command.join(" ")}\n`);
+  return { commands, content: `# Written by holdfast install.\n[Service]\n${lines.join("")}` };
+}
+
 /** glusterd is not restarted: that would restart the host's bricks too. */
 async function glusterdAccess({ config, site }: Bundle, { name, gid }: Account): Promise<Change[]> {
   const { gluster } = config.fence;
@@ -62,12 +71,7 @@ async function glusterdAccess({ config, site }: Bundle, { name, gid }: Account):
     config.cluster.members.length > 1 && config.shares.some((share) => !share.acceptIncoherent);
   const caches = isShared ? await glusterCaches(await mountOf(site.mount)) : "";
   if (caches !== "") throw unfit(caches, "follow docs/glusterfs.md");
-  const commands = [
-    ["/bin/chgrp", String(gid), GLUSTERD_SOCKET],
-    ["/bin/chmod", "g+w", GLUSTERD_SOCKET],
-  ];
-  const lines = commands.map((command) => `ExecStartPost=${command.join(" ")}\n`);
-  const content = `# Written by holdfast install.\n[Service]\n${lines.join("")}`;
+  const { commands, content } = glusterdDropIn(gid);
   const dropIn = file({ path: GLUSTERD_DROP_IN, content, mode: 0o644 });
   const socket = statSync(GLUSTERD_SOCKET, { throwIfNoEntry: false });
   const isOpen = socket?.gid === gid && (socket.mode & 0o020) !== 0;

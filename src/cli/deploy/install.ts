@@ -16,6 +16,7 @@ import { inOurWords } from "../node-config.js";
 import { ETC, FENCE_KEYRING, namedFiles, TLS, UNITS } from "./bundle.js";
 import {
   type Account,
+  applyAll,
   asUser,
   type Change,
   directory,
@@ -28,13 +29,22 @@ import { connectWith } from "./cluster-directory.js";
 import { fenceSetup } from "./fence-setup.js";
 import { securityNotes } from "./host-security.js";
 import { checkBeforeInstall, PROGRAM } from "./install-checks.js";
-import { fileChanges, type InstalledFile } from "./installed-files.js";
+import {
+  CONFIG,
+  fileChanges,
+  type InstalledFile,
+  KEEPALIVED,
+  KEEPALIVED_UNIT,
+  RULE,
+  unitFile,
+} from "./installed-files.js";
 import { completeKeepalived, KEEPALIVED_CONF, vrrpPeers } from "./keepalived.js";
 import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
 import { checked, type Site, siteSchema } from "./plan.js";
 import { openShares, shareDirectories } from "./share-directories.js";
 import { unitWord, withLine } from "./template.js";
 import { attempt, interfaceFor, requirePorts, unfit } from "./this-host.js";
+import { keepOriginalKeepalived } from "./uninstall-keepalived.js";
 
 /** Options of `holdfast install`. */
 export interface InstallOptions {
@@ -52,10 +62,6 @@ interface Bundle {
 }
 
 const [NODE_UNIT, WATCHDOG_UNIT] = UNITS;
-const CONFIG = `${ETC}/node.yaml`;
-const KEEPALIVED = "/etc/keepalived/keepalived.conf";
-const RULE = `${ETC}/${NFS_RULE}`;
-const unitFile = (unit: string) => `/etc/systemd/system/${unit}`;
 const START_WITHIN_MS = 300_000;
 const POLL_MS = 500;
 const AGAIN = "fix that, and run holdfast install again";
@@ -82,6 +88,7 @@ export async function install(context: CliContext, path: string, options: Instal
     ...directory(ETC, 0o755),
     ...directory(config.data, 0o750, account),
     ...ofShares,
+    ...(writes(KEEPALIVED) ? keepOriginalKeepalived() : []),
     ...files.changes,
     ...(await fenceSetup(bundle, account)),
     ...(writes(...[...UNITS, NFS_UNIT].map(unitFile)) ? [systemctl("daemon-reload")] : []),
@@ -93,21 +100,14 @@ export async function install(context: CliContext, path: string, options: Instal
     ...(isRunning && !isStale ? [] : [awaitNode(context, config)]),
     ...(mustPromote ? [promote(context, config)] : []),
     // A restart would move the virtual IP.
-    ...(site.virtualIp === undefined ? [] : service("keepalived.service", writes(KEEPALIVED), "reload")),
+    ...(site.virtualIp === undefined ? [] : service(KEEPALIVED_UNIT, writes(KEEPALIVED), "reload")),
   ];
   // Before the start, which may need them.
   const peers = site.virtualIp === undefined ? null : vrrpPeers(String(bundle.read(KEEPALIVED_CONF)), config);
   for (const note of [...securityNotes(config, peers), ...openShares(config, account)]) context.say(note);
   // What is created here must be readable for the service user, whatever root's umask.
   process.umask(0o022);
-  for (const change of changes) {
-    context.out(options.dryRun ? `would ${change.text}` : change.text);
-    try {
-      if (!options.dryRun) await change.apply();
-    } catch (error) {
-      throw error instanceof HoldfastError ? error : unfit((error as Error).message, AGAIN);
-    }
-  }
+  await applyAll(context, changes, options.dryRun ?? false, AGAIN);
   if (changes.length === 0) context.out(`${config.name} is installed and runs: nothing to change`);
   else if (options.dryRun)
     context.out(`Nothing was changed.${files.refusal ? " This needs --overwrite." : ""}`);

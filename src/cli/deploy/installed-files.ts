@@ -1,8 +1,44 @@
-import { ETC } from "./bundle.js";
+import { readFileSync } from "node:fs";
+import { HOST_CONTEXT } from "../context-file.js";
+import { ETC, FENCE_KEYRING, TLS, UNITS } from "./bundle.js";
 import { type Change, file, type WantedFile } from "./changes.js";
 import { Checksums } from "./checksums.js";
 import { difference } from "./difference.js";
+import { NFS_RULE, NFS_UNIT } from "./nfs-rule.js";
+import { WRITTEN_BY_INIT } from "./template.js";
 import { unfit } from "./this-host.js";
+
+export const unitFile = (unit: string): string => `/etc/systemd/system/${unit}`;
+export const CONFIG = `${ETC}/node.yaml`;
+export const RULE = `${ETC}/${NFS_RULE}`;
+export const CHECKSUMS = `${ETC}/checksums`;
+export const KEEPALIVED = "/etc/keepalived/keepalived.conf";
+export const KEEPALIVED_UNIT = "keepalived.service";
+export const GLUSTERD_DROP_IN = unitFile("glusterd.service.d/holdfast-socket.conf");
+
+/**
+ * All files that `install` may have written on this host, the units last. The checksums name those of the bundle. The others are
+ * the fence's, and those of an installation that has no checksums.
+ */
+export function installedPaths(checksums: Checksums): string[] {
+  const units = [NFS_UNIT, ...UNITS].map(unitFile);
+  const inEtc = [...Object.values(TLS), FENCE_KEYRING].map((name) => `${ETC}/${name}`);
+  const others = [...checksums.names, ...inEtc, CONFIG, HOST_CONTEXT, RULE, KEEPALIVED, GLUSTERD_DROP_IN];
+  return [...new Set(others.filter((path) => !units.includes(path))), ...units];
+}
+
+/** Undefined if there is no such file. */
+export function contentOf(path: string): Buffer | undefined {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw unfit(`${path} cannot be read: ${(error as Error).message}`, "move it away");
+  }
+}
+
+/** Whether a unit or keepalived.conf came from a bundle, edited since or not. */
+export const isFromBundle = (path: string): boolean => contentOf(path)?.includes(WRITTEN_BY_INIT) ?? false;
 
 export interface InstalledFile extends WantedFile {
   /** Its difference may be shown. Never for keys. */
@@ -15,7 +51,7 @@ const WORDS = { written: "changes", edited: "was edited by hand", unknown: "is n
 
 /** What must be written. A file that is still as `install` left it may be replaced; any other needs `--overwrite`. */
 export function fileChanges(wanted: readonly InstalledFile[]) {
-  const checksums = new Checksums(`${ETC}/checksums`);
+  const checksums = new Checksums(CHECKSUMS);
   const changes: Change[] = [];
   const written: string[] = [];
   const foreign: string[] = [];

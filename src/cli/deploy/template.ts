@@ -1,10 +1,12 @@
 import { readFileSync } from "node:fs";
 import { packagePath } from "../../runtime/package-path.js";
 
+export const WRITTEN_BY_INIT = "# Written by holdfast init.\n";
+
 /** A file of deploy/, without its opening instructions for a manual installation. */
 export function template(name: string): string {
   const text = readFileSync(packagePath(`deploy/${name}`), "utf8");
-  return text.replace(/^(#.*\n)*/, "# Written by holdfast init.\n");
+  return text.replace(/^(#.*\n)*/, WRITTEN_BY_INIT);
 }
 
 /** What follows `start` in the first line that begins with it. */

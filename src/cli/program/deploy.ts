@@ -9,7 +9,11 @@ import { requireNodeParts } from "../node-parts.js";
 import { action, collect, count } from "./action.js";
 import { addCommand } from "./help.js";
 
-/** `serve`, `init`, `install`, `add-host`, `upgrade`. */
+const UNINSTALL = `The data directory, the shares, the audit log and the service user stay, and the
+node stays a member: holdfast install brings it back. A file that may have been
+edited by hand is moved to /etc/holdfast.saved-N.`;
+
+/** `serve`, `init`, `install`, `uninstall`, `add-host`, `upgrade`. */
 export function addDeploy(program: Command): void {
   addCommand(program, "serve <directory>", {
     group: "Try",
@@ -98,6 +102,19 @@ export function addDeploy(program: Command): void {
       action<[string, InstallOptions]>(async (context, bundle, flags) => {
         requireNodeParts();
         return (await import("../deploy/install.js")).install(context, bundle, flags);
+      }),
+    );
+  addCommand(program, "uninstall", {
+    group: "Maintain",
+    does: "Stop this host's node and remove what install wrote; all data stays",
+    examples: ["holdfast uninstall --dry-run", "holdfast uninstall"],
+    notes: UNINSTALL,
+  })
+    .option("--dry-run", "only show the changes")
+    .action(
+      action<[{ dryRun?: boolean }]>(async (context, { dryRun = false }) => {
+        requireNodeParts();
+        return (await import("../deploy/uninstall.js")).uninstall(context, dryRun);
       }),
     );
   addCommand(program, "add-host <host>", {
