@@ -24,7 +24,7 @@ function rows(): Row[] {
   return all;
 }
 
-/** What a row refers to: pairs of "stack" or a file, and a part of a name there. */
+/** What a row refers to: pairs of "stack", "smbtorture" or a file, and a part of a name there. */
 function links(where: string): [file: string, title: string][] {
   return [...where.matchAll(/`([a-z/-]+): ([^`]+)`/g)].map(([, file = "", title = ""]) => [file, title]);
 }
@@ -55,6 +55,8 @@ describe("every case name of the source", () => {
   const titles = Object.values(GROUPS)
     .flat()
     .map(({ name }) => name);
+  const verdicts = readFileSync(join(ROOT, "test", "protocols", "smb", "torture.txt"), "utf8");
+  const passing = [...verdicts.matchAll(/^(?:slow )?pass (\S+)/gm)].map(([, name]) => name);
 
   it("has a row with a test that exists, or with a reason", () => {
     assert.ok(all.length > 250, `only ${all.length} rows were found`);
@@ -71,6 +73,13 @@ describe("every case name of the source", () => {
           assert.ok(
             titles.some((one) => one.includes(title)),
             `${suite} ${name}: no case of test/torture is named "${title}"`,
+          );
+          continue;
+        }
+        if (file === "smbtorture") {
+          assert.ok(
+            passing.includes(title),
+            `${suite} ${name}: torture.txt does not list ${title} as passing`,
           );
           continue;
         }
