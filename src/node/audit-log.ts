@@ -1,4 +1,4 @@
-import type { Audit, AuditEntry } from "../runtime/audit.js";
+import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink } from "../runtime/log-sink.js";
 import { shorten } from "../wire/text.js";
@@ -68,10 +68,7 @@ export class AuditLog implements Audit {
     const wallMs = this.parts.clock.wallMs();
     for (const [i, path] of paths.entries()) {
       if (i > 0 && i % TREE_LINES === 0) await this.sink.flush();
-      this.write(
-        { ...entry, path: `${entry.path}/${path}`, via: entry.via && `${entry.via}/${path}` },
-        wallMs,
-      );
+      this.write(entryBelow(entry, path), wallMs);
     }
   }
 

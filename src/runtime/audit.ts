@@ -28,8 +28,19 @@ export interface AuditEntry {
 export interface Audit {
   /** Never throws, never blocks. */
   note(entry: AuditEntry): void;
-  /** The same, once for each of these paths. They are relative to the entry's. */
-  noteBelow(entry: AuditEntry, paths: readonly string[]): void;
+  /** As the function `noteBelow`, at the log's own pace. Optional, since a program's own audit may lack it. */
+  noteBelow?(entry: AuditEntry, paths: readonly string[]): void;
+}
+
+/** The entry for a path that is relative to this entry's. */
+export function entryBelow(entry: AuditEntry, path: string): AuditEntry {
+  return { ...entry, path: `${entry.path}/${path}`, via: entry.via && `${entry.via}/${path}` };
+}
+
+/** Notes an entry once for each of these paths below it. */
+export function noteBelow(audit: Audit, entry: AuditEntry, paths: readonly string[]): void {
+  if (audit.noteBelow !== undefined) audit.noteBelow(entry, paths);
+  else for (const path of paths) audit.note(entryBelow(entry, path));
 }
 
 /** A SID tells nothing once its account is deleted. */

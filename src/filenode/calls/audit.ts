@@ -1,5 +1,5 @@
 /** What the audit log is told of the calls of a file node. */
-import type { Audit, AuditEntry, Trail } from "../../runtime/audit.js";
+import { type Audit, type AuditEntry, noteBelow, type Trail } from "../../runtime/audit.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { useOf } from "./rights.js";
@@ -50,7 +50,7 @@ export function auditCall(audit: Audit, client: Client, ended: Ended): void {
   audit.note(entry);
   if (request.open?.deleteOnClose && result === "ok") audit.note({ ...entry, action: "delete" });
   if (trail.below.length > 0 && result !== "refused")
-    audit.noteBelow(request.makeDirectory ? { ...entry, action: "write" } : entry, trail.below);
+    noteBelow(audit, request.makeDirectory ? { ...entry, action: "write" } : entry, trail.below);
 }
 
 function auditFetched(audit: Audit, client: Client, { target, request, response, trail }: Ended): void {

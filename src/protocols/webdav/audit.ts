@@ -1,6 +1,6 @@
 /** What the audit log is told of WebDAV. A session serves all clients of a user, so the file node cannot tell the address. */
 import type { ServerResponse } from "node:http";
-import { type AuditEntry, auditedUser } from "../../runtime/audit.js";
+import { type AuditEntry, auditedUser, noteBelow } from "../../runtime/audit.js";
 import type { Exchange } from "./exchange.js";
 import type { Place } from "./places.js";
 
@@ -48,10 +48,9 @@ export function auditBelow(
   directory: Place,
   paths: readonly string[],
 ): void {
-  exchange.server.runtime.audit?.noteBelow(
-    entryOf(exchange, { action, result: "ok" }, directory, null),
-    paths,
-  );
+  const { audit } = exchange.server.runtime;
+  if (audit !== undefined)
+    noteBelow(audit, entryOf(exchange, { action, result: "ok" }, directory, null), paths);
 }
 
 function entryOf(

@@ -77,12 +77,7 @@ export class DavWorld {
     },
     log: this.log,
     meter: memoryMeter(),
-    audit: {
-      note: (entry) => void this.audited.push(entry),
-      noteBelow: (entry, paths) => {
-        for (const path of paths) this.audited.push({ ...entry, path: `${entry.path}/${path}` });
-      },
-    },
+    audit: { note: (entry) => void this.audited.push(entry) },
   };
   readonly audited: AuditEntry[] = [];
   readonly nodes: DavNode[] = [];
