@@ -38,7 +38,10 @@ export function buildProgram(): Command {
     .version(version, "-V, --version", "print the version")
     .option("--endpoints <list>", "nodes to contact, host:port,host:port (or HOLDFAST_ENDPOINTS)")
     .option("-o, --output <format>", "table, wide, json or yaml", "table")
-    .option("--timeout <duration>", "longest wait, such as 500ms or 10s (default: 10s, for files 120s)")
+    .option(
+      "--timeout <duration>",
+      "longest wait, such as 500ms or 10s (default: 10s, for files, transfers and drains 120s)",
+    )
     .option("--tls-ca <file>", "the cluster's CA certificate (or HOLDFAST_TLS_CA)")
     .option("--tls-cert <file>", "client certificate (or HOLDFAST_TLS_CERT)")
     .option("--tls-key <file>", "client key (or HOLDFAST_TLS_KEY)")

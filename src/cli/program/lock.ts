@@ -20,7 +20,7 @@ export function addLock(program: Command): void {
     notes: HELP,
   })
     .usage("[options] <name> -- <command> [arguments...]")
-    .option("--wait <duration>", "how long to wait for the lock, 0 for not at all (default: no limit)")
+    .option("--wait <duration>", "how long to wait for the lock, 0 gives up after 1s (default: no limit)")
     .option("--shared", "take a shared lock")
     .option("--life <duration>", "how long the lock survives without a keepalive", "30s")
     .option("--share <name>", "share whose .locks directory holds the lock file (default: the first share)")

@@ -4,9 +4,9 @@ import { action, collect, count } from "./action.js";
 import { addCommand } from "./help.js";
 
 const NODE_EXIT_TABLE = `Exit codes of a node: 0 stopped gracefully, 1 failed, 2 invalid flag or
-configuration, 66 data directory corrupt or another node's, 67 data directory in
-use, 69 address in use, 70 invariant violated, 73 data directory not writable,
-74 disk failure.`;
+configuration, 66 data directory corrupt, another node's or of a newer version,
+67 data directory in use, 69 address in use or not this host's, 70 invariant
+violated, 73 data directory not writable, 74 disk failure.`;
 
 /** `up`, `demo`, `node`: what runs nodes. */
 export function addProcesses(program: Command): void {
