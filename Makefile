@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record clean
+.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record clean
 
 .DEFAULT_GOAL := help
 
@@ -64,31 +64,34 @@ mutants: build ## check that the simulator finds each planted bug; MUTANT=name J
 chaos: build ## kill, suspend and partition real processes; SECONDS=n SEED=n FENCE=command|copies STORE=journal|rocksdb|mixed JSON=file
 	@SECONDS_MAX="$(SECONDS)" SEED="$(SEED)" JSON="$(JSON)" FENCE="$(FENCE)" STORE="$(STORE)" $(NODE) dist/test/chaos/main.js
 
+figures: build ## measure every table of the manual and write it there, as root on an idle machine; ONLY=section,...
+	@ONLY="$(ONLY)" $(NODE) dist/bench/figures.js
+
 bench: build ## measure durable operations per second against etcd, and file throughput against Samba; JSON=file
 	@JSON="$(JSON)" $(NODE) dist/bench/main.js
 	@$(NODE) dist/bench/files/main.js
 
-bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel,ceph ROUNDS=n MARKDOWN=file JSON=file
-	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" JSON="$(JSON)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/files/main.js
+bench-files: build ## measure file throughput against Samba; ONLY=large,folder,smb,windows,acls,listing,kernel ROUNDS=n JSON=file
+	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" JSON="$(JSON)" $(NODE) dist/bench/files/main.js
 
-bench-clients: build ## measure many SMB clients, and CPU time per operation; ONLY=cost|clients CLIENTS=n FILES=n MARKDOWN=file
-	@ONLY="$(ONLY)" CLIENTS="$(CLIENTS)" FILES="$(FILES)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/clients.js
+bench-clients: build ## measure many SMB clients, and CPU time per operation; ONLY=cost|clients ROUNDS=n CLIENTS=n FILES=n
+	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" CLIENTS="$(CLIENTS)" FILES="$(FILES)" $(NODE) dist/bench/clients.js
 
-bench-webdav: build ## measure WebDAV against Apache's mod_dav; ROUNDS=n MEGABYTES=n MARKDOWN=file
-	@ROUNDS="$(ROUNDS)" MEGABYTES="$(MEGABYTES)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/webdav/main.js
+bench-webdav: build ## measure WebDAV against Apache's mod_dav; ROUNDS=n MEGABYTES=n
+	@ROUNDS="$(ROUNDS)" MEGABYTES="$(MEGABYTES)" $(NODE) dist/bench/webdav/main.js
 
 bench-failover: build ## measure failover latency; KILLS=n MOVES=n CALM=n ONLY=name JSON=file
-	@JSON="$(JSON)" KILLS="$(KILLS)" MOVES="$(MOVES)" CALM="$(CALM)" ONLY="$(ONLY)" MARKDOWN="$(MARKDOWN)" \
+	@JSON="$(JSON)" KILLS="$(KILLS)" MOVES="$(MOVES)" CALM="$(CALM)" ONLY="$(ONLY)" \
 		$(NODE) dist/bench/failover/main.js
 
-bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; ONLY=files,nfs,failover,ceiling,reclaim ROUNDS=n KILLS=n MARKDOWN=file JSON=file
-	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" KILLS="$(KILLS)" JSON="$(JSON)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/peers/main.js
+bench-peers: build ## measure against Samba with CTDB and NFS-Ganesha, as root; ONLY=files,nfs,failover,ceiling,reclaim ROUNDS=n KILLS=n JSON=file
+	@ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" KILLS="$(KILLS)" JSON="$(JSON)" $(NODE) dist/bench/peers/main.js
 
 bench-scale: build ## measure a million handles; ONLY=state|live|snapshot|restart JSON=file
 	@JSON="$(JSON)" $(NODE) --expose-gc --max-old-space-size=8000 dist/bench/scale/main.js
 
-bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory MARKDOWN=file
-	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" MARKDOWN="$(MARKDOWN)" $(NODE) dist/bench/stores.js
+bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directory
+	@ROUNDS="$(ROUNDS)" DIR="$(DIR)" $(NODE) dist/bench/stores.js
 
 record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"

@@ -1,8 +1,8 @@
 /**
  * `make bench-clients`: many SMB connections with open files on three nodes, a tenth of them busy; then one node is killed. Before
  * that, the CPU time of each operation by the role of the node, from which docs/sizing.md is derived. Environment: CLIENTS (1000),
- * FILES (open at each client: 100), SECONDS_MAX (of the busy time: 10), OPERATIONS (of each kind, for its CPU time: 4000), ONLY (cost
- * or clients), PROFILE (directory for CPU profiles of the nodes), MARKDOWN (document whose tables are rewritten).
+ * FILES (open at each client: 100), SECONDS_MAX (of the busy time: 10), OPERATIONS (of each kind in a round, for its CPU time: 1000),
+ * ROUNDS (3), ONLY (cost or clients), PROFILE (directory for CPU profiles of the nodes).
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,9 +11,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { STATUS_OBJECT_NAME_NOT_FOUND } from "../src/protocols/smb/wire/status.js";
 import { type SmbFile, StatusError, WindowsClient } from "./files/windows-client.js";
 import { FILE_BYTES, STEPS } from "./files/windows.js";
-import { startHoldfast } from "./holdfast-cluster.js";
-import { figure, publish, table } from "./markdown.js";
-import { machine, machineText } from "./report.js";
+import { type HoldfastCluster, startHoldfast } from "./holdfast-cluster.js";
+import { publish } from "./markdown.js";
+import type { Child } from "./processes.js";
+import { Results } from "./results.js";
 import { Samples } from "./samples.js";
 import { type Cost, sizingTables } from "./sizing.js";
 import { usersFile } from "./users.js";
@@ -21,7 +22,8 @@ import { usersFile } from "./users.js";
 const clientCount = Number(process.env["CLIENTS"] || 1_000);
 const fileCount = Number(process.env["FILES"] || 100);
 const busySeconds = Number(process.env["SECONDS_MAX"] || 10);
-const operations = Number(process.env["OPERATIONS"] || 4_000);
+const operations = Number(process.env["OPERATIONS"] || 1_000);
+const rounds = Number(process.env["ROUNDS"] || 3);
 const only = process.env["ONLY"] || "";
 
 /** Clients that work at the same time while CPU time is measured, and while files are opened. */
@@ -30,6 +32,8 @@ const IN_FLIGHT = 16;
 const OPENS_AT_ONCE = 10;
 /** A busy client begins an operation this often. */
 const BUSY_EVERY_MS = 100;
+/** V8 takes that many to compile a node. */
+const WARM_UP_ROUNDS = 2;
 const RETRY_MS = 50;
 const BACK_WITHIN_MS = 120_000;
 const DATA = Buffer.alloc(FILE_BYTES, 1);
@@ -41,18 +45,33 @@ interface User {
   readonly files: SmbFile[];
 }
 
-const directory = mkdtempSync(join(tmpdir(), "holdfast-clients-"));
-const where = [machineText(machine())];
-const cluster = await startHoldfast(directory, process.env["PROFILE"] || null, await usersFile(directory));
-const nodes = [cluster.leader, ...cluster.followers];
-const users: User[] = [];
-try {
-  if (only !== "clients") await cost();
-  if (only !== "cost") await manyClients();
-} finally {
-  for (const { client } of users) client.end();
-  await cluster.stop();
-  rmSync(directory, { recursive: true, force: true });
+let cluster: HoldfastCluster;
+/** The leader first. */
+let nodes: Child[];
+let users: User[];
+
+if (only !== "clients") await onNewCluster(cost);
+if (only !== "cost") {
+  const results = new Results();
+  for (let round = 0; round < rounds; round++)
+    for (const [row, value] of Object.entries(await onNewCluster(manyClients)))
+      results.add(row, "measured", value);
+  const head = `${clientCount} connections with ${fileCount} open files each`;
+  publish("clients", [[`Rounds: ${rounds}.`], results.table(head, [results.spread("measured")])]);
+}
+
+async function onNewCluster<T>(measure: () => Promise<T>): Promise<T> {
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-clients-"));
+  cluster = await startHoldfast(directory, process.env["PROFILE"] || null, await usersFile(directory));
+  nodes = [cluster.leader, ...cluster.followers];
+  users = [];
+  try {
+    return await measure();
+  } finally {
+    for (const { client } of users) client.end();
+    await cluster.stop();
+    rmSync(directory, { recursive: true, force: true });
+  }
 }
 
 async function inParallel(
@@ -72,26 +91,26 @@ async function cost(): Promise<void> {
     Array.from({ length: IN_FLIGHT }, () => WindowsClient.connect(cluster.smb(1))),
   );
   const costs: Cost[] = [];
-  for (const pass of ["warm-up", "measured"]) {
-    for (let i = 0; i < IN_FLIGHT; i++) mkdirSync(join(cluster.share, `${pass}-${i}`));
+  for (let pass = -WARM_UP_ROUNDS; pass < rounds; pass++) {
+    for (let i = 0; i < IN_FLIGHT; i++) mkdirSync(join(cluster.share, `round${pass}-${i}`));
     for (const [work, step] of Object.entries(STEPS)) {
       const before = nodes.map((node) => node.cpuMs());
       await inParallel(operations, (i, worker) =>
-        step(clients[worker] as WindowsClient, `${pass}-${i % IN_FLIGHT}\\file-${i}`),
+        step(clients[worker] as WindowsClient, `round${pass}-${i % IN_FLIGHT}\\file-${i}`),
       );
       const [leader = 0, server = 0, follower = 0] = nodes.map(
         (node, at) => (node.cpuMs() - (before[at] ?? 0)) / operations,
       );
-      if (pass === "measured") costs.push({ work, server, leader, follower });
+      if (pass >= 0) costs.push({ work, server, leader, follower });
     }
   }
   for (const client of clients) client.end();
   const [measured, derived] = sizingTables(costs);
-  publish("cost", [where, measured]);
+  publish("cost", [[`Rounds: ${rounds}.`], measured]);
   publish("derived", [derived]);
 }
 
-async function manyClients(): Promise<void> {
+async function manyClients(): Promise<Record<string, number>> {
   const residentKb = () => nodes.reduce((sum, node) => sum + node.memoryMb("VmRSS") * 1_024, 0);
   const addUsers = (from: number, to: number) =>
     inParallel(to - from, async (i) => {
@@ -116,35 +135,17 @@ async function manyClients(): Promise<void> {
     (ms) => ms < busySeconds * 1_000,
   );
   const peakMb = Math.max(...nodes.map((node) => node.memoryMb("VmHWM")));
-  const { moved, firstSeconds, allSeconds, others, cpuSeconds } = await killLeader();
-  const bare = await bareRequests();
-  const ratio = (of: number, to: number) => (of / to).toFixed(1);
-  publish("clients", [
-    where,
-    table(
-      [`${clientCount} connections with ${fileCount} open files each`, "measured"],
-      [
-        ["memory for one more connection with its files, all nodes together", figure(eachKb, "KB")],
-        ["peak memory of a node", figure(peakMb, "MB")],
-        ["operations of the busy tenth", figure(latency.count / busySeconds, "a second")],
-        ["their p50", figure(latency.percentile(0.5), "ms")],
-        ["their p99", figure(latency.percentile(0.99), "ms")],
-        [
-          `leader killed: until each of its ${moved} clients has its first file back`,
-          figure(firstSeconds, "s"),
-        ],
-        [`until they have all ${moved * fileCount} files back`, figure(allSeconds, "s")],
-        [
-          "meanwhile, p99 of a busy client at each of the other two nodes",
-          figure(others.percentile(0.99), "ms"),
-        ],
-        ["their bare requests", figure(bare.seconds, "s")],
-        ["all files back, as a multiple of that", ratio(allSeconds, bare.seconds)],
-        ["CPU time of nodes and clients until all files are back", figure(cpuSeconds, "s")],
-        ["CPU time of the bare requests", figure(bare.cpuSeconds, "s")],
-      ],
-    ),
-  ]);
+  const { moved, firstSeconds, allSeconds, others } = await killLeader();
+  return {
+    "memory for one more connection with its files, all nodes together, KB": eachKb,
+    "peak memory of a node, MB": peakMb,
+    "operations of the busy tenth, a second": latency.count / busySeconds,
+    "their p50, ms": latency.percentile(0.5),
+    "their p99, ms": latency.percentile(0.99),
+    [`leader killed: until each of its ${moved} clients has its first file back, s`]: firstSeconds,
+    [`until they have all ${moved * fileCount} files back, s`]: allSeconds,
+    "meanwhile, p99 of a busy client at each of the other two nodes, ms": others.percentile(0.99),
+  };
 }
 
 async function openFiles(user: User): Promise<void> {
@@ -193,7 +194,6 @@ async function killLeader() {
       }
     }
   };
-  const cpuBefore = survivorsCpuSeconds();
   cluster.leader.process.kill("SIGKILL");
   let firstMs = 0;
   const comeBack = async (user: User, number: number) => {
@@ -208,34 +208,10 @@ async function killLeader() {
     busyTime(users.slice(1, 3), () => allMs === 0),
     Promise.all(moved.map(comeBack)).finally(() => (allMs = sinceKill())),
   ]);
-  const cpuSeconds = survivorsCpuSeconds() - cpuBefore;
   return {
     moved: moved.length,
     firstSeconds: firstMs / 1_000,
     allSeconds: allMs / 1_000,
     others,
-    cpuSeconds,
   };
-}
-
-/**
- * As many clients connect to the same two nodes at once and log in, which opens a session in the log. Then each sends a signed
- * SMB2_ECHO of a reclaim's size for each file. They are new clients, so that the nodes have no handles to look after.
- */
-async function bareRequests(): Promise<{ readonly seconds: number; readonly cpuSeconds: number }> {
-  const moved = users.filter(({ node }) => node === 0);
-  const [began, cpuBefore] = [performance.now(), survivorsCpuSeconds()];
-  const echo = async ({ files, directory }: User, number: number) => {
-    const client = await WindowsClient.connect(cluster.smb(1 + (number % 2)));
-    users.push({ client, node: 1 + (number % 2), directory, files: [] });
-    for (const file of files) await client.echoLikeReclaim(file);
-  };
-  await Promise.all(moved.map(echo));
-  return { seconds: (performance.now() - began) / 1_000, cpuSeconds: survivorsCpuSeconds() - cpuBefore };
-}
-
-/** Of the two followers and this process. */
-function survivorsCpuSeconds(): number {
-  const { user, system } = process.cpuUsage();
-  return cluster.followers.reduce((sum, node) => sum + node.cpuMs(), (user + system) / 1_000) / 1_000;
 }

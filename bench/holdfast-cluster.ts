@@ -29,17 +29,18 @@ export interface HoldfastCluster {
   stop(): Promise<void>;
 }
 
-const bin = fileURLToPath(new URL("../../bin/holdfast.js", import.meta.url));
+const CHECKOUT = fileURLToPath(new URL("../../", import.meta.url));
 
 /**
  * Starts three nodes and waits until one leads and all are ready. `profile`: directory for CPU profiles; `users`: file of the people who may
- * come over SMB and WebDAV; `more`: further shares.
+ * come over SMB and WebDAV; `more`: further shares; `program`: the directory of another build.
  */
 export async function startHoldfast(
   directory: string,
   profile: string | null,
   users?: string,
   more: readonly { readonly name: string }[] = [],
+  program = CHECKOUT,
 ): Promise<HoldfastCluster> {
   const offsets = [0, 100, 200, 300].flatMap((offset) => [offset, offset + 1, offset + 2]);
   const nodes = localNodes(directory, await freeBasePort(offsets));
@@ -59,7 +60,7 @@ export async function startHoldfast(
       new Child(
         node.name,
         process.execPath,
-        [...flags, bin, "node", "--config", node.config],
+        [...flags, join(program, "bin", "holdfast.js"), "node", "--config", node.config],
         NODE_ENVIRONMENT,
       ),
   );

@@ -14,7 +14,7 @@ import { startHoldfast } from "./holdfast-cluster.js";
 import { handleLoad } from "./handle-load.js";
 import { h2Load, keyServer, PLACES, type Plan, streamLoad, unaryLoad } from "./holdfast-load.js";
 import { publish } from "./markdown.js";
-import { machine, machineText, print, tables } from "./report.js";
+import { machine, print, tables } from "./report.js";
 import { inTurns, type Series } from "./turns.js";
 
 const { values } = parseArgs({
@@ -24,7 +24,6 @@ const { values } = parseArgs({
     levels: { type: "string", default: "1,16,64,256" },
     warm: { type: "string", default: "10" },
     profile: { type: "string" },
-    markdown: { type: "string" },
     "no-etcd": { type: "boolean", default: false },
     "no-unary": { type: "boolean", default: false },
     "stream-only": { type: "boolean", default: false },
@@ -51,7 +50,7 @@ try {
       values.json,
       `${JSON.stringify({ schemaVersion: 1, machine: where, seconds: plan.seconds, rows }, null, 2)}\n`,
     );
-  publish("measured", [[machineText(where)], ...tables(rows)], values.markdown);
+  publish("operations", [[`Rounds: ${values.rounds}, of ${plan.seconds} s each.`], ...tables(rows)]);
   if (profile !== null) console.log(`CPU profiles of the nodes are in ${profile}`);
   process.exitCode = rows.some((row) => row.errors > 0) ? 1 : 0;
 } catch (error) {

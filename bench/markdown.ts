@@ -1,12 +1,26 @@
 import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
-/** Puts lines into a document between the two markers of this name; what stands around them is left alone. */
-export function rewriteBetween(file: string, name: string, lines: readonly string[]): void {
-  const text = readFileSync(file, "utf8");
-  const [first, last] = [`<!-- ${name}: begin -->`, `<!-- ${name}: end -->`];
-  const [begin, end] = [text.indexOf(first), text.indexOf(last)];
-  if (begin < 0 || end < begin) throw new Error(`${file} has no ${first} ... ${last}`);
-  writeFileSync(file, `${text.slice(0, begin)}${[first, "", ...lines, "", ""].join("\n")}${text.slice(end)}`);
+/** The pages that have figures. A section stands between `<!-- NAME: begin -->` and `<!-- NAME: end -->`. */
+export const PAGES = ["docs/benchmarks.md", "docs/sizing.md"];
+const SECTION = /<!-- ([a-z-]+): begin -->\n([^]*?)<!-- \1: end -->/g;
+
+/** The text of each section in the pages below `root`, by name. */
+export function readSections(root = "."): Map<string, string> {
+  const found = PAGES.flatMap((page) => [...readFileSync(join(root, page), "utf8").matchAll(SECTION)]);
+  return new Map(found.map(([, name = "", text = ""]) => [name, text.trim()]));
+}
+
+export function writeSection(name: string, text: string, root = "."): void {
+  if (!readSections(root).has(name)) throw new Error(`${PAGES.join(" and ")} have no section ${name}`);
+  const section = `<!-- ${name}: begin -->\n\n${text}\n\n<!-- ${name}: end -->`;
+  for (const path of PAGES.map((page) => join(root, page))) {
+    const page = readFileSync(path, "utf8");
+    writeFileSync(
+      path,
+      page.replace(SECTION, (old, found) => (found === name ? section : old)),
+    );
+  }
 }
 
 /** A table of labels in the first column and figures in the others. */
@@ -25,13 +39,9 @@ export function figure(value: number, unit = ""): string {
   return unit === "" ? text : `${text} ${unit}`;
 }
 
-/** Prints a section of docs/benchmarks.md, and writes it into `document` if there is one. Paragraphs are lists of lines. */
-export function publish(
-  name: string,
-  paragraphs: readonly (readonly string[])[],
-  document = process.env["MARKDOWN"],
-): void {
-  const lines = paragraphs.flatMap((paragraph, i) => (i === 0 ? paragraph : ["", ...paragraph]));
-  console.log(["", `<!-- ${name}: begin -->`, "", ...lines, "", `<!-- ${name}: end -->`, ""].join("\n"));
-  if (document) rewriteBetween(document, name, lines);
+/** Prints a section, whose paragraphs are lists of lines. Under `make figures` it also goes into its page. */
+export function publish(name: string, paragraphs: readonly (readonly string[])[]): void {
+  const text = paragraphs.map((lines) => lines.join("\n")).join("\n\n");
+  console.log(`\n${text}\n`);
+  if (process.env["HOLDFAST_FIGURES"] === "1") writeSection(name, text);
 }

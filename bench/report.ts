@@ -1,10 +1,10 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpus, loadavg, totalmem } from "node:os";
+import { cpus, totalmem } from "node:os";
 import Table from "cli-table3";
 import type { Row } from "./cpu-cost.js";
 import { PLACES } from "./holdfast-load.js";
 import { figure, table as markdownTable } from "./markdown.js";
-import { median } from "./samples.js";
+import { ratios, spread } from "./results.js";
 
 /** Where figures were measured; without it they mean nothing. */
 export interface Machine {
@@ -13,12 +13,17 @@ export interface Machine {
   readonly memoryGb: number;
   readonly node: string;
   readonly kernel: string;
-  /** The commit that was measured. */
+  /** The last commit that changed the product. */
   readonly build: string;
-  /** Before the benchmark began: well above zero means that something else was using the cores. */
-  readonly loadBefore: number;
-  readonly note: string;
 }
+
+/** What a build is made of. */
+const PRODUCT = ["src", "proto", "bin", "deploy", "package.json", "package-lock.json"];
+
+const git = (...args: string[]) => spawnSync("git", args, { encoding: "utf8" }).stdout?.trim() ?? "";
+
+/** Whether the product differs from its last commit. */
+export const hasUncommittedChanges = (): boolean => git("status", "--porcelain", "--", ...PRODUCT) !== "";
 
 export function machine(): Machine {
   return {
@@ -27,16 +32,13 @@ export function machine(): Machine {
     memoryGb: Math.round(totalmem() / 2 ** 30),
     node: process.version,
     kernel: execFileSync("uname", ["-sr"]).toString().trim(),
-    build:
-      spawnSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).stdout?.trim() || "unknown",
-    loadBefore: Number((loadavg()[0] ?? 0).toFixed(2)),
-    note: "client, three nodes and whatever else runs share these cores",
+    build: git("log", "-1", "--format=%h", "--", ...PRODUCT) || "unknown",
   };
 }
 
 /** For people, in a line. */
-export function machineText({ cores, cpu, memoryGb, node, kernel, build, loadBefore }: Machine): string {
-  return `Build ${build}. ${cores} x ${cpu}, ${memoryGb} GB, Node ${node}, ${kernel}. Load average before the run: ${loadBefore}.`;
+export function machineText({ cores, cpu, memoryGb, node, kernel, build }: Machine): string {
+  return `Build ${build}. ${cores} x ${cpu}, ${memoryGb} GB, Node ${node}, ${kernel}.`;
 }
 
 /** In flight. */
@@ -48,15 +50,11 @@ export function tables(rows: readonly Row[]): string[][] {
     rows.find(
       (row) => row.target === target && row.operation.includes(operation) && row.inFlight === inFlight,
     );
-  /** The ratio is taken round by round, because the machine's speed changes. */
+  const ratesOf = (row: Row) => (row.rounds ?? []).map((round) => round.opsPerSecond);
   const compare = (what: string, ours: Row | undefined, etcd: Row | undefined): string[][] => {
-    if (ours?.rounds === undefined || etcd === undefined) return [];
-    const ratios = ours.rounds.map(
-      (round, i) => round.opsPerSecond / (etcd.rounds?.[i]?.opsPerSecond ?? Number.NaN),
-    );
-    return [
-      [what, figure(etcd.opsPerSecond, "ops/s"), figure(ours.opsPerSecond, "ops/s"), figure(median(ratios))],
-    ];
+    if (ours === undefined || etcd === undefined) return [];
+    const rates = [etcd, ours].map((row) => figure(row.opsPerSecond, "ops/s"));
+    return [[what, ...rates, spread(ratios(ratesOf(ours), ratesOf(etcd)))]];
   };
   const latency = (what: string, row: Row | undefined): string[][] => {
     const samples = row?.samples;
@@ -130,7 +128,7 @@ export function print(rows: readonly Row[], where: Machine): void {
       row.errors,
     ]);
   console.log(table.toString());
-  console.log(`\n${machineText(where)} ${where.note}`);
+  console.log(`\n${machineText(where)}`);
   for (const row of rows) if (row.error) console.log(`${row.target} ${row.operation}: ${row.error}`);
 }
 

@@ -1,20 +1,21 @@
 /**
  * `make bench-stores`: the journal beside RocksDB, in under a minute. Each round of each store is a process of its own on a
- * new directory below DIR (default: the temporary one). ROUNDS=n; MARKDOWN=docs/decisions.md writes the table there.
+ * new directory below DIR (default: the temporary one). ROUNDS=n.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { cpus, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { KvStore, WriteOp } from "../src/runtime/api.js";
 import { openStore, type StoreKind } from "../src/storage/index.js";
-import { rewriteBetween } from "./markdown.js";
-import { median, Samples } from "./samples.js";
+import { publish } from "./markdown.js";
+import { Results } from "./results.js";
+import { Samples } from "./samples.js";
 
 const STORES = ["journal", "rocksdb"] as const;
 const ROUNDS = Number(process.env["ROUNDS"] || 3);
-const PHASE_MS = 2_000;
+const PHASE_MS = 1_000;
 const VALUE = Buffer.alloc(200, 0x5a);
 const BATCH = 64;
 const RECORDS = 100_000;
@@ -103,30 +104,19 @@ async function round(kind: StoreKind): Promise<Figures> {
   }
 }
 
-function table(): string[] {
-  const inChild = (kind: StoreKind) =>
-    JSON.parse(
-      execFileSync(process.execPath, [fileURLToPath(import.meta.url), kind], { encoding: "utf8" }),
-    ) as Figures;
-  // In turns, so that a disk that changes its mood meets both.
-  const rounds = Array.from({ length: ROUNDS }, () => STORES.map(inChild));
-  const cell = (name: string, store: number) =>
-    median(rounds.map((both) => both[store]?.[name] ?? Number.NaN)).toLocaleString("en-US", {
-      maximumSignificantDigits: 3,
-    });
-  return [
-    `Values of ${VALUE.length} bytes; median of ${ROUNDS} rounds on ${cpus().length} cores (${cpus()[0]?.model.trim()}), Node ${process.versions.node}.`,
-    "",
-    "| | journal | RocksDB |",
-    "| --- | ---: | ---: |",
-    ...Object.keys(rounds[0]?.[0] ?? {}).map((name) => `| ${name} | ${cell(name, 0)} | ${cell(name, 1)} |`),
-  ];
+function compare(): void {
+  const results = new Results();
+  for (let i = 0; i < ROUNDS; i++)
+    for (const kind of STORES) {
+      const json = execFileSync(process.execPath, [fileURLToPath(import.meta.url), kind], {
+        encoding: "utf8",
+      });
+      for (const [row, value] of Object.entries(JSON.parse(json) as Figures)) results.add(row, kind, value);
+    }
+  const columns = [...STORES.map((kind) => results.median(kind)), results.ratio(...STORES)];
+  publish("stores", [[`Rounds: ${ROUNDS}.`], results.table(`values of ${VALUE.length} bytes`, columns)]);
 }
 
 const asked = STORES.find((kind) => kind === process.argv[2]);
 if (asked !== undefined) console.log(JSON.stringify(await round(asked)));
-else {
-  const lines = table();
-  console.log(lines.join("\n"));
-  if (process.env["MARKDOWN"]) rewriteBetween(process.env["MARKDOWN"], "stores", lines);
-}
+else compare();

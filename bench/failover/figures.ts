@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { publish, table } from "../markdown.js";
-import { type Machine, machineText } from "../report.js";
+import type { Machine } from "../report.js";
 
 /** One line of the table: milliseconds, order statistics of all runs. With 30 runs p99 is the maximum. */
 export interface FigureRow {
@@ -67,14 +67,13 @@ export class Figures {
   }
 
   publish(): void {
-    const rows = this.rows.map(({ what, runs, min, p50, p90, p99, max }) => [
+    const rows = this.rows.map(({ what, runs, min, p50, max }) => [
       what,
       String(runs),
-      ...[min, p50, p90, p99, max].map((ms) => `${ms.toFixed(0)} ms`),
+      ...[min, p50, max].map((ms) => `${ms.toFixed(0)} ms`),
     ]);
     publish("failover", [
-      [machineText(this.where)],
-      table(["target and event", "runs", "min", "p50", "p90", "p99", "max"], rows),
+      table(["target and event", "runs", "min", "p50", "max"], rows),
       ...(this.calmTime === null ? [] : [[`${calmText(this.calmTime)}.`]]),
       ...(this.idlePercent === null
         ? []

@@ -2,7 +2,7 @@
  * `make bench-failover`: how long nothing is answered when something dies, measured from outside, beside etcd where it
  * is installed. Environment: KILLS (default 30), MOVES (default 200), CALM (seconds under full load, default 600), ONLY
  * (parts, comma-separated: leader, etcd, owner, owner-leader, restart, move, smb, calm, idle), JSON (file: figures of parts that do not run
- * now are kept), MARKDOWN (document whose table between the failover markers is rewritten).
+ * now are kept).
  */
 import { until } from "../../test/integration/cluster.js";
 import { machine } from "../report.js";

@@ -1,5 +1,6 @@
 import type { HoldfastCluster } from "../holdfast-cluster.js";
 import { figure } from "../markdown.js";
+import { ratios, spread } from "../results.js";
 import { median } from "../samples.js";
 import { FILE_BYTES } from "./windows.js";
 import { WindowsClient } from "./windows-client.js";
@@ -13,23 +14,24 @@ export const ACL_SHARES = [
 export const ACL_HEAD = ["time of", "without ACLs", "with", "ratio"];
 
 const FILES = 20;
-const WARM_UP = 1_000;
-const SAMPLES = 2_000;
+const WARM_UP = 500;
+/** Of a round. */
+const SAMPLES = 300;
 
 /** The share with ACLs and the one without take turns, request by request, so that they meet the same machine. */
-export async function aclRows(cluster: HoldfastCluster): Promise<string[][]> {
+export async function aclRows(cluster: HoldfastCluster, rounds: number): Promise<string[][]> {
   const rows: string[][] = [];
   for (const [share, mode] of Object.entries({ demo: "CA on", office: "CA off" })) {
     const [plain, secured] = [await timer(cluster, share), await timer(cluster, `${share}-acls`)];
-    for (let i = 0; i < WARM_UP + SAMPLES; i++)
+    for (let i = 0; i < WARM_UP + rounds * SAMPLES; i++)
       for (const each of i % 2 === 0 ? [plain, secured] : [secured, plain]) await each.once(i);
     for (const work of ["open", "read", "write"] as const) {
-      const [without, within] = [plain.medianOf(work), secured.medianOf(work)];
+      const [without, within] = [plain.medians(work, rounds), secured.medians(work, rounds)];
       rows.push([
         `${work}, ${mode}`,
-        `${figure(without)} ms`,
-        `${figure(within)} ms`,
-        (within / without).toFixed(2),
+        figure(median(without), "ms"),
+        figure(median(within), "ms"),
+        spread(ratios(within, without)),
       ]);
     }
     for (const { client } of [plain, secured]) client.end();
@@ -51,7 +53,10 @@ async function timer(cluster: HoldfastCluster, share: string) {
   };
   return {
     client,
-    medianOf: (work: keyof typeof times) => median(times[work].slice(WARM_UP)),
+    medians: (work: keyof typeof times, rounds: number) =>
+      Array.from({ length: rounds }, (_, round) =>
+        median(times[work].slice(WARM_UP + round * SAMPLES).slice(0, SAMPLES)),
+      ),
     async once(i: number): Promise<void> {
       const file = await timed("open", () => client.open(`acls\\${i % FILES}`));
       await timed("read", () => client.read(file, FILE_BYTES));

@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { figure } from "../markdown.js";
+import { ratios, spread } from "../results.js";
 import { median } from "../samples.js";
 import type { Run } from "./run.js";
 
@@ -45,19 +46,20 @@ export class Rounds {
 }
 
 /** Of the amount, a second. */
-export function rate({ amount, runs }: Series): number {
-  return amount / median(runs.map((run) => run.seconds));
+function rate(series: Series): number {
+  return series.amount / median(secondsOf(series));
 }
 
-/** The median of the rounds' ratios, our rate over theirs. */
-export function ratio(theirs: Series, ours: Series): number {
-  return median(ours.runs.map((run, i) => (theirs.runs[i]?.seconds ?? Number.NaN) / run.seconds));
-}
+export const secondsOf = ({ runs }: Series): number[] => runs.map((run) => run.seconds);
 
-/** A row with their rate, then for each of ours its rate and the median of the rounds' ratios. */
+/** A row with their rate, then for each of ours its rate and the rounds' ratios, ours over theirs. */
 export function comparison(what: string, theirs: Series, ...ours: Series[]): string[] {
   const rateOf = (series: Series) => figure(rate(series), `${series.unit}/s`);
-  return [what, rateOf(theirs), ...ours.flatMap((series) => [rateOf(series), figure(ratio(theirs, series))])];
+  return [
+    what,
+    rateOf(theirs),
+    ...ours.flatMap((series) => [rateOf(series), spread(ratios(secondsOf(theirs), secondsOf(series)))]),
+  ];
 }
 
 /** The client's CPU time for a gigabyte, and its peak memory. */

@@ -4,12 +4,12 @@ import { script } from "../../test/kernel/client.js";
 import { PORTS } from "../../test/lab/addresses.js";
 import { Guest, guestPrograms } from "../../test/lab/guest/guest.js";
 import type { Host } from "../../test/lab/host.js";
-import { Lab, missing, PASSWORD, type StorageKind, USERS } from "../../test/lab/lab.js";
+import { Lab, missing, PASSWORD, USERS } from "../../test/lab/lab.js";
 import { until } from "../../test/until.js";
 import { comparison, type Rounds } from "./figures.js";
 import { configureSamba } from "./samba.js";
 import { type SmbPlace, WindowsClient } from "./windows-client.js";
-import { TARGET_NAMES, type Targets, windowsRows } from "./windows.js";
+import { TARGET_NAMES, type Targets } from "./windows.js";
 
 export const SHARES = [{ name: "demo" }, { name: "office", continuouslyAvailable: false }];
 const SAMBA_PORT = 4455;
@@ -33,18 +33,19 @@ export async function startSambaOn(lab: Lab, host: Host): Promise<SmbPlace> {
   return durable;
 }
 
-/** Runs `measure` in a lab whose leader has a Samba server beside it, on the same mount. Null: there can be no such lab here. */
+/** Runs `measure` in a lab whose leader has a Samba server beside it, on the same disk. Null: there can be no such lab here. */
 async function inLab(
-  storage: StorageKind,
-  programs: Record<string, string>,
   measure: (lab: Lab, targets: Targets) => Promise<string[][]>,
 ): Promise<string[][] | null> {
-  const why = missing({ storage }, { smbd: "samba", ...programs });
+  const why = missing(
+    { storage: "local" },
+    { smbd: "samba", ...guestPrograms("uml"), "mount.cifs": "cifs-utils" },
+  );
   if (why !== null) {
     console.log(`not measured: ${why}`);
     return null;
   }
-  const lab = await Lab.start({ storage, shares: SHARES });
+  const lab = await Lab.start({ storage: "local", shares: SHARES });
   try {
     const { host } = await lab.leader();
     const samba = await startSambaOn(lab, host);
@@ -55,11 +56,6 @@ async function inLab(
   }
 }
 
-/** The scripted client, with both servers on one ceph-fuse mount. */
-export function cephRows(rounds: Rounds, files: number): Promise<string[][] | null> {
-  return inLab("ceph", {}, (_, targets) => windowsRows(rounds, targets, files));
-}
-
 const COMMANDS = {
   "`tar x`": "tar xf /tree.tar --no-same-owner",
   "`find`": "find tree -type f >/found",
@@ -68,7 +64,7 @@ const COMMANDS = {
 
 /** Linux's SMB client in a guest, on a tree of 3 KB files, 30 to a directory. */
 export function kernelRows(rounds: Rounds, files: number): Promise<string[][] | null> {
-  return inLab("local", { ...guestPrograms("uml"), "mount.cifs": "cifs-utils" }, async (lab, targets) => {
+  return inLab(async (lab, targets) => {
     const guest = await Guest.start(lab.network, { kernel: "uml" });
     await script(
       guest,

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { HoldfastCluster } from "../holdfast-cluster.js";
 import { figure } from "../markdown.js";
-import { rate, type Rounds } from "./figures.js";
+import { spread } from "../results.js";
+import { type Rounds, secondsOf } from "./figures.js";
 import { type Run, run } from "./run.js";
 
 const list = fileURLToPath(new URL("./list.js", import.meta.url));
@@ -39,8 +40,8 @@ export async function listings({ counts, cluster, cli, rounds }: Listings): Prom
   }
   return [
     ...all.flatMap(({ count, library, table }) => [
-      [`list ${figure(count)} entries with the library`, figure(count / rate(library), "s")],
-      ["with `holdfast files ls`", figure(count / rate(table), "s")],
+      [`list ${figure(count)} entries with the library`, spread(secondsOf(library), "s")],
+      ["with `holdfast files ls`", spread(secondsOf(table), "s")],
     ]),
     ["longest delay of a node's event loop meanwhile", figure(heldMs, "ms")],
     ["elections meanwhile", String((await most(cluster, "elections_started_total")) - before)],

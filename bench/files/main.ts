@@ -1,8 +1,8 @@
 /**
  * `make bench-files`: Holdfast beside Samba, a plain grpc-js stream and `cp`. All take turns, round by round. Environment: ONLY (parts,
- * comma-separated: large, directory, smb, windows, acls, listing, kernel, ceph), ROUNDS (3), MEGABYTES (1000), FILES (10000 in directory and smb,
- * 1000 in windows, 300 in kernel and ceph), ENTRIES (sizes of listed directories: 10000,100000), PROFILE (directory for CPU profiles of
- * nodes and clients), JSON (file for every run), MARKDOWN (document in which each part rewrites its tables).
+ * comma-separated: large, folder, smb, windows, acls, listing, kernel), ROUNDS (3), MEGABYTES (500), FILES (2000 in folder and smb,
+ * 300 in windows and kernel), ENTRIES (sizes of listed directories: 20000), PROFILE (directory for CPU profiles of nodes and clients),
+ * JSON (file for every run).
  */
 import { randomBytes } from "node:crypto";
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from "node:fs";
@@ -12,24 +12,23 @@ import { fileURLToPath } from "node:url";
 import { type HoldfastCluster, startHoldfast } from "../holdfast-cluster.js";
 import { figure, publish, table } from "../markdown.js";
 import { Child, waitFor } from "../processes.js";
-import { machine, machineText } from "../report.js";
+import { machine } from "../report.js";
 import { usersFile } from "../users.js";
 import { ACL_HEAD, ACL_SHARES, aclRows } from "./acls.js";
 import { clientCost, comparison, Rounds, type Series } from "./figures.js";
-import { windowsAndFloor } from "./floor.js";
-import { cephRows, kernelRows } from "./in-lab.js";
+import { kernelRows } from "./in-lab.js";
 import { listings, writeEmptyFiles } from "./listings.js";
 import { type Run, run } from "./run.js";
 import { type Samba, smbclient, startSamba } from "./samba.js";
-import { headFor } from "./windows.js";
+import { headFor, windowsRows } from "./windows.js";
 
 const LOOPBACK_PARTS = ["large", "folder", "smb", "windows", "acls", "listing"];
-const PARTS = [...LOOPBACK_PARTS, "kernel", "ceph"];
+const PARTS = [...LOOPBACK_PARTS, "kernel"];
 
-const megabytes = Number(process.env["MEGABYTES"] || 1_000);
+const megabytes = Number(process.env["MEGABYTES"] || 500);
 const filesOr = (usual: number) => Number(process.env["FILES"] || usual);
-const files = filesOr(10_000);
-const entries = (process.env["ENTRIES"] || "10000,100000").split(",").map(Number);
+const files = filesOr(2_000);
+const entries = (process.env["ENTRIES"] || "20000").split(",").map(Number);
 const rounds = new Rounds(Number(process.env["ROUNDS"] || 3));
 const parts = new Set(process.env["ONLY"] ? process.env["ONLY"].split(",") : PARTS);
 for (const part of parts)
@@ -47,10 +46,8 @@ let dir: string;
 let cluster: HoldfastCluster;
 if (LOOPBACK_PARTS.some((part) => parts.has(part))) await onLoopback();
 // Last, because this process stays in the network of a lab.
-for (const [part, measure] of Object.entries({ kernel: kernelRows, ceph: cephRows })) {
-  const rows = parts.has(part) ? await measure(rounds, filesOr(300)) : null;
-  if (rows !== null) report(part, table(headFor(filesOr(300)), rows));
-}
+const onMounts = parts.has("kernel") ? await kernelRows(rounds, filesOr(300)) : null;
+if (onMounts !== null) report("kernel", table(headFor(filesOr(300)), onMounts));
 if (process.env["JSON"])
   writeFileSync(
     process.env["JSON"],
@@ -58,7 +55,7 @@ if (process.env["JSON"])
   );
 
 function report(part: string, ...tables: string[][]): void {
-  publish(part, [[`${machineText(where)} Rounds: ${rounds.count}.`], ...tables]);
+  publish(part, [[`Rounds: ${rounds.count}.`], ...tables]);
 }
 
 async function onLoopback(): Promise<void> {
@@ -79,10 +76,9 @@ async function onLoopback(): Promise<void> {
     if (samba !== null && parts.has("smb")) await overSmb(samba);
     if (samba !== null && parts.has("windows")) {
       const targets = [samba.durable, cluster.smb(0), cluster.smb(0, "office")] as const;
-      const places = { share: samba.path, directory: dir };
-      report("windows", ...(await windowsAndFloor(rounds, targets, filesOr(1_000), places)));
+      report("windows", table(headFor(filesOr(300)), await windowsRows(rounds, targets, filesOr(300))));
     }
-    if (parts.has("acls")) publish("acls", [[machineText(where)], table(ACL_HEAD, await aclRows(cluster))]);
+    if (parts.has("acls")) report("acls", table(ACL_HEAD, await aclRows(cluster, rounds.count)));
     if (parts.has("listing"))
       report(
         "listing",

@@ -163,12 +163,6 @@ export class WindowsClient {
     file.id = succeeded(`reclaim ${file.name}`, response).file;
   }
 
-  /** An SMB2_ECHO that is padded with the request for a reclaim. Its response has no such padding. */
-  async echoLikeReclaim(file: SmbFile): Promise<void> {
-    const body = Buffer.concat([fixed(4), createBody(file.name, this.reclaimOf(file))]);
-    await this.ask("echo", { command: SMB2_ECHO, body });
-  }
-
   private reclaimOf(file: SmbFile): CreateOptions {
     const reconnect = Buffer.concat([file.id, file.createGuid, Buffer.from([this.durableFlags, 0, 0, 0])]);
     const contexts = context.list(["DH2C", reconnect], ["RqLs", leaseFor(file.name)]);

@@ -24,25 +24,15 @@ export const STEPS = {
 
 export type Step = keyof typeof STEPS;
 
-/** One step on all files of a round, one request at a time. `after` follows it for each file. */
-export function stepOn(
-  place: SmbPlace,
-  step: Step,
-  files: number,
-  prefix = "windows",
-  after?: (name: string) => Promise<void>,
-): Series["run"] {
+/** One step on all files of a round, one request at a time. */
+export function stepOn(place: SmbPlace, step: Step, files: number): Series["run"] {
   return async (round) => {
     const client = await WindowsClient.connect(place);
     try {
-      const directory = `${prefix}-${round}`;
+      const directory = `windows-${round}`;
       if (step === "create, write 4 KB, close") await client.makeDirectory(directory);
       const began = performance.now();
-      for (let i = 0; i < files; i++) {
-        const name = `${directory}\\file-${i}`;
-        await STEPS[step](client, name);
-        await after?.(name);
-      }
+      for (let i = 0; i < files; i++) await STEPS[step](client, `${directory}\\file-${i}`);
       return { seconds: (performance.now() - began) / 1_000, cpuSeconds: Number.NaN, memoryMb: Number.NaN };
     } finally {
       client.end();
@@ -51,7 +41,7 @@ export function stepOn(
 }
 
 /** The series of each step, by target. */
-export function windowsSeries(rounds: Rounds, targets: Targets, files: number) {
+function windowsSeries(rounds: Rounds, targets: Targets, files: number) {
   return (Object.keys(STEPS) as Step[]).map((step) => {
     const on = (at: 0 | 1 | 2) =>
       rounds.add(TARGET_NAMES[at], step, files, "files", stepOn(targets[at], step, files));

@@ -1,7 +1,7 @@
 import type { Lab } from "../../test/lab/lab.js";
 import { holdfastAt } from "../files/in-lab.js";
 import type { SmbPlace } from "../files/windows-client.js";
-import { inTurn, type Report, Results } from "./results.js";
+import { inTurn, type Report, Results } from "../results.js";
 import { bounded } from "./waiting.js";
 import { rateOf, startWorkers } from "./workers.js";
 

@@ -5,7 +5,7 @@ import { table } from "../markdown.js";
 import { type ClusterShare, HOLDFAST_SHARES, leadFromFirstHost, sharesOf } from "./clusters.js";
 import type { Ctdb } from "./ctdb.js";
 import { LockHolder, type Outcome } from "./lock-holder.js";
-import { type Report, spread } from "./results.js";
+import { type Report, spread } from "../results.js";
 import { onStorage } from "./storage.js";
 import { bounded, poll, say } from "./waiting.js";
 
@@ -52,13 +52,15 @@ async function chooseVictim(lab: Lab, clusters: readonly Ctdb[]): Promise<LabNod
   });
 }
 
-/** A lock holder at each cluster meets the same fault at the same moment. The lab ends with a dead host. */
-export async function failover(lab: Lab, clusters: readonly Ctdb[], kills: number): Promise<Report> {
+/** By fault and by share. */
+export type Outcomes = Record<string, Record<string, Outcome[]>>;
+
+/** A lock holder at each cluster meets the same fault at the same moment: a kill, and then a dead host, which stays dead. */
+export async function failover(lab: Lab, clusters: readonly Ctdb[], values: Outcomes): Promise<void> {
   // The fence evicts the host's mount, but not a session of libcephfs: that share would wait for CephFS's timeout.
   const shares = [...clusters.flatMap(sharesOf), ...HOLDFAST_SHARES].filter(
     ({ kind }) => kind !== "libcephfs",
   );
-  const values: Record<string, Record<string, Outcome[]>> = {};
   let trials = 0;
 
   async function trial(fault: string, strike: (victim: LabNode) => Promise<void>): Promise<LabNode> {
@@ -74,33 +76,34 @@ export async function failover(lab: Lab, clusters: readonly Ctdb[], kills: numbe
     if ((await lab.virtualIpOwner()) !== victim)
       throw new Error("the virtual IP has moved: the machine is too busy");
     const outcomes = holders.map(async ({ share, holder }) => {
+      const runs = ((values[fault] ??= {})[share.name] ??= []);
       const outcome = await bounded(
         `${share.name}, ${fault}`,
         holder.outcome(onStorage(lab, share.directory, name)),
       );
-      ((values[fault] ??= {})[share.name] ??= []).push(outcome);
+      runs.push(outcome);
     });
     await Promise.all([strike(victim), ...outcomes]);
     say(`failover: ${fault}, ${victim.name}`);
     return victim;
   }
 
-  for (let kill = 0; kill < kills; kill++) {
-    const killed = await trial("server killed", (victim) => {
-      for (const cluster of clusters) cluster.killSmbd(victim);
-      return victim.kill();
-    });
-    killed.start();
-    for (const cluster of clusters) cluster.startSmbd(killed);
-  }
+  const killed = await trial("server killed", (victim) => {
+    for (const cluster of clusters) cluster.killSmbd(victim);
+    return victim.kill();
+  });
+  killed.start();
+  for (const cluster of clusters) cluster.startSmbd(killed);
   await trial("host dies", (victim) => victim.die());
+}
 
+export function failoverReport(values: Outcomes): Report {
+  const shares = Object.keys(Object.values(values)[0] ?? {});
   const rows = Object.entries(values).flatMap(([fault, byShare]) =>
     Object.entries(ASPECTS).map(([aspect, cell]) => [
       `${fault}: ${aspect}`,
-      ...shares.map(({ name }) => cell(byShare[name] ?? [])),
+      ...shares.map((name) => cell(byShare[name] ?? [])),
     ]),
   );
-  const head = ["a lock holder that writes", ...shares.map(({ name }) => name)];
-  return { paragraphs: [table(head, rows)], values };
+  return { paragraphs: [table(["a lock holder that writes", ...shares], rows)], values };
 }

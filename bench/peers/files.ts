@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import type { Lab } from "../../test/lab/lab.js";
 import { DATA, type Step, STEPS } from "../files/windows.js";
 import { type ClusterShare, HOLDFAST_SHARES, leadFromFirstHost } from "./clusters.js";
-import { inTurn, type Report, Results } from "./results.js";
+import { inTurn, type Report, Results } from "../results.js";
 import { onStorage } from "./storage.js";
 import { bounded, say } from "./waiting.js";
 import { rateOf, startWorkers, type Worker } from "./workers.js";

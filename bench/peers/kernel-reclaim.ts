@@ -6,7 +6,7 @@ import type { Lab } from "../../test/lab/lab.js";
 import { figure, table } from "../markdown.js";
 import { throughKill } from "./clusters.js";
 import { GuestProgram, PERL } from "./guest-program.js";
-import { type Report, spread } from "./results.js";
+import { type Report, spread } from "../results.js";
 import { onStorage } from "./storage.js";
 import { say, secondsSince } from "./waiting.js";
 
@@ -68,7 +68,8 @@ export async function kernelReclaim(lab: Lab, kills: number): Promise<Report> {
   // The first pass waits for the opens.
   await useAll(performance.now());
   say("reclaim by a mount: the files are open");
-  const values = { calm: [await useAll(performance.now())], killed: [] as Pass[] };
+  const values = { calm: [] as Pass[], killed: [] as Pass[] };
+  while (values.calm.length < kills) values.calm.push(await useAll(performance.now()));
   for (let kill = 0; kill < kills; kill++) {
     values.killed.push(await throughKill(lab, useAll));
     say(`reclaim by a mount: kill ${kill + 1} of ${kills}`);

@@ -1,25 +1,25 @@
 /**
  * `make bench-peers`: Holdfast beside what users would run instead, on the same hosts and storage of the lab. Environment: ONLY (parts,
- * comma-separated: files, nfs, failover, ceiling, reclaim), ROUNDS (3), KILLS (of each server: 2), JSON (file for every value; those
- * of parts that do not run now are kept), MARKDOWN (document in which each part rewrites its tables), LAB_KEEP=1 (keeps the logs).
+ * comma-separated: files, nfs, failover, ceiling, reclaim), ROUNDS (3), KILLS (of each server: 3), JSON (file for every value; those
+ * of parts that do not run now are kept), LAB_KEEP=1 (keeps the logs).
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fenced } from "../../test/lab/fences.js";
 import { Lab, type LabOptions, missing } from "../../test/lab/lab.js";
 import { SHARES, startSambaOn } from "../files/in-lab.js";
 import { publish } from "../markdown.js";
-import { machine, machineText } from "../report.js";
+import { machine } from "../report.js";
 import { ceiling } from "./ceiling.js";
 import { sharesOf, startCtdbClusters } from "./clusters.js";
 import { CTDB_PROGRAMS } from "./ctdb.js";
-import { failover } from "./failover.js";
+import { failover, failoverReport, type Outcomes } from "./failover.js";
 import { smallFiles, warmUpHoldfast } from "./files.js";
 import { Ganesha, GANESHA_PROGRAMS } from "./ganesha.js";
 import { CIFS_PROGRAMS, kernelReclaim } from "./kernel-reclaim.js";
 import { holdfastNfs, NFS_SHARE } from "./nfs-server.js";
 import { nfs, NFS_PROGRAMS } from "./nfs.js";
 import { reclaim } from "./reclaim.js";
-import type { Report } from "./results.js";
+import type { Report } from "../results.js";
 import { addCephUser } from "./storage.js";
 import { say } from "./waiting.js";
 
@@ -67,7 +67,7 @@ function chosenParts(): Set<Part> {
 }
 
 const rounds = countOf("ROUNDS", 3);
-const kills = countOf("KILLS", 2);
+const kills = countOf("KILLS", 3);
 const parts = chosenParts();
 const where = machine();
 
@@ -77,7 +77,7 @@ function report(name: string, runs: string, { paragraphs, values }: Report): voi
     const known = existsSync(file) ? (JSON.parse(readFileSync(file, "utf8")) as object) : {};
     writeFileSync(file, JSON.stringify({ ...known, [name]: { machine: where, values } }, null, 2));
   }
-  publish(`peers-${name}`, [[`${machineText(where)} ${runs}`], ...paragraphs]);
+  publish(`peers-${name}`, [[runs], ...paragraphs]);
 }
 
 /** Measures and reports a section of the part, if that is chosen. A failure does not cost the other sections' figures. */
@@ -109,6 +109,8 @@ async function inLab(options: LabOptions, measure: (lab: Lab) => Promise<void>):
 
 const [inRounds, inKills] = [`Rounds: ${rounds}.`, `Kills: ${kills}.`];
 
+const outcomes: Outcomes = {};
+
 await inLab(ON_CEPH, async (lab) => {
   await addCephUser(lab);
   const [clusters] = await Promise.all([
@@ -119,7 +121,18 @@ await inLab(ON_CEPH, async (lab) => {
   await run("files", inRounds, () => smallFiles(lab, clusters.flatMap(sharesOf), rounds));
   const servers = [new Ganesha(lab), holdfastNfs(lab)] as const;
   await run("nfs", `${inRounds} ${inKills}`, () => nfs(lab, servers, rounds, kills));
-  await run("failover", `${inKills} Dead hosts: 1.`, () => failover(lab, clusters, kills));
+  if (parts.has("failover")) await failover(lab, clusters, outcomes);
+});
+
+// A lab ends with its dead host, so each further run needs its own.
+await run("failover", `Runs of each fault: ${kills}.`, async () => {
+  for (let done = 1; done < kills; done++)
+    await inLab(ON_CEPH, async (lab) => {
+      await addCephUser(lab);
+      const [clusters] = await Promise.all([startCtdbClusters(lab), warmUpHoldfast(lab)]);
+      await failover(lab, clusters, outcomes);
+    });
+  return failoverReport(outcomes);
 });
 
 await inLab(ON_LOCAL_DISK, async (lab) => {

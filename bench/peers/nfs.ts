@@ -8,7 +8,7 @@ import { mountNfs, nfsClientPrograms, startNfsClient } from "../../test/lab/gues
 import type { Lab } from "../../test/lab/lab.js";
 import { GuestProgram, PERL } from "./guest-program.js";
 import type { NfsServer } from "./nfs-server.js";
-import { inTurn, type Report, Results } from "./results.js";
+import { inTurn, type Report, Results } from "../results.js";
 import { onStorage } from "./storage.js";
 import { say, secondsSince } from "./waiting.js";
 

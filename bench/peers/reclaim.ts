@@ -16,7 +16,7 @@ import {
 } from "../files/windows-client.js";
 import { figure } from "../markdown.js";
 import { throughKill } from "./clusters.js";
-import { type Report, Results } from "./results.js";
+import { type Report, Results } from "../results.js";
 import { onStorage } from "./storage.js";
 import { bounded, say, secondsSince } from "./waiting.js";
 

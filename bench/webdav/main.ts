@@ -1,7 +1,6 @@
 /**
  * `make bench-webdav`: a large file sent and fetched by curl, and a directory listed, from Holdfast and from Apache's mod_dav in turns.
- * Environment: MEGABYTES (1000), ENTRIES (10000), ROUNDS (3), PROFILE (directory for processor profiles of the nodes), MARKDOWN (document
- * whose table between the markers is rewritten).
+ * Environment: MEGABYTES (500), ENTRIES (10000), ROUNDS (3), PROFILE (directory for CPU profiles of the nodes).
  */
 import { randomBytes } from "node:crypto";
 import {
@@ -20,11 +19,10 @@ import { comparison, type Series } from "../files/figures.js";
 import { run } from "../files/run.js";
 import { startHoldfast } from "../holdfast-cluster.js";
 import { figure, publish, table } from "../markdown.js";
-import { machine, machineText } from "../report.js";
 import { PASSWORD, USER, usersFile } from "../users.js";
 import { startApache } from "./apache.js";
 
-const megabytes = Number(process.env["MEGABYTES"] || 1_000);
+const megabytes = Number(process.env["MEGABYTES"] || 500);
 const entries = Number(process.env["ENTRIES"] || 10_000);
 const rounds = Number(process.env["ROUNDS"] || 3);
 const profile = process.env["PROFILE"] ? resolve(process.env["PROFILE"]) : null;
@@ -34,13 +32,12 @@ const directory = mkdtempSync(join(tmpdir(), "holdfast-webdav-"));
 // Apache's user has to get to its part.
 chmodSync(directory, 0o711);
 const users = await usersFile(directory);
-const where = machine();
 const apache = await startApache(join(directory, "apache"));
 const holdfast = await startHoldfast(join(directory, "holdfast"), profile, users);
 const large = join(directory, "large");
 
 try {
-  if (apache === null) throw new Error("Apache is not installed (Debian: apt-get install apache2)");
+  if (apache === null) throw new Error("Apache is not installed (Debian: apt-get install apache2-bin)");
   writeLarge();
   for (const share of [apache.share, join(directory, "holdfast", "share")]) {
     mkdirSync(join(share, "many"));
@@ -89,7 +86,7 @@ try {
     return comparison(ours.work, other, ours);
   });
   publish("webdav", [
-    [`${machineText(where)} Rounds: ${rounds}.`],
+    [`Rounds: ${rounds}.`],
     table(["work", "mod_dav", "Holdfast", "ratio"], rows),
     [`The node's peak memory grew by ${figure(grownMb, "MB")}.`],
   ]);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { inTurn, Results } from "../../bench/peers/results.js";
+import { inTurn, Results } from "../../bench/results.js";
 
-describe("the results of a benchmark beside peers", () => {
+describe("the results of a benchmark", () => {
   it("give the median and the range of the rounds' ratios, not the ratio of the medians", () => {
     const results = new Results();
     for (const value of [10, 40, 20]) results.add("open", "theirs", value);

@@ -1,5 +1,5 @@
-import { figure, table } from "../markdown.js";
-import { median } from "../samples.js";
+import { figure, table } from "./markdown.js";
+import { median } from "./samples.js";
 
 /** What a part has measured: the paragraphs of its section in docs/benchmarks.md, and every value behind them. */
 export interface Report {
@@ -18,6 +18,11 @@ export function spread(values: readonly number[], unit = ""): string {
   return `${middle} (${figure(Math.min(...values))} to ${figure(Math.max(...values))})`;
 }
 
+/** Divides within each round, because the machine's speed changes between rounds. */
+export function ratios(dividends: readonly number[], divisors: readonly number[]): number[] {
+  return dividends.map((value, round) => value / (divisors[round] ?? Number.NaN));
+}
+
 /** One value from each round, by row and by server. */
 export class Results {
   readonly values: Record<string, Record<string, number[]>> = {};
@@ -34,11 +39,8 @@ export class Results {
     return [server, (row) => spread(this.#of(row, server), unit)];
   }
 
-  /** Divides within each round, because the machine's speed changes between rounds. */
   ratio(ours: string, theirs: string, head = "ratio"): Column {
-    const ratios = (row: string) =>
-      this.#of(row, ours).map((value, round) => value / (this.#of(row, theirs)[round] ?? Number.NaN));
-    return [head, (row) => spread(ratios(row))];
+    return [head, (row) => spread(ratios(this.#of(row, ours), this.#of(row, theirs)))];
   }
 
   table(corner: string, columns: readonly Column[]): string[] {

@@ -1,0 +1,103 @@
+/**
+ * `make figures`: runs every benchmark that the manual has a table of, one at a time on an idle machine, and writes the tables there.
+ * Tables of another build or machine are emptied first. ONLY=section,... repeats the benchmarks of those sections.
+ */
+import { spawnSync } from "node:child_process";
+import { cpus } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { readSections, writeSection } from "./markdown.js";
+import { hasUncommittedChanges, machine, machineText } from "./report.js";
+
+interface Benchmark {
+  readonly sections: readonly string[];
+  /** Below dist/bench, with its arguments. */
+  readonly command: string;
+  readonly settings?: Record<string, string>;
+}
+
+const part = (command: string, only: string, sections = [only]): Benchmark => ({
+  sections,
+  command,
+  settings: { ONLY: only },
+});
+
+const BENCHMARKS: readonly Benchmark[] = [
+  part("peers/main.js", "files,nfs,failover", ["peers-files", "peers-nfs", "peers-failover"]),
+  { sections: ["deployed"], command: "failover/deployed.js" },
+  { sections: ["release"], command: "release.js" },
+  part("peers/main.js", "ceiling,reclaim", ["peers-ceiling", "peers-reclaim", "peers-mount"]),
+  part("clients.js", "cost", ["cost", "derived"]),
+  ...["smb", "windows", "kernel", "acls", "large", "folder", "listing"].map((only) =>
+    part("files/main.js", only),
+  ),
+  { sections: ["webdav"], command: "webdav/main.js" },
+  { sections: ["stores"], command: "stores.js" },
+  {
+    sections: ["failover"],
+    command: "failover/main.js",
+    settings: { ONLY: "owner,owner-leader,restart,move", KILLS: "8", MOVES: "30" },
+  },
+  { sections: ["operations"], command: "main.js --levels 1,64 --seconds 1.5 --warm 4 --no-unary" },
+  part("clients.js", "clients"),
+];
+
+const NOT_MEASURED = "Not measured.";
+/** Of all cores, over `IDLE_OVER_MS`. */
+const BUSY_SHARE_MAX = 0.05;
+const IDLE_OVER_MS = 1_000;
+const IDLE_WITHIN_MS = 60_000;
+
+function refuse(why: string): never {
+  console.error(why);
+  process.exit(2);
+}
+
+async function untilIdle(): Promise<void> {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
+  spawnSync("sync");
+  for (let waitedMs = 0; waitedMs < IDLE_WITHIN_MS; waitedMs += IDLE_OVER_MS) {
+    const before = idleMs();
+    await sleep(IDLE_OVER_MS);
+    if (idleMs() - before >= (1 - BUSY_SHARE_MAX) * IDLE_OVER_MS) return;
+  }
+  refuse("The machine is not idle. Stop what else runs, and run make figures again.");
+}
+
+async function measure({ sections, command, settings }: Benchmark): Promise<void> {
+  await untilIdle();
+  for (const section of sections) writeSection(section, NOT_MEASURED);
+  const [file = "", ...args] = command.split(" ");
+  const began = performance.now();
+  // What `make` passes on from its command line must not change a benchmark's size.
+  const { PATH, HOME, TMPDIR } = process.env;
+  spawnSync(process.execPath, [fileURLToPath(new URL(file, import.meta.url)), ...args], {
+    stdio: "inherit",
+    env: { PATH, HOME, TMPDIR, ...settings, HOLDFAST_FIGURES: "1" },
+  });
+  console.log(`== ${sections.join(", ")}: ${Math.round((performance.now() - began) / 1_000)} s`);
+}
+
+const all = BENCHMARKS.flatMap(({ sections }) => sections);
+const asked = process.env["ONLY"] ? process.env["ONLY"].split(",") : all;
+for (const section of asked)
+  if (!all.includes(section)) refuse(`ONLY=${section}: choose among ${all.join(", ")}`);
+if (process.getuid?.() !== 0) refuse("The labs need root. Run sudo make figures.");
+if (hasUncommittedChanges())
+  refuse("The product has uncommitted changes. Commit them: the figures name their build.");
+
+const build = machineText(machine());
+if (readSections().get("build") !== build) {
+  for (const section of all) writeSection(section, NOT_MEASURED);
+  writeSection("build", build);
+}
+for (const benchmark of BENCHMARKS)
+  if (benchmark.sections.some((section) => asked.includes(section))) await measure(benchmark);
+
+const missing = all.filter((section) => readSections().get(section) === NOT_MEASURED);
+if (missing.length > 0) {
+  console.error(
+    `Some tables are not measured. See why above, and run: make figures ONLY=${missing.join(",")}`,
+  );
+  process.exitCode = 1;
+}
