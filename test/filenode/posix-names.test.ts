@@ -39,6 +39,18 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
       };
     }
 
+    it("takes the share's name in any case", async () => {
+      const { one } = await start();
+      const [share, { fileId = null }] = ["DEMO", await one.stat("a/b/f")];
+      await one.change({ symlink: { share, path: "s", target: "a" } });
+      await one.change({ link: { share, path: "a/b/g", targetPath: "h" } });
+      await one.change({ setAttributes: { share, path: "h", size: 1 } });
+      assert.equal(readFileSync(disk.at("s/b/g"), "utf8"), "n");
+      await one.openFile("a/b/f");
+      assert.equal((await one.must({ locate: { share, fileId } })).locate?.path, "a/b/f");
+      await one.must({ testLock: { share, fileId, lock: { owner: Buffer.from("o"), length: 1 } } });
+    });
+
     it("shows what stat(2) shows, and links as entries of their own", async () => {
       const { one, alice } = await start();
       symlinkSync("a", disk.at("link"));

@@ -15,6 +15,11 @@ const NAMING = [
   "fetch",
   "space",
   "resolve",
+  "link",
+  "symlink",
+  "setAttributes",
+  "locate",
+  "testLock",
 ] as const;
 
 /** The request with its share named as it is configured: clients may write that in any case and Unicode form. */
