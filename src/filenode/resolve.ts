@@ -292,7 +292,7 @@ export async function permissionsOn(
 ): Promise<Permissions> {
   if (core.aclMode(share) === "off")
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
-      next: "set acls: true for it in the configuration of the nodes",
+      next: "an operator can give it the setting acls: see docs/permissions.md",
     });
   if (core.has("acls")) return new Permissions(core.identityOf(caller.session), vfs);
   throw notUpgraded(share, "ACLs");
@@ -343,7 +343,7 @@ export function checkShareRight(core: NodeCore, identity: Identity, share: strin
   throw new HoldfastError(
     ErrorCode.ACCESS_DENIED,
     `${identity.name} may ${right === "read" ? "only read" : "not use"} share ${share}`,
-    { next: "an operator can change that: users and writers of the share in the configuration of the nodes" },
+    { next: "an operator can change that with holdfast shares set, --users and --writers" },
   );
 }
 

@@ -262,7 +262,18 @@ export class Rights {
     };
     if (textOf(rules) === textOf(before)) return;
     this.rules = rules;
-    this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
+    const hidden = rules.shares.filter(
+      (share, at) =>
+        this.records.some(({ name, definition }) => name === share.name && definition) &&
+        rightsDigest([share]) !== rightsDigest(before.shares.slice(at, at + 1)),
+    );
+    for (const { name } of hidden)
+      this.log.warn(
+        { next: `holdfast shares set ${quoted(name)}` },
+        `the change to share ${name} in the configuration file has no effect: the cluster stores that share's settings`,
+      );
+    if (hidden.length === 0)
+      this.log.info({}, "the permissions in the configuration file have changed, and are in effect");
     this.apply();
   }
 

@@ -61,6 +61,19 @@ describe("the rights in the configuration file", () => {
     assert.deepEqual([inForce(), changes], [BEFORE, 2]);
   });
 
+  it("do not count for a share that the cluster stores, which the log says", async () => {
+    const lines: string[] = [];
+    const note = (_fields: object, text: string) => void lines.push(text);
+    const sources = { file: join(directory, "node.yaml"), env: {}, settings: [] };
+    rights = new Rights(loadConfig(sources), { ...nullLog, info: note, warn: note }, sources);
+    const shares = [{ name: "plans", definition: JSON.stringify({ users: ["user:anna"] }) }];
+    rights.followShares({ state: { cluster: () => ({ shares }) }, onEvents() {}, onResync() {} } as never);
+    write(withRights(["user:ben"], ["alice"]));
+    await rights.reload();
+    assert.deepEqual(inForce(), BEFORE);
+    assert.match(lines.join("\n"), /^the change to share plans in the configuration file has no effect.*$/);
+  });
+
   it("stay while the file is broken or gone, which is told", async () => {
     for (const damage of [
       () => write("shares: ["),
