@@ -94,6 +94,7 @@ describe("a node without TLS", function () {
         await at.rpc("operator", "Admin/ScheduleNode", { node: "n1", cordoned: true, reason: "why" });
         await at.rpc("operator", "Admin/ScheduleNode", { node: "n1" });
         await at.rpc("operator", "Admin/ChangeUser", { name: "x", action: "passwd", passwordHash: "secret" });
+        await at.rpc("operator", "Admin/ChangeShare", { name: "x", action: "set", settings: "{}" });
         await at.rpc("operator", "Admin/ListNodes");
         await at.rpc("operator", "Admin/Transfer");
         await at.rpc("operator", "Admin/SaveSnapshot");
@@ -112,6 +113,7 @@ describe("a node without TLS", function () {
           'ScheduleNode {"node":"n1","cordoned":"true","reason":"why"} ok',
           'ScheduleNode {"node":"n1"} ok',
           'ChangeUser {"action":"passwd","name":"x"} failed',
+          'ChangeShare {"action":"set","name":"x","settings":"{}"} failed',
           "SaveSnapshot {} ok",
           "removeNode refused",
         ],

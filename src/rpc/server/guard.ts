@@ -102,6 +102,7 @@ const DETAILS = [
   "node",
   "to",
   "share",
+  "settings",
   "id",
   "sessionId",
   "handleId",
