@@ -3,7 +3,7 @@ import type { v1 } from "../wire/index.js";
 
 /**
  * Whether this host has the virtual IP now; empty if none is configured, or the kernel does not tell. It reads the routing table:
- * listing the interfaces needs a netlink socket, which the unit forbids, and waits for a lock of the kernel.
+ * listing the interfaces waits for a lock of the kernel.
  */
 export function virtualIpState(
   virtualIp: string | undefined,

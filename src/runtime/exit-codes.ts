@@ -1,8 +1,8 @@
 import { printable } from "../wire/format.js";
 
 /**
- * How a node process ends, for supervisors: a code of its own wherever the right reaction differs. 2, 66 and 73 want a
- * person; 1, 70 and 74 may be started again.
+ * How a node process ends, for supervisors: a code of its own wherever the right reaction differs. 2, 66, 73 and 74 want a
+ * person; 1 and 70 may be started again.
  */
 export const NODE_EXIT = {
   stopped: 0,
