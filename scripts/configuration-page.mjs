@@ -14,7 +14,7 @@ A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000
 options.leaseMs=2000\`): \`name\`, \`data\`, \`store\`, \`audit.file\`, \`deferCommits\`, \`insecure\`, \`logLevel\`, \`users\`, \`cluster.id\`, \`smb.listen\`, \`nfs.listen\`, and what stands
 below \`dav\`, \`listen\`, \`advertise\`, \`tls\` and \`options\`, but for \`tls.operators\`.
 
-Times end in \`Ms\` and are milliseconds, sizes in \`Bytes\`. A required field of a section such as \`smb\`, \`nfs\` or \`tls\`
+A field with \`Ms\` in its name is in milliseconds, one with \`Bytes\` in bytes. A required field of a section such as \`smb\`, \`nfs\` or \`tls\`
 is needed only if that section is set. A switch that is unset is off, unless its row names another default. This page is made from the program: \`scripts/configuration-page.mjs\`.
 
 | field | default, and what it may be | |

@@ -32,7 +32,7 @@ const tlsSchema = z.strictObject({
     .max(256)
     .optional()
     .describe(
-      "Common names of the certificates that may change the cluster. If unset, every certificate signed by the CA may.",
+      "Common names of the certificates that may change the cluster, besides those of its members. If unset, every certificate signed by the CA may.",
     ),
 });
 
@@ -60,7 +60,7 @@ export const configSchema = z.strictObject({
       .min(1)
       .max(9)
       .describe(
-        "The initial members, which bootstrap the cluster. Later changes go through `holdfast members`.",
+        "The 1 to 9 initial members, which bootstrap the cluster. Later changes go through `holdfast members`.",
       ),
     join: z
       .boolean()
@@ -128,7 +128,9 @@ export const configSchema = z.strictObject({
   virtualIp: z
     .ipv4("an IPv4 address, without a prefix length")
     .optional()
-    .describe("The virtual IP that keepalived moves. The node only reports whether its host holds it."),
+    .describe(
+      "The virtual IP that keepalived moves. The node does not move it: it reports whether its host holds it, and the console shows it in mount commands.",
+    ),
   console: consoleSchema
     .optional()
     .describe("Serves the web console, as `holdfast console` does on an operator's own computer."),
@@ -156,7 +158,7 @@ export const configSchema = z.strictObject({
   labels: z
     .record(z.string().max(64), z.string().max(256))
     .default({})
-    .describe("Free-form labels for this node, shown by `holdfast nodes`."),
+    .describe("Free-form labels for this node, shown by `holdfast nodes -o wide`."),
   logLevel: z.enum(["debug", "info", "warn", "error"]).default("info").describe("The log level."),
   audit: z
     .strictObject({ file: z.string().min(1).describe("The audit log file, on a local disk.") })

@@ -63,7 +63,7 @@ export const optionsSchema = z.strictObject({
     10_000,
     100,
     600_000,
-    "How long a change or a read waits for a quorum before it fails with an unknown outcome.",
+    "How long a change or a read of the state waits for a quorum before it fails. The outcome of a change may then be unknown.",
   ),
   readyTimeoutMs: int(1_000, 50, 60_000, "Timeout of the quorum read of `/readyz`."),
   stopTimeoutMs: int(
@@ -77,7 +77,7 @@ export const optionsSchema = z.strictObject({
     5_000,
     100,
     600_000,
-    "A connection whose peer does not respond to a keepalive for this long is closed, with its calls. On the raw TCP transport it is rounded up to a multiple of 3 s.",
+    "A connection whose peer does not respond to a keepalive for this long is closed, with its calls. On the raw TCP transport it is rounded up to a multiple of the keepalive interval, 3 s for file sessions.",
   ),
   logBufferBytesMax: int(
     4 * MIB,
@@ -89,7 +89,7 @@ export const optionsSchema = z.strictObject({
     64 * MIB,
     0,
     1024 * GIB,
-    "With less free space on the disk of `data`, only requests that free space are accepted.",
+    "With less free space on the disk of `data`, requests that add to the state are rejected: new sessions, opens, locks, and file system operations that need an intent.",
   ),
   diskReserveBytes: int(
     24 * MIB,

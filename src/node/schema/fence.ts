@@ -36,7 +36,7 @@ const fields = z.strictObject({
   command: command
     .optional()
     .describe(
-      "A command, as a list of arguments, run before a node that has not confirmed its stop is declared down; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms that it is fenced.",
+      "A command, as a list of arguments, run before a node is declared down whose stop neither it nor its watchdog has confirmed; `{node}` and `{incarnation}` are replaced. Exit code 0 confirms that it is fenced.",
     ),
   commandTimeoutMs: z
     .number()

@@ -147,6 +147,6 @@ export const shareSchema = z.strictObject({
     .max(limits.handleTimeoutMsMax)
     .optional()
     .describe(
-      `How long a handle waits for its client to reconnect, unless the client requests a timeout. Default: ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for an SMB persistent handle.`,
+      `How long a handle waits for its client to reconnect, unless the client requests a timeout. Default: ${limits.handleTimeoutMsDefault}, and ${limits.smbHandleTimeoutMsDefault} for an SMB persistent handle. The node that starts last decides for the cluster.`,
     ),
 });
