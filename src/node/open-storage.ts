@@ -7,7 +7,7 @@ import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { storageExit } from "./storage-exits.js";
 
-/** The incarnation of a member's first disk; it rises when the member is added again after losing one. */
+/** The incarnation of every new disk. */
 const FIRST_INCARNATION = 1;
 
 /**
