@@ -82,6 +82,8 @@ interface Proc {
 /** A cluster of real processes on loopback, in a directory of its own. Its nodes never run as root. */
 export class TestCluster {
   private readonly running = new Map<string, Proc>();
+  /** Also those whose name a later start has taken. */
+  private readonly started: Proc[] = [];
   private isDestroyed = false;
   /** Nodes that run another program than this one, and its directory. */
   readonly programs = new Map<string, string>();
@@ -164,6 +166,7 @@ export class TestCluster {
     });
     const proc = { child, ended: ended(child) };
     this.running.set(name, proc);
+    this.started.push(proc);
     return proc;
   }
 
@@ -286,12 +289,12 @@ export class TestCluster {
   /** Stops what runs, in order, and removes the directory. */
   async destroy(): Promise<void> {
     this.isDestroyed = true;
-    for (const [name, proc] of this.running) {
+    for (const proc of this.started.splice(0)) {
       proc.child.kill("SIGCONT");
       proc.child.kill("SIGKILL");
       await proc.ended;
-      this.running.delete(name);
     }
+    this.running.clear();
     rmSync(this.folder, { recursive: true, force: true });
   }
 }

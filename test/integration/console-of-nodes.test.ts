@@ -351,7 +351,8 @@ describe("a node's console", function () {
     });
 
     it("fetches files at the other node, and begins an upload again when that dies, too", async () => {
-      cluster.startNode("n1");
+      // It still runs if the test before has failed.
+      if (!cluster.isRunning("n1")) cluster.startNode("n1");
       await cluster.untilReady();
       const content = Buffer.alloc(5_000_000, "holdfast");
       await session.writeFile("demo:/there.bin", content);
