@@ -48,7 +48,7 @@ const FLOORS = {
     "storage",
     "wire",
   ],
-  console: ["access", "admin", "auth", "client", "runtime", "wire"],
+  console: ["access", "acl", "admin", "auth", "client", "runtime", "wire"],
 };
 FLOORS.node = Object.keys(FLOORS);
 FLOORS.testing = Object.keys(FLOORS);

@@ -74,6 +74,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ListMembers: "client",
     PlanTransfer: "client",
     Explain: "client",
+    ListSpace: "client",
     Transfer: "operator",
     CancelOperation: "operator",
     ScheduleNode: "operator",
@@ -87,6 +88,7 @@ export const RPCS: Readonly<Record<string, Rows>> = {
     ImportUsers: "operator",
     ListShares: "operator",
     ChangeShare: "operator",
+    ReadAudit: "operator",
   },
   "grpc.health.v1.Health": { Check: "client", Watch: "client", List: "client" },
   "grpc.reflection.v1.ServerReflection": { ServerReflectionInfo: "client" },
@@ -443,6 +445,8 @@ export const CONSOLE_ROUTES = {
   "GET /live": OF_PAGES,
   "GET /open-files": OF_PAGES,
   "GET /folder": OF_PAGES,
+  "GET /acl": OF_PAGES,
+  "GET /versions": OF_PAGES,
   "GET /file": ["password", "file"],
   "PUT /file": OF_PAGES,
   "DELETE /file": OF_PAGES,
@@ -453,4 +457,9 @@ export const CONSOLE_ROUTES = {
   "GET /users": OF_PAGES,
   // Not for a pass: it could set a password, which outlasts it.
   "POST /user": ["password"],
+  "GET /shares": OF_PAGES,
+  "GET /space": OF_PAGES,
+  // Nor this: it could open a share to others.
+  "POST /share": ["password"],
+  "GET /audit": OF_PAGES,
 } as const satisfies Readonly<Record<string, readonly Credential[]>>;

@@ -32,6 +32,9 @@ export interface AdminParts extends SnapshotParts, EventParts {
   rejectedOpens(): readonly RejectedOpen[];
   /** The ids of all current and former members that this node has met. */
   usedNumbers(): readonly number[];
+  shareSpace(): Promise<v1.IShareSpace[]>;
+  /** Undefined while the audit log is off. */
+  recentAudit(): Promise<string[]> | undefined;
 }
 
 /** The gRPC handlers of the Admin service. Who may call which is in the authorization table. */
@@ -77,6 +80,13 @@ export function adminHandlers(parts: AdminParts): UntypedServiceImplementation {
     ),
     ListOperations: unary(read((request) => listOperations(replica.state, request))),
     ListMembers: unary(read(() => listMembers(replica))),
+    ListSpace: unary(async (_request, call) => ({
+      shares: (await parts.shareSpace()).filter(viewFor(call).has),
+    })),
+    ReadAudit: unary(async () => {
+      const lines = await parts.recentAudit();
+      return { enabled: lines !== undefined, lines: lines ?? [] };
+    }),
     ScheduleNode: unary((request: v1.IScheduleNode) => command({ scheduleNode: request })),
     PauseTakeovers: unary((request: v1.IPauseTakeovers) => {
       if (!supports(replica.state.cluster(), "pausedTakeovers"))

@@ -1,5 +1,6 @@
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
 import type { SessionRecord, StateView } from "../state/index.js";
+import { domainClientOf } from "../wire/domain-client.js";
 import { v1 } from "../wire/index.js";
 import { rewordEvent } from "../wire/reword.js";
 
@@ -46,7 +47,7 @@ function waiter(state: StateView, sessionId: number): { sessionId: number; who: 
 function nameOf(session: SessionRecord | undefined): string {
   const { principal, clientName, id } = session ?? {};
   const person = principal && principal !== "anonymous" ? principal.replace(/^user:/, "") : "";
-  return person || clientName || `session ${id ?? "?"}`;
+  return domainClientOf(session)?.user || person || clientName || `session ${id ?? "?"}`;
 }
 
 function holders(state: StateView, share: string, file: string, except: number): v1.IWaitHolder[] {

@@ -34,6 +34,8 @@ export interface AdminCalls {
   ImportUsers: [v1.IImportUsersRequest, Decoded<v1.IImportUsersReply>];
   ListShares: [v1.IListRecordsRequest, Decoded<v1.IListSharesReply>];
   ChangeShare: [v1.IChangeShareRequest, Decoded<v1.IChangeShareReply>];
+  ListSpace: [v1.IListSpaceRequest, Decoded<v1.IListSpaceReply>];
+  ReadAudit: [v1.IReadAuditRequest, Decoded<v1.IReadAuditReply>];
 }
 
 /** Those that are answered by a stream. */

@@ -72,11 +72,19 @@ function rowOf(response: Response<v1.INodeState> & { readonly name: string }) {
     virtualIp: state.virtualIp || null,
     holdsVirtualIp: state.holdsVirtualIp === true,
     warnings: state.warnings ?? [],
+    /** Null for a node without a domain. */
+    domain: domainOf(state),
     /** Null unless failovers are paused. */
     pause: pauseOf(state),
     /** Why the node could not be asked; null when it answered. */
     error,
   };
+}
+
+function domainOf({ domain }: v1.INodeState) {
+  if (!domain) return null;
+  const { name, kerberos, winbind, problems } = domain;
+  return { name: name ?? "", kerberos: kerberos ?? [], winbind: winbind === true, problems: problems ?? [] };
 }
 
 function pauseOf({ pause, clusterTimeMs }: v1.INodeState) {

@@ -10,6 +10,8 @@ const ACTIONS: Readonly<Record<string, string>> = {
   "POST /rename": "rename",
   "POST /change": "change",
   "POST /user": "change",
+  "POST /share": "change",
+  "GET /audit": "read-audit",
 };
 
 /** A request that has ended. The nodes that did the work note it too, but see only this node's address. */

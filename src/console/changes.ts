@@ -1,4 +1,5 @@
 import type { v1 } from "../wire/index.js";
+import { domainClientOf } from "../wire/domain-client.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { type AskedCluster, askAny, askInTurn, REPEAT_AFTER_MS } from "../admin/ask.js";
 import { count, duration, hex } from "../wire/format.js";
@@ -108,8 +109,9 @@ const CHANGES: Record<Change["kind"], Kind> = {
         });
       const session = sessions.find(({ id }) => id === handle.sessionId);
       const locks = handle.locks.length;
+      const user = domainClientOf(session)?.user ?? session?.principal.replace(/^user:/, "");
       return {
-        title: `Close this file of ${session?.principal.replace(/^user:/, "") || session?.clientName || "a client"}?`,
+        title: `Close this file of ${user || session?.clientName || "a client"}?`,
         facts: [
           ["File", `${handle.share}:/${handle.path}`],
           ["Node", session?.owner ?? ""],

@@ -2,6 +2,7 @@ import type { Decoded } from "../wire/decoded.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny, askEach, within } from "../admin/ask.js";
+import { failoverRow } from "../admin/failovers.js";
 import { eventsOfAll } from "../admin/read-events.js";
 import { type EventRow, merge } from "../admin/merge-events.js";
 import { hex, num } from "../wire/format.js";
@@ -9,7 +10,7 @@ import { collectStatus, hasQuorum, type StatusRow } from "../admin/status.js";
 import { virtualIpOf } from "../admin/virtual-ip.js";
 import { headlineOf } from "./headline.js";
 import { HOUR_MS, LANE_KINDS, lanes } from "./lanes.js";
-import { awaited, moveView } from "./moves.js";
+import { moveView } from "./moves.js";
 import type { NodeView, Picture, WaitView } from "./picture.js";
 import { shareViews } from "./shares.js";
 
@@ -57,16 +58,16 @@ export class Collector {
     const nowMs = Date.now();
     const recent = records.filter(({ wallTime }) => nowMs - Date.parse(wallTime) < HOUR_MS);
     const moves = recent.slice(0, MOVES_SHOWN).map(moveView);
-    const moving = recent.find(
-      (record) => awaited(record) > 0 && nowMs - Date.parse(record.wallTime) < IN_FLIGHT_MS,
-    );
+    const moving = recent
+      .map(failoverRow)
+      .find(({ awaited, when }) => awaited > 0 && nowMs - Date.parse(when) < IN_FLIGHT_MS);
     const inFlight =
       moving === undefined
         ? null
         : {
             from: moving.from,
             to: moving.to,
-            sessions: awaited(moving),
+            sessions: moving.awaited,
             failed: moving.kind === "failover",
           };
     await this.readEvents(asked, nodes, moves[0]?.id ?? "", nowMs);
@@ -84,10 +85,12 @@ export class Collector {
       nodes,
       virtualIp: virtualIpOf(rows),
       shares: shareViews(rows),
+      sharesDigest: [...new Set(rows.map(({ sharesDigest }) => sharesDigest))].join(),
+      domains: rows.flatMap(({ node, domain }) => (domain === null ? [] : [{ node, ...domain }])),
       waits,
       moves,
       lanes: lanes(
-        nodes.map(({ name, state, leads }) => ({ name, up: state !== "down", leads })),
+        nodes.map(({ name, state, leads, upMs }) => ({ name, up: state !== "down", leads, upMs })),
         this.events,
         nowMs,
       ),

@@ -1,6 +1,7 @@
 import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
-import { count } from "../wire/format.js";
+import { type FailoverRow, failoverRow } from "../admin/failovers.js";
+import { count, fineDuration } from "../wire/format.js";
 import { list } from "./headline.js";
 import type { MoveView, Phase } from "./picture.js";
 
@@ -18,7 +19,7 @@ const LEFT = "orderly stop";
 export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
   const from = record.from;
   const sessions = record.sessions;
-  const phases = phasesOf(record);
+  const row = failoverRow(record);
   const what = record.cause === LEFT ? "was stopped" : WHAT[record.kind];
   return {
     id: String(record.id),
@@ -29,30 +30,23 @@ export function moveView(record: Decoded<v1.IFailoverRecord>): MoveView {
         ? "It had no sessions."
         : `Its ${count(sessions, "session")} moved to ${list(record.to)}.`,
     cause: [record.cause, record.reason].filter(Boolean).join(": "),
-    pauseMs: phases.reduce((all, { ms }) => all + ms, 0),
-    phases,
+    pauseMs: row.pauseMs,
+    pause: fineDuration(row.pauseMs),
+    phases: phasesOf(row),
   };
 }
 
-function phasesOf(record: Decoded<v1.IFailoverRecord>): Phase[] {
-  const planned = record.kind !== "failover";
-  const phases: Phase[] = [
-    { kind: "wait", ms: record.detectUs / 1000, says: "failure detection" },
-    {
-      kind: "margin",
-      ms: record.fenceUs / 1000,
-      says: planned ? "calls in flight" : "fencing",
-    },
-    {
-      kind: "move",
-      ms: (record.reassignUs + record.reclaimUs + record.betweenUs) / 1000,
-      says: "takeover and reconnect",
-    },
-  ];
-  return phases.filter(({ ms }) => ms > 0);
-}
-
-/** How many sessions of a move have not found their client again yet. */
-export function awaited(record: Decoded<v1.IFailoverRecord>): number {
-  return Math.max(0, record.sessions - record.sessionsBack - record.sessionsLost);
+function phasesOf(row: FailoverRow): Phase[] {
+  const phase = (kind: Phase["kind"], ms: number, says: string) => ({
+    kind,
+    ms,
+    time: fineDuration(ms),
+    says,
+  });
+  return [
+    phase("wait", row.detectMs, "failure detection"),
+    phase("elect", row.electMs, "election"),
+    phase("margin", row.fenceMs, row.kind === "failover" ? "fencing" : "calls in flight"),
+    phase("move", row.reassignMs + row.reclaimMs + row.betweenMs, "takeover and reconnect"),
+  ].filter(({ ms }) => ms > 0);
 }

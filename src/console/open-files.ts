@@ -2,8 +2,11 @@ import type { Decoded } from "../wire/decoded.js";
 import type { v1 } from "../wire/index.js";
 import { type AskedCluster, askAny } from "../admin/ask.js";
 import { isAdvisory, isToEnd, protocolOf, type ShownLock, WEBDAV_CLIENT } from "../admin/records.js";
+import { sidOfPrincipal } from "../auth/identity.js";
+import { domainClientOf } from "../wire/domain-client.js";
 import { hex } from "../wire/format.js";
 import { leaseText } from "../wire/lease-state.js";
+import type { Names } from "./names.js";
 import type { OpenFilesPage, OpenFileView, Picture } from "./picture.js";
 
 /** Rows of a page. */
@@ -38,6 +41,8 @@ export interface Wanted {
 export class OpenFiles {
   /** The newest first. */
   private files: readonly Kept[] = [];
+  /** The SIDs of users whose sessions do not tell their names. */
+  private unnamed: readonly string[] = [];
   private whole = true;
   private readAtMs = 0;
   private readAgainMs = 0;
@@ -54,18 +59,23 @@ export class OpenFiles {
   }
 
   /** Files that block another client first, then the newest. */
-  async page({ word, from, upTo }: Wanted, waits: Picture["waits"]): Promise<OpenFilesPage> {
+  async page({ word, from, upTo }: Wanted, waits: Picture["waits"], names: Names): Promise<OpenFilesPage> {
     while (this.known < this.changes) await this.reread();
     if (Date.now() >= this.readAgainMs) {
       const reading = this.reread().catch(() => undefined);
       // A first view waits for the current list; a refresh does not.
       if (upTo === 0) await reading;
     }
+    const nameOf = await names.of([...this.unnamed, ...waits.map(({ who }) => who)]);
+    const nameIn = ({ who, sid }: Kept["view"]) => (who === sid ? nameOf(sid).name : who);
     const waiting = new Map<string, string[]>();
     for (const { who, holders } of waits)
-      for (const { handle } of holders) waiting.set(handle, [...(waiting.get(handle) ?? []), who]);
+      for (const { handle } of holders)
+        waiting.set(handle, [...(waiting.get(handle) ?? []), nameOf(who).name]);
     const wanted = word.toLowerCase();
-    const found = this.files.filter(({ words }) => words.includes(wanted));
+    const found = this.files.filter(
+      ({ words, view }) => words.includes(wanted) || nameIn(view).toLowerCase().includes(wanted),
+    );
     // A list of one page can be read while it grows.
     const until = upTo === 0 || found.length <= SHOWN ? Infinity : upTo;
     const inTheWay = found.filter(({ view }) => waiting.has(view.handle));
@@ -78,6 +88,7 @@ export class OpenFiles {
     return {
       files: sorted.slice(start, start + SHOWN).map(({ view }) => ({
         ...view,
+        who: nameIn(view),
         sinceMs: view.sinceMs + agedMs,
         waiting: waiting.get(view.handle) ?? [],
       })),
@@ -113,6 +124,7 @@ export class OpenFiles {
       pageToken = reply.nextPageToken;
     } while (pageToken !== "" && files.length < READ_MAX);
     this.files = files.sort((a, b) => b.openedMs - a.openedMs);
+    this.unnamed = [...new Set(files.flatMap(({ view }) => (view.who === view.sid ? [view.sid] : [])))];
     this.whole = pageToken === "";
     this.known = changes;
     this.readAtMs = Date.now();
@@ -120,14 +132,16 @@ export class OpenFiles {
   }
 }
 
-function viewOf(
+export function viewOf(
   handle: Decoded<v1.IHandleRecord>,
   session: Decoded<v1.ISessionRecord> | undefined,
   lease: Decoded<v1.ILeaseRecord> | undefined,
   nowMs: number,
 ): Kept {
-  const person = (session?.principal ?? "").replace(/^user:/, "");
-  const program = session?.clientName ?? "";
+  const ofDomain = domainClientOf(session);
+  const sid = sidOfPrincipal(session?.principal ?? "") ?? "";
+  const person = ofDomain?.user ?? (sid || (session?.principal ?? "").replace(/^user:/, ""));
+  const program = ofDomain?.host ?? session?.clientName ?? "";
   const named = person !== "" && person !== "anonymous";
   const keptMs = handle.deadlineMs - nowMs;
   const away = session?.connected !== true;
@@ -144,6 +158,7 @@ function viewOf(
     session: String(handle.sessionId),
     file,
     who,
+    sid,
     from,
     protocol: protocolOf(session),
     othersMay: shareModeText(handle.shareMode),

@@ -10,6 +10,10 @@ export interface Picture {
   /** Null if the cluster has none. `warning`: no host holds it, or several do. */
   readonly virtualIp: { readonly address: string; readonly warning: string | null } | null;
   readonly shares: readonly ShareView[];
+  /** Changes with the settings of any share. */
+  readonly sharesDigest: string;
+  /** Of the nodes that respond and have a domain. */
+  readonly domains: readonly DomainView[];
   readonly waits: readonly WaitView[];
   readonly moves: readonly MoveView[];
   readonly lanes: readonly Lane[];
@@ -55,6 +59,50 @@ export interface MountView {
   readonly problem: string;
 }
 
+/** A user or a group. `sid` is empty where the account was not given by one. */
+export interface Named {
+  readonly name: string;
+  readonly sid: string;
+}
+
+/** What operators see of a share. */
+export interface ShareDefinition {
+  readonly name: string;
+  /** Its entry of `shares` in docs/configuration.md. */
+  readonly settings: Readonly<Record<string, unknown>>;
+  /** Null: all. */
+  readonly users: readonly Named[] | null;
+  readonly writers: readonly Named[] | null;
+  /** Why it is not served; empty if it is. */
+  readonly withheld: string;
+}
+
+export interface SpaceView {
+  readonly share: string;
+  readonly totalBytes: number;
+  readonly availableBytes: number;
+}
+
+export interface ShareChange {
+  readonly action: "add" | "set" | "remove";
+  readonly name: string;
+  /** A line for each field that changes, as `holdfast shares set --set` takes it. */
+  readonly settings: string;
+}
+
+export interface ShareChanged {
+  readonly warnings: readonly string[];
+}
+
+/** The domain as one node uses it; see `DomainState`. */
+export interface DomainView {
+  readonly node: string;
+  readonly name: string;
+  readonly kerberos: readonly string[];
+  readonly winbind: boolean;
+  readonly problems: readonly string[];
+}
+
 /** A blocked client, and the clients that block it. */
 export interface WaitView {
   readonly key: string;
@@ -79,12 +127,15 @@ export interface MoveView {
   readonly where: string;
   readonly cause: string;
   readonly pauseMs: number;
+  /** As `holdfast failovers` prints it. */
+  readonly pause: string;
   readonly phases: readonly Phase[];
 }
 
 export interface Phase {
-  readonly kind: "wait" | "margin" | "move";
+  readonly kind: "wait" | "elect" | "margin" | "move";
   readonly ms: number;
+  readonly time: string;
   readonly says: string;
 }
 
@@ -102,6 +153,8 @@ export interface OpenFileView {
   readonly session: string;
   readonly file: string;
   readonly who: string;
+  /** Of a domain user; else empty. */
+  readonly sid: string;
   readonly from: string;
   readonly protocol: "SMB" | "NFS" | "WebDAV" | "gRPC";
   /** The share mode. */
@@ -138,6 +191,52 @@ export interface EntryView {
   readonly folder: boolean;
   readonly size: number;
   readonly changedMs: number;
+}
+
+export interface AclView {
+  readonly owner: Named | null;
+  readonly group: Named | null;
+  readonly inherits: boolean;
+  /** Null is the NULL DACL, which allows everything. */
+  readonly entries: readonly AceView[] | null;
+}
+
+export interface AceView {
+  readonly allow: boolean;
+  readonly account: Named;
+  readonly rights: string;
+  readonly appliesTo: string;
+  readonly inherited: boolean;
+}
+
+/** A file or directory as a snapshot has it. */
+export interface VersionView {
+  readonly path: string;
+  readonly snapshotMs: number;
+  readonly size: number;
+}
+
+/** The latest audit lines of all nodes. */
+export interface AuditView {
+  /** The newest first. */
+  readonly lines: readonly AuditLine[];
+  /** The nodes whose logs were read, those that write none, and why the others were not read. */
+  readonly read: readonly string[];
+  readonly off: readonly string[];
+  readonly problems: readonly string[];
+}
+
+export interface AuditLine {
+  readonly atMs: number;
+  readonly node: string;
+  readonly user: Named;
+  readonly protocol: string;
+  readonly address: string;
+  readonly action: string;
+  /** The file, or what an operator's action names. */
+  readonly target: string;
+  readonly result: string;
+  readonly error: string;
 }
 
 /** What a change would do, before it is done. */

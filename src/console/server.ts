@@ -12,9 +12,12 @@ import { auditRequest, type Served } from "./audit.js";
 import { carryOut, plan } from "./changes.js";
 import { Collector, consolesOf } from "./collect.js";
 import { type Entry, reject, setPolicy, type Visitor } from "./entry.js";
+import { aclOf, versionsOf } from "./file-details.js";
 import { OpenFiles } from "./open-files.js";
-import type { Change, Picture, UserChange } from "./picture.js";
+import type { Change, Picture, ShareChange, UserChange } from "./picture.js";
+import { recentAudit } from "./recent-audit.js";
 import { type OpenSession, ShareFiles } from "./share-files.js";
+import { changeShare, listShares, listSpace } from "./shares.js";
 import { changeUser, listUsers } from "./users.js";
 
 /** From one look at the cluster to the next while a page is open. */
@@ -32,9 +35,13 @@ const SCRIPTS = [
   "cluster",
   "open",
   "shares",
+  "share-form",
   "mount-commands",
   "files",
+  "file-details",
   "users",
+  "domain",
+  "audit",
   "dom",
   "question",
   "words",
@@ -149,10 +156,14 @@ export class ConsoleServer {
         const word = url.searchParams.get("word") ?? "";
         const number = (name: string) => Number.parseInt(url.searchParams.get(name) ?? "", 10) || 0;
         const wanted = { word, from: number("from"), upTo: number("upTo") };
-        return json(response, await this.open.page(wanted, this.latest?.waits ?? []));
+        return json(response, await this.open.page(wanted, this.latest?.waits ?? [], files.names));
       }
       case "GET /folder":
         return json(response, await files.list(path));
+      case "GET /acl":
+        return json(response, await aclOf(await files.connected(), path, files.names));
+      case "GET /versions":
+        return json(response, { versions: await versionsOf(await files.connected(), path) });
       case "GET /file":
         return files.download(path, request, response);
       case "PUT /file": {
@@ -186,6 +197,18 @@ export class ConsoleServer {
         served.details = { kind: `user ${change.action}`, target: change.name };
         return json(response, await changeUser(context, change, person));
       }
+      case "GET /shares":
+        return json(response, await listShares(context, files.names));
+      case "GET /space":
+        return json(response, await listSpace(context));
+      case "POST /share": {
+        // A list of users that is cut short would be another list.
+        const change = (await fieldsOf(request, ["action", "name", "settings"], Infinity)) as ShareChange;
+        served.details = { kind: `share ${change.action}`, target: change.name, settings: change.settings };
+        return json(response, await changeShare(context, change));
+      }
+      case "GET /audit":
+        return json(response, await recentAudit(context, files.names));
     }
   }
 
@@ -278,6 +301,7 @@ async function changeOf(request: IncomingMessage): Promise<Change> {
 async function fieldsOf<Name extends string>(
   request: IncomingMessage,
   names: readonly Name[],
+  lengthMax = 1_000,
 ): Promise<Record<Name, string>> {
   if (Number(request.headers["content-length"] ?? Infinity) > REQUEST_BYTES_MAX)
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is too long");
@@ -288,7 +312,7 @@ async function fieldsOf<Name extends string>(
     // The parser's message quotes the body, and would put a password into the audit log.
     throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, "the request is not JSON");
   }
-  const field = (value: unknown) => (typeof value === "string" ? value.slice(0, 1_000) : "");
+  const field = (value: unknown) => (typeof value === "string" ? value.slice(0, lengthMax) : "");
   return Object.fromEntries(names.map((name) => [name, field(body?.[name])])) as Record<Name, string>;
 }
 

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Session } from "../client/index.js";
 import { num } from "../wire/format.js";
 import { download } from "./download.js";
+import { Names } from "./names.js";
 import type { EntryView } from "./picture.js";
 import { ReopenedFile } from "./reopened-file.js";
 
@@ -15,6 +16,7 @@ export type OnPause = (pause: { readonly node: string; readonly pauseMs: number 
 
 /** The files of the cluster for the page, through one session of the client library, which sees failovers through. */
 export class ShareFiles {
+  readonly names = new Names(() => this.connected());
   private session: Promise<Session> | null = null;
   private reconnects = 0;
 

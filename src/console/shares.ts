@@ -1,5 +1,21 @@
+import { type AskedCluster, askAny, askEach, within } from "../admin/ask.js";
+import { applyShareChange, settingOf } from "../admin/shares.js";
 import type { StatusRow } from "../admin/status.js";
-import type { MountView, ShareView } from "./picture.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import type { Names } from "./names.js";
+import type {
+  MountView,
+  ShareChange,
+  ShareChanged,
+  ShareDefinition,
+  ShareView,
+  SpaceView,
+} from "./picture.js";
+
+/** Nodes respond within a second, also when their storage hangs. */
+const SPACE_MS = 3_000;
+/** Well within the silence after which a node ends the browser's connection. */
+const SERVED_WITHIN_MS = 20_000;
 
 type Row = Pick<StatusRow, "node" | "error" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl">;
 
@@ -21,4 +37,52 @@ function mountView({ node, error, shares }: Row, share: string): MountView[] {
   return shares
     .filter(({ name }) => name === share)
     .map(({ health, path, problem }) => ({ node, health, path, problem }));
+}
+
+export async function listShares(cluster: AskedCluster, names: Names): Promise<ShareDefinition[]> {
+  const { shares } = await askAny(cluster, "ListShares", { stale: false });
+  const parsed = shares.map(({ name, settings, withheld }) => ({
+    name,
+    withheld,
+    settings: JSON.parse(settings) as { users?: string[]; writers?: string[] },
+  }));
+  const nameOf = await names.of(
+    parsed.flatMap(({ settings: { users = [], writers = [] } }) => [...users, ...writers]),
+  );
+  return parsed.map((share) => ({
+    ...share,
+    users: share.settings.users?.map(nameOf) ?? null,
+    writers: share.settings.writers?.map(nameOf) ?? null,
+  }));
+}
+
+/** All nodes are asked: the mount of one may hang. */
+export async function listSpace(cluster: AskedCluster): Promise<SpaceView[]> {
+  const responses = await askEach(within(cluster, SPACE_MS), "ListSpace");
+  const all = responses.flatMap((response) => ("value" in response ? response.value.shares : []));
+  return [
+    ...new Map(
+      all.map(({ share, totalBytes, availableBytes }) => [share, { share, totalBytes, availableBytes }]),
+    ).values(),
+  ];
+}
+
+/** Does what `holdfast shares` does. */
+export async function changeShare(
+  cluster: AskedCluster,
+  { action, name, settings }: ShareChange,
+): Promise<ShareChanged> {
+  const fields = settings.split("\n").flatMap((line) => {
+    if (line.trim() === "") return [];
+    const setting = settingOf(line.trim());
+    if (setting !== null) return [setting];
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${line} is not FIELD=VALUE`, {
+      next: "write for example leases=read",
+    });
+  });
+  const warnings: string[] = [];
+  const change = { action, name, settings: Object.fromEntries(fields) };
+  const lagging = await applyShareChange(cluster, change, (each) => warnings.push(each), SERVED_WITHIN_MS);
+  if (lagging.length > 0) warnings.push(`not in effect yet at ${lagging.join(", ")}`);
+  return { warnings };
 }

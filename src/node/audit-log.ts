@@ -1,6 +1,10 @@
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import { text } from "node:stream/consumers";
 import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
 import { LogSink } from "../runtime/log-sink.js";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { shorten } from "../wire/text.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
@@ -12,6 +16,10 @@ export const AUDIT_FIELD_MAX = 4096;
 
 /** Lines of one tree that are buffered at a time, so that a tree of any size fits. */
 const TREE_LINES = 256;
+
+/** The most that `recent` reads and returns. */
+const RECENT_BYTES = 256 * 1024;
+const RECENT_LINES = 200;
 
 const DROPPED = "audit_lines_dropped";
 
@@ -44,7 +52,7 @@ export class AuditLog implements Audit {
 
   constructor(
     private readonly node: string,
-    file: string,
+    private readonly file: string,
     private readonly parts: AuditParts,
   ) {
     const { meter } = parts;
@@ -76,6 +84,26 @@ export class AuditLog implements Audit {
     const time = new Date(wallMs).toISOString();
     const address = entry.address.replace(/^::ffff:(?=.*\.)/i, "");
     this.sink.write(`${JSON.stringify({ time, node: this.node, ...entry, address }, shortened)}\n`);
+  }
+
+  /** The last whole lines of the file, oldest first. */
+  async recent(): Promise<string[]> {
+    try {
+      const found = await stat(this.file);
+      // Reading a pipe would take the lines from its collector.
+      if (!found.isFile()) throw new Error("it is not a regular file");
+      const start = Math.max(0, found.size - RECENT_BYTES);
+      const tail = await text(createReadStream(this.file, { start, end: start + RECENT_BYTES - 1 }));
+      return tail
+        .split("\n")
+        .slice(start === 0 ? 0 : 1, -1)
+        .slice(-RECENT_LINES);
+    } catch (error) {
+      const message = `the audit log ${this.file} cannot be read: ${(error as Error).message}`;
+      throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, message, {
+        next: "check audit.file on that host",
+      });
+    }
   }
 
   /** Goes on in a new file where the old one was moved away. */

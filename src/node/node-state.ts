@@ -30,7 +30,7 @@ export interface NodeView
   readonly certificates: Pick<Certificates, "problem" | "daysLeft"> | null;
   readonly watchdog: Pick<WatchdogClient, "problem">;
   readonly users: Pick<Users, "digest" | "problem" | "inFile">;
-  readonly domain?: Pick<Domain, "problems"> | undefined;
+  readonly domain?: Pick<Domain, "problems" | "kerberos"> | undefined;
   readonly rights: Pick<Rights, "digest" | "problem">;
   stopping(): boolean;
 }
@@ -95,8 +95,15 @@ export function nodeState(view: NodeView): v1.INodeState {
     shares: view.shareStates().map((state) => ({ ...state, nfs: exported.has(state.name ?? "") })),
     warnings: [...view.warnings()],
     ...clientAddresses(config),
+    domain: domainState(view),
     pause: replica.state.cluster().pause ?? null,
   };
+}
+
+function domainState({ config, domain }: NodeView): v1.IDomainState | null {
+  if (config.domain === undefined || domain === undefined) return null;
+  const kerberos = (["cifs", "HTTP"] as const).filter((service) => domain.kerberos(service) !== null);
+  return { name: config.domain.name, kerberos, winbind: config.domain.winbind, problems: domain.problems };
 }
 
 /** What is wrong with the process itself. */

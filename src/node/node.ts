@@ -250,6 +250,8 @@ async function assemble(
     storage,
     usedNumbers: () => storage.metPeers(),
     rejectedOpens: () => roles.rejectedOpens(),
+    shareSpace: () => roles.shareSpace(),
+    recentAudit: () => audit?.recent(),
   };
   const handlers = {
     ...adminHandlers(admin),

@@ -39,6 +39,7 @@ import { aclModeOf, settingDoubts } from "./shares/share-settings.js";
 import { ReportedSize } from "../vfs/reported-size.js";
 import type { v1 } from "../wire/index.js";
 import { SnapshotWatch } from "./shares/snapshot-watch.js";
+import { spaceReader } from "./shares/share-space.js";
 import { shareStates } from "./shares/share-states.js";
 
 /** What the roles stand on. */
@@ -77,6 +78,7 @@ export interface Roles {
   /** What needs attention, and leaves the node healthy. */
   warnings(): readonly string[];
   shareStates(): v1.IShareState[];
+  shareSpace(): Promise<v1.IShareSpace[]>;
   /** The virtual IP has to stay for a moment, also at a node that stops or is drained: responses are still to go out. */
   needsAddress(): boolean;
   /** Clients that were rejected a file since others have it. */
@@ -145,6 +147,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       shareDoubts: fenceProblems,
       warnings: () => [],
       shareStates: () => [],
+      shareSpace: async () => [],
       needsAddress: () => false,
       rejectedOpens: () => [],
       stop: async () => {
@@ -323,6 +326,7 @@ async function startFileNode(
     ],
     warnings: () => [...(fence?.warnings() ?? []), ...rights.warnings, ...snapshots.warnings(config.shares)],
     shareStates: () => shareStates(served.all, lease.doubts),
+    shareSpace: spaceReader(shares, runtime.scheduler),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),
     rejectedOpens: () => fileNode.core.rejectedOpens.list(),
     async stop() {

@@ -104,5 +104,7 @@ export const services = {
     ImportUsers: [v1.ImportUsersRequest, v1.ImportUsersReply],
     ListShares: [v1.ListRecordsRequest, v1.ListSharesReply],
     ChangeShare: [v1.ChangeShareRequest, v1.ChangeShareReply],
+    ListSpace: [v1.ListSpaceRequest, v1.ListSpaceReply],
+    ReadAudit: [v1.ReadAuditRequest, v1.ReadAuditReply],
   }),
 } as const;

@@ -3,11 +3,16 @@ import { headlineOf, type Situation } from "../../src/console/headline.js";
 import { HOUR_MS, lanes } from "../../src/console/lanes.js";
 import { moveView } from "../../src/console/moves.js";
 import { protocolOf } from "../../src/admin/records.js";
-import { lockText } from "../../src/console/open-files.js";
+import { failoverRow } from "../../src/admin/failovers.js";
+import { Names } from "../../src/console/names.js";
+import { lockText, viewOf } from "../../src/console/open-files.js";
 import type { NodeView } from "../../src/console/picture.js";
 import { shareViews } from "../../src/console/shares.js";
 import type { EventRow } from "../../src/admin/merge-events.js";
+import type { Decoded } from "../../src/wire/decoded.js";
 import { v1 } from "../../src/wire/index.js";
+
+const SID = "S-1-5-21-1-2-3-1104";
 
 const up = (name: string, more: Partial<NodeView> = {}): NodeView => ({
   name,
@@ -82,6 +87,24 @@ describe("the console's moves", () => {
     const { what, where, pauseMs } = move({ cause: "lease lapsed", detectUs: 700_000 });
     assert.deepEqual([what, where, pauseMs], ["n3 failed", "Its 2 sessions moved to n1.", 700]);
   });
+
+  it("have the pause of holdfast failovers, with the election", () => {
+    const phases = {
+      detectUs: 700_000,
+      electUs: 6_800_000,
+      fenceUs: 100_000,
+      reassignUs: 400_000,
+      reclaimUs: 1_000_000,
+      betweenUs: 500_000,
+    };
+    const record = new v1.FailoverRecord({ kind: "failover", ...phases });
+    const view = moveView(record);
+    assert.deepEqual([view.pauseMs, view.pause], [failoverRow(record).pauseMs, "9.5 s"]);
+    assert.deepEqual(
+      view.phases.map(({ time }) => time),
+      ["700 ms", "6.8 s", "100 ms", "1.9 s"],
+    );
+  });
 });
 
 describe("the console's open files", () => {
@@ -91,6 +114,21 @@ describe("the console's open files", () => {
     assert.equal(text(10n, 90n, true), "10–99 exclusive");
     assert.equal(text(7n, 0n, false), "7 (no bytes) shared");
     assert.equal(text(2n ** 63n, 2n ** 63n, false), "9223372036854775808–18446744073709551615 shared");
+  });
+
+  it("name a domain user as the SMB login did", () => {
+    const shown = (principal: string, clientName: string) => {
+      const { who, sid, from } = viewOf(
+        new v1.HandleRecord() as Decoded<v1.IHandleRecord>,
+        new v1.SessionRecord({ principal, clientName, connected: true }) as Decoded<v1.ISessionRecord>,
+        undefined,
+        0,
+      ).view;
+      return [who, sid, from];
+    };
+    assert.deepEqual(shown(`sid:${SID}`, "OFFICE\\anna at 10.0.0.7"), ["OFFICE\\anna", SID, "10.0.0.7"]);
+    assert.deepEqual(shown(`sid:${SID}`, "webdav 10.0.0.7"), [SID, SID, "10.0.0.7"]);
+    assert.deepEqual(shown("billing", "OFFICE\\anna at home"), ["billing", "", "OFFICE\\anna at home"]);
   });
 
   it("tell the protocol from the session", () => {
@@ -103,6 +141,28 @@ describe("the console's open files", () => {
       { id: proposed, singleCalls: true },
     ];
     assert.deepEqual(sessions.map(protocolOf), ["SMB", "SMB", "WebDAV", "gRPC", "gRPC"]);
+  });
+});
+
+describe("the console's names", () => {
+  it("are looked up once; a SID stands for itself while its lookup fails or hangs", async function () {
+    this.timeout(30_000);
+    const [failing, hanging] = [`${SID}1`, `${SID}2`];
+    const asked: string[] = [];
+    const lookUpAccounts = async ([sid = ""]: readonly string[]) => {
+      asked.push(sid);
+      if (sid === failing) throw new Error("winbind does not respond");
+      return sid === hanging ? new Promise<never>(() => {}) : [{ domain: "OFFICE", name: "anna" }];
+    };
+    const names = new Names(async () => ({ lookUpAccounts }));
+    await names.of([SID]);
+    const accounts = [`sid:${SID}`, `group:${failing}`, hanging, "user:ben"];
+    const nameOf = await names.of(accounts);
+    assert.deepEqual(
+      accounts.map((each) => nameOf(each).name),
+      ["OFFICE\\anna", failing, hanging, "ben"],
+    );
+    assert.deepEqual(asked, [SID, failing, hanging]);
   });
 });
 
@@ -148,11 +208,11 @@ describe("the console's lanes", () => {
     seenBy: [],
     error: null,
   });
-  const shape = (events: readonly EventRow[]) =>
+  const shape = (events: readonly EventRow[], upMs = 2 * HOUR_MS) =>
     lanes(
       [
-        { name: "n1", up: true, leads: false },
-        { name: "n2", up: true, leads: true },
+        { name: "n1", up: true, leads: false, upMs },
+        { name: "n2", up: true, leads: true, upMs },
       ],
       events,
       nowMs,
@@ -172,7 +232,17 @@ describe("the console's lanes", () => {
       at(29, "leader-elected", "n2"),
       at(20, "node-up", "n1"),
     ];
-    assert.deepEqual(shape(events), ["up 10, leads 10, away 10, up 20", "up 31, leads 29"]);
+    assert.deepEqual(shape(events), ["up 10, leads 10, away 10, up 20", "up 21, leads 29"]);
+  });
+
+  it("begin no earlier than the cluster, where a node's first event is missing or has no time", () => {
+    const events = [
+      { ...at(13, "node-up", "n2"), time: null },
+      at(13, "node-up", "n1"),
+      at(5, "node-down", "n2"),
+    ];
+    assert.deepEqual(shape(events), ["up 13", "leads 8, away 5"]);
+    assert.deepEqual(shape([], 3 * 60_000), ["up 3", "leads 3"]);
   });
 
   it("reach over the hour", () => {

@@ -73,8 +73,17 @@ describe("holdfast console where operators are told apart", function () {
     } finally {
       await session.close();
     }
+    await page.getByRole("link", { name: "Shares" }).click();
+    await page.getByRole("img", { name: /% used$/ }).waitFor();
+    await page.getByRole("button", { name: "Mount…", disabled: false }).waitFor();
+    for (const name of ["Add share", "Change…", "Remove…"])
+      await page.getByRole("button", { name, disabled: true }).waitFor();
+    const share = { headers: { "x-holdfast-console": "1" }, data: { action: "remove", name: "demo" } };
+    assert.equal((await page.request.post(new URL("/share", page.url()).href, share)).status(), 403);
+    await page.getByRole("link", { name: "Audit" }).click();
+    await page.getByText(/^ReadAudit is for operators/).waitFor();
     await page.getByRole("link", { name: "Users" }).click();
-    await page.getByText(/is for operators/).waitFor();
+    await page.getByText(/^ListUsers is for operators/).waitFor();
     assert.ok(await page.getByRole("button", { name: "Add user" }).isHidden());
     const user = {
       headers: { "x-holdfast-console": "1" },
@@ -89,6 +98,13 @@ describe("holdfast console where operators are told apart", function () {
     await visitAs(authority.issue("ops"));
     await page.getByRole("button", { name: "Drain", disabled: false }).waitFor();
     assert.ok(await page.getByRole("note").isHidden());
+  });
+
+  it("tells an operator how to turn the audit log on, and that there is no domain", async () => {
+    await page.getByRole("link", { name: "Audit" }).click();
+    await page.getByText("The audit log is off at n1. Add audit: { file:").waitFor();
+    await page.getByRole("link", { name: "Users" }).click();
+    await page.getByText("No node that responds has a domain.").waitFor();
   });
 
   it("says what is missing to who has no certificate", async () => {

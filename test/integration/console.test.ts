@@ -3,9 +3,11 @@ import { createHash } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { askAny } from "../../src/admin/ask.js";
+import type { FailoverRow } from "../../src/admin/failovers.js";
 import { makeContext } from "../../src/cli/context.js";
 import { consoleOnLoopback, type LoopbackConsole } from "../../src/cli/commands/console.js";
 import { connect, type Session } from "../../src/client/index.js";
+import { fineDuration } from "../../src/wire/format.js";
 import { TestCluster, until } from "./cluster.js";
 import { SLOW_BYTES_A_SECOND, UNLIMITED, untilUploading, uploadSpeed } from "./uploads.js";
 
@@ -25,8 +27,6 @@ const HEADLINE_CHANGES = `new Promise((resolve) => {
   });
   new MutationObserver(() => resolve(told)).observe(heading, { childList: true });
 })`;
-
-const msOf = (shown: string) => Number.parseFloat(shown) * (shown.endsWith(" s") ? 1000 : 1);
 
 /** The console as people use it: in a browser, while nodes die. */
 describe("the console", function () {
@@ -145,13 +145,20 @@ describe("the console", function () {
 
       await page.getByRole("link", { name: "Cluster" }).click();
       await page.getByRole("heading", { name: `${owner} is down.` }).waitFor();
-      // In one look: the row is drawn again when a client comes back.
+      // Both change when a client comes back.
       const move = page.locator(".move", { hasText: `${owner} failed.` }).first();
-      await move.locator("li").first().waitFor();
-      const [whole = "", ...phases] = await move.locator("strong, li b").allTextContents();
-      const sum = phases.reduce((all, phase) => all + msOf(phase), 0);
-      const rounding = [whole, ...phases].reduce((all, time) => all + (time.endsWith(" s") ? 5 : 0.5), 0);
-      assert.ok(sum > 0 && Math.abs(sum - msOf(whole)) <= rounding, `${phases.join(" + ")} = ${whole}`);
+      await until("the page has the times of holdfast failovers", WITHIN_MS, async () => {
+        const rows = await cluster.items<FailoverRow>("failovers");
+        const told = rows.findLast(({ kind, from }) => kind === "failover" && from === owner);
+        assert.ok(told);
+        const { pauseMs, detectMs, electMs, fenceMs, reassignMs, reclaimMs, betweenMs } = told;
+        const times = [pauseMs, detectMs, electMs, fenceMs, reassignMs + reclaimMs + betweenMs];
+        assert.deepEqual(
+          await move.locator("strong, li b").allTextContents(),
+          times.filter((ms) => ms > 0).map(fineDuration),
+        );
+        return true;
+      });
       await page.setViewportSize({ width: 390, height: 800 });
       assert.ok(
         await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),

@@ -1,9 +1,8 @@
-import type { Decoded } from "../../wire/decoded.js";
-import type { v1 } from "../../wire/index.js";
 import { askAny } from "../../admin/ask.js";
+import { type FailoverRow, failoverRow } from "../../admin/failovers.js";
 import { usageError, type CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { duration, fineDuration, localTime, num } from "../../wire/format.js";
+import { duration, fineDuration, localTime } from "../../wire/format.js";
 import { type Column, figure, isForPrograms, printListing } from "../output.js";
 
 /** A phase of a failover, in the order of time, and what it covers. */
@@ -27,8 +26,6 @@ const PHASES = [
     what: "transit between processes, which none of them measured",
   },
 ] as const;
-
-type FailoverRow = ReturnType<typeof toRow>;
 
 const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "ID", right: true, show: (row) => row.id },
@@ -58,55 +55,12 @@ const FAILOVER_COLUMNS: readonly Column<FailoverRow>[] = [
   { title: "REV", right: true, wide: true, show: (row) => row.revision },
 ];
 
-/** A record as it is shown. */
-export function toRow(record: Decoded<v1.IFailoverRecord>) {
-  const ms = (us: number | null | undefined) => num(us) / 1_000;
-  // Together the pause of the session that waited longest.
-  const phases = {
-    detectMs: ms(record.detectUs),
-    electMs: ms(record.electUs),
-    fenceMs: ms(record.fenceUs),
-    reassignMs: ms(record.reassignUs),
-    reclaimMs: ms(record.reclaimUs),
-    betweenMs: ms(record.betweenUs),
-  };
-  const [sessions, back, gone] = [record.sessions, record.sessionsBack, record.sessionsLost];
-  const [movedOn, idle] = [record.sessionsMovedOn, record.sessionsIdle];
-  return {
-    id: String(record.id),
-    when: record.wallTime,
-    kind: record.kind,
-    cause: record.cause,
-    from: record.from,
-    to: record.to,
-    ...phases,
-    pauseMs: Math.round(Object.values(phases).reduce((sum, each) => sum + each, 0) * 1_000) / 1_000,
-    // The longest that a client has reported by its own clock; null: none has.
-    clientGapMs: record.clientGapUs === 0 ? null : ms(record.clientGapUs),
-    sessions,
-    handles: record.handles,
-    // Whose clients came back; were moved again before that; had no durable handle to come back for; did not come in time, so
-    // session and handles are closed.
-    back,
-    movedOn,
-    idle,
-    lost: Math.max(0, gone - movedOn - idle),
-    // Whose clients may still come.
-    awaited: Math.max(0, sessions - back - gone),
-    measured: record.sessionsMeasured,
-    slowestSession: record.slowestSession === 0 ? "" : String(record.slowestSession),
-    operation: record.operationId,
-    reason: record.reason,
-    revision: record.revision,
-  };
-}
-
 /** `holdfast failovers [list | show ID]`. */
 export async function failovers(context: CliContext, id = ""): Promise<number> {
   if (id !== "" && !/^\d{1,15}$/.test(id))
     throw usageError(`${id} is not a failover id`, "holdfast failovers");
   const reply = await askAny(context, "ListFailovers", { stale: context.stale, id });
-  const rows = reply.failovers.map(toRow);
+  const rows = reply.failovers.map(failoverRow);
   const [only] = rows;
   if (id !== "" && only !== undefined && !isForPrograms(context)) {
     context.out(story(only));

@@ -1,9 +1,6 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import { parse } from "yaml";
-import { askAny, askEach, askInTurn } from "../../admin/ask.js";
-import { collectStatus } from "../../admin/status.js";
+import { askAny } from "../../admin/ask.js";
+import { applyShareChange, entriesOf, settingOf } from "../../admin/shares.js";
 import type { NfsExports } from "../../node/schema/nfs.js";
-import { v1 } from "../../wire/index.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { exportsFrom } from "../nfs-flag.js";
@@ -61,13 +58,8 @@ const RARE_COLUMNS: readonly Column<Row>[] = [
   },
 ];
 
-/** Their values are text, which YAML would cut at ` #` or take for a number. */
-const TEXT_FIELDS = ["path", "snapshots", "adopt"];
-const LIST_FIELDS = ["users", "writers", "networks"];
-
 /** Nodes agree on a new directory within about ten seconds, also if one of them is down. */
 const SERVED_WITHIN_MS = 60_000;
-const POLL_MS = 250;
 
 /** `holdfast shares list`. */
 export async function listShares(context: CliContext): Promise<number> {
@@ -104,12 +96,8 @@ export function settingsFrom({
     text === undefined ? [] : [[field, entriesOf(text)]],
   );
   const others = set.map((word): [string, unknown] => {
-    const [, field, value = ""] = /^(\w+)=(.*)$/s.exec(word) ?? [];
-    try {
-      if (field !== undefined) return [field, valueOf(field, value)];
-    } catch {
-      // Reported below.
-    }
+    const setting = settingOf(word);
+    if (setting !== null) return setting;
     throw usageError(`--set ${word} is not FIELD=VALUE`, "write for example --set leases=read");
   });
   const exports = nfs && exportsFrom(nfs);
@@ -119,19 +107,9 @@ export function settingsFrom({
   };
 }
 
-const entriesOf = (text: string) => text.split(",").flatMap((entry) => entry.trim() || []);
-
-/** Throws for what is not YAML and has to be. */
-function valueOf(field: string, text: string): unknown {
-  if (text === "" || text === "null") return null;
-  if (TEXT_FIELDS.includes(field) && !/^(".*"|'.*')$/s.test(text)) return text;
-  if (LIST_FIELDS.includes(field) && !/^\s*(\[|- |~$)/.test(text)) return entriesOf(text);
-  return parse(text);
-}
-
-/** `holdfast shares add`, `set` and `remove`. Every node that responds must accept the change before it is made. */
+/** `holdfast shares add`, `set` and `remove`. */
 export async function changeShare(
-  given: CliContext,
+  context: CliContext,
   action: "add" | "set" | "remove",
   name: string,
   settings: Record<string, unknown> = {},
@@ -141,35 +119,11 @@ export async function changeShare(
       `shares set ${name} changes nothing`,
       "add --users, --writers, --networks, --nfs or --set FIELD=VALUE",
     );
-  const request = { name: name.normalize("NFC"), action, settings: JSON.stringify(settings) };
-  const rows = await collectStatus(given);
-  const running = rows.flatMap(({ error, address }) => (error === null ? [address] : []));
-  const silent = rows.flatMap(({ error, node }) => (error !== null && node !== "" ? [node] : []));
-  const context = { ...given, endpoints: running.length > 0 ? running : given.endpoints };
-  // A share that one node cannot serve must still be removable.
-  if (action !== "remove" && running.length > 0)
-    for (const response of await askEach(context, "ChangeShare", { ...request, checkOnly: true }))
-      if ("error" in response) throw response.error;
-  const { warnings } = await askInTurn(context, "ChangeShare", request);
-  for (const warning of warnings) context.say(`warning: ${warning}`);
-  if (silent.length > 0)
-    context.say(`warning: not checked at ${silent.join(", ")}, which will apply the change later`);
-  const lagging = action === "set" ? [] : await untilApplied(context, request.name, action === "add");
+  const warn = (warning: string) => context.say(`warning: ${warning}`);
+  const lagging = await applyShareChange(context, { action, name, settings }, warn, SERVED_WITHIN_MS);
   const outcome = { add: "added", set: "changed", remove: "removed; its files stay on the storage" }[action];
   printResponse(context, { kind: "ShareChange", share: name, action, lagging }, `share ${name} ${outcome}`);
   if (lagging.length === 0) return EXIT.ok;
   context.say(`not in effect yet at ${lagging.join(", ")}. Next: holdfast status`);
   return EXIT.degraded;
-}
-
-/** Returns the nodes that are up and have not followed in time. */
-async function untilApplied(context: CliContext, share: string, isServed: boolean): Promise<string[]> {
-  for (const endMs = Date.now() + SERVED_WITHIN_MS; ; await sleep(POLL_MS)) {
-    const { nodes } = await askAny(context, "ListNodes", {});
-    const lagging = nodes.filter(
-      ({ status, foreign, shares }) =>
-        status === v1.NodeStatus.NODE_UP && !foreign && shares.includes(share) !== isServed,
-    );
-    if (lagging.length === 0 || Date.now() > endMs) return lagging.map((node) => node.name);
-  }
 }

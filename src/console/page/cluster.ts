@@ -1,7 +1,7 @@
 import type { Lane, MoveView, NodeView, Picture, WaitView } from "../picture.js";
 import { el, keep, pathText, svg, table } from "./dom.js";
 import { changeButton } from "./question.js";
-import { clock, howLong, pause, visible } from "./words.js";
+import { clock, howLong, visible } from "./words.js";
 
 /** How the cluster is, who waits for whom, and what the last hour brought. */
 export function clusterPage(): { readonly root: HTMLElement; show(picture: Picture): void } {
@@ -128,7 +128,7 @@ function moveRow(move: MoveView): Element {
   const bar = el("div", {
     class: "bar",
     role: "img",
-    "aria-label": `longest pause of a client: ${pause(move.pauseMs)}`,
+    "aria-label": `longest pause of a client: ${move.pause}`,
   });
   for (const phase of move.phases) {
     const part = el("i", { class: phase.kind });
@@ -147,13 +147,11 @@ function moveRow(move: MoveView): Element {
       el("span", { class: "under" }, visible(move.cause)),
     ),
     bar,
-    el("strong", {}, pause(move.pauseMs)),
+    el("strong", {}, move.pause),
     el(
       "ul",
       {},
-      ...move.phases.map((phase) =>
-        el("li", { class: phase.kind }, el("b", {}, pause(phase.ms)), phase.says),
-      ),
+      ...move.phases.map((phase) => el("li", { class: phase.kind }, el("b", {}, phase.time), phase.says)),
     ),
   );
 }

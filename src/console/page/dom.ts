@@ -1,3 +1,4 @@
+import type { Named } from "../picture.js";
 import { visible } from "./words.js";
 
 /** What an element is made with: its class, listeners, and attributes by name. */
@@ -40,6 +41,11 @@ function decorate(element: Element, props: Props): void {
 export function pathText(path: string): HTMLElement {
   const parts = path.split("/").map((part) => el("bdi", { dir: "ltr" }, visible(part)));
   return el("span", {}, ...parts.flatMap((part, i) => (i === 0 ? [part] : ["/", part])));
+}
+
+/** A user or group by name, with the SID as its tooltip. */
+export function account({ name, sid }: Named): HTMLElement {
+  return el("bdi", { class: "account", title: sid !== "" && sid }, visible(name));
 }
 
 export function button(label: string, click: (event: MouseEvent) => void, look = "link"): HTMLButtonElement {

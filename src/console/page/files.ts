@@ -1,5 +1,6 @@
 import type { EntryView } from "../picture.js";
 import { button, el, keep, table } from "./dom.js";
+import { showDetails } from "./file-details.js";
 import { downloadUrl, isElsewhere, nextWord, urlOf, watchNode } from "./live.js";
 import { ask, askText, confirmed, tell } from "./question.js";
 import { bytes, day, pause, visible } from "./words.js";
@@ -12,6 +13,12 @@ async function downloadElsewhere(click: Event, path: string): Promise<void> {
   const href = await downloadUrl(at(path));
   if (href === null) tell("The download cannot begin", "No node responds. Try again in a moment.");
   else el("a", { href, download: true }).click();
+}
+
+function link(path: string, isDirectory: boolean, text: string): Element {
+  if (isDirectory) return el("a", { href: `#files/${encodeURIComponent(path)}` }, visible(text));
+  const click = (event: Event) => void downloadElsewhere(event, path);
+  return el("a", { href: `/file?${at(path)}`, download: true, click }, visible(text));
 }
 
 /** The shares and what lies in them: look, fetch, put, rename, remove. `here`: "demo:/a/b", empty for the list of shares. */
@@ -65,7 +72,7 @@ export function filesPage(): {
       (a, b) =>
         Number(b.folder) - Number(a.folder) || a.name.localeCompare(b.name, undefined, { numeric: true }),
     );
-    keep(rows, entries, ({ name }) => name, row);
+    keep(rows, entries, ({ name }) => name, row, here);
     note.textContent =
       error ??
       (entries.length === 0 ? "This directory is empty." : more ? "Only the first thousand are shown." : "");
@@ -73,18 +80,12 @@ export function filesPage(): {
 
   const row = (entry: EntryView): Element => {
     const path = child(entry.name);
-    const name = entry.folder
-      ? el("a", { href: `#files/${encodeURIComponent(path)}` }, visible(entry.name))
-      : el(
-          "a",
-          {
-            href: `/file?${at(path)}`,
-            download: true,
-            click: (event: Event) => void downloadElsewhere(event, path),
-          },
-          visible(entry.name),
-        );
-    const actions = el("td", { class: "actions" });
+    const name = link(path, entry.folder, entry.name);
+    const actions = el(
+      "td",
+      { class: "actions" },
+      button("Details", () => showDetails(path, entry, link)),
+    );
     if (here !== "")
       actions.append(
         button("Rename", () => void rename(entry)),

@@ -1,4 +1,5 @@
 import type { Picture } from "../picture.js";
+import { auditPage } from "./audit.js";
 import { clusterPage } from "./cluster.js";
 import { filesPage } from "./files.js";
 import { stayLive } from "./live.js";
@@ -13,7 +14,8 @@ const open = openPage();
 const shares = sharesPage();
 const files = filesPage();
 const users = usersPage();
-const pages = new Map(Object.entries({ open, shares, files, users }));
+const audit = auditPage();
+const pages = new Map(Object.entries({ open, shares, files, users, audit }));
 let picture: Picture | null = null;
 
 function turn(): void {
@@ -27,7 +29,9 @@ function turn(): void {
   if (main.firstElementChild !== root) main.replaceChildren(root);
   if (page === "files") files.open(decodeURIComponent(path));
   if (page === "open") open.begin();
+  if (page === "shares") shares.begin();
   if (page === "users") users.refresh();
+  if (page === "audit") audit.refresh();
   draw();
 }
 
@@ -41,6 +45,7 @@ function draw(): void {
   if (main.firstElementChild === cluster.root) cluster.show(picture);
   if (main.firstElementChild === open.root) open.show(picture);
   if (main.firstElementChild === shares.root) shares.show(picture);
+  if (main.firstElementChild === users.root) users.show(picture);
 }
 
 stayLive({
@@ -50,5 +55,9 @@ stayLive({
   },
   pause: (node, ms) => files.paused(node, ms),
 });
-window.addEventListener("hashchange", turn);
+window.addEventListener("hashchange", () => {
+  // A link in a dialog may have led here.
+  document.querySelector("dialog")?.close();
+  turn();
+});
 turn();

@@ -5,6 +5,8 @@ type Command = readonly [client: string, command: string];
 const SMB_PORT = "445";
 const NFS_PORT = "2049";
 const CIFS_OPTIONS = "username=USER,vers=3.1.1,persistenthandles,hard,echo_interval=5";
+/** cmd or PowerShell reads these also within quotes, and no quoting suits both. */
+const EXPANDED_BY_WINDOWS = /[%`"“”„]|\$./;
 
 /** How each kind of client mounts a share. `server` replaces the host of the node's addresses, unless it is empty. */
 export function mountCommands(
@@ -15,7 +17,7 @@ export function mountCommands(
     ...(smbAddress === "" ? [] : smbCommands(name, smbAddress, server)),
     ...(nfsAddress === "" ? [] : [nfsCommand(name, nfsAddress, server)]),
     ...(webdavUrl === "" ? [] : [webdavCommand(name, webdavUrl, server)]),
-    ["Command line", `holdfast files ls ${forShell(`${name}:/`)}`],
+    ["Command line", `holdfast files ls ${name.startsWith("-") ? "-- " : ""}${forShell(`${name}:/`)}`],
   ];
 }
 
@@ -26,10 +28,12 @@ function smbCommands(share: string, address: string, server: string): Command[] 
   const unlessDefault = (text: string) => (port === SMB_PORT ? "" : text);
   const unc = forShell(`//${host}/${share}`);
   // File Explorer connects to port 445 only.
-  const windows: Command[] =
-    port === SMB_PORT ? [["Windows", `net use Z: "\\\\${host}\\${share}" /user:USER *`]] : [];
+  const path = `\\\\${host}\\${share}`;
+  const windows: Command = EXPANDED_BY_WINDOWS.test(path)
+    ? ["File Explorer", path]
+    : ["Windows", `net use Z: "${path}" /user:USER *`];
   return [
-    ...windows,
+    ...(port === SMB_PORT ? [windows] : []),
     ["macOS", `smb://USER@${host}${unlessDefault(`:${port}`)}/${encodeURIComponent(share)}`],
     ["Linux", `mount -t cifs ${unc} /mnt -o ${unlessDefault(`port=${port},`)}${CIFS_OPTIONS}`],
     ["smbclient", `smbclient ${unlessDefault(`-p ${port} `)}-U USER ${unc}`],

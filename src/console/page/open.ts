@@ -1,5 +1,5 @@
 import type { OpenFilesPage, OpenFileView, Picture } from "../picture.js";
-import { button, el, keep, pathText, table } from "./dom.js";
+import { account, button, el, keep, pathText, table } from "./dom.js";
 import { urlOf } from "./live.js";
 import { changeButton, whenAnswered } from "./question.js";
 import { howLong, visible } from "./words.js";
@@ -135,7 +135,12 @@ function row(file: OpenFileView, forbidden: string): Element {
       ),
       ...lockLines(file).map((line) => el("span", { class: "under" }, line)),
     ),
-    el("td", {}, visible(file.who), el("span", { class: "under" }, visible(file.from))),
+    el(
+      "td",
+      {},
+      account({ name: file.who, sid: file.sid }),
+      el("span", { class: "under" }, visible(file.from)),
+    ),
     el("td", { class: "wide" }, file.protocol),
     el("td", { class: "wide" }, file.othersMay),
     el("td", { class: "wide" }, file.lease || "–"),

@@ -126,7 +126,7 @@ export interface Field {
   readonly secret?: boolean;
 }
 
-/** Shows a form. It stays open with the error while `submit` fails; an element that `submit` returns replaces it. */
+/** Shows a form of required inputs; see `askForm`. */
 export function askFields(
   title: string,
   fields: readonly Field[],
@@ -140,12 +140,23 @@ export function askFields(
       autocomplete: secret ? "new-password" : "off",
     }),
   );
+  const labels = fields.map(({ label }, i) => el("label", { class: "field" }, label, inputs[i]));
+  askForm(title, labels, action, () => submit(inputs.map(({ value }) => value)));
+}
+
+/** Shows a form. It stays open with the error while `submit` fails; an element that `submit` returns replaces it. */
+export function askForm(
+  title: string,
+  content: readonly Element[],
+  action: string,
+  submit: () => Promise<Element | undefined>,
+): void {
   const trouble = el("p", { class: "trouble", role: "alert" });
   const confirm = el("button", { type: "submit", class: "main" }, action);
   const form = el(
     "form",
     { method: "dialog" },
-    ...fields.map(({ label }, i) => el("label", { class: "field" }, label, inputs[i])),
+    ...content,
     trouble,
     el(
       "footer",
@@ -157,7 +168,8 @@ export function askFields(
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     confirm.disabled = true;
-    submit(inputs.map(({ value }) => value)).then(
+    trouble.textContent = "";
+    submit().then(
       (result) => {
         if (result !== undefined) tell(title, result);
         else if (form.isConnected) dialog().close();
@@ -165,8 +177,9 @@ export function askFields(
         form.reset();
       },
       (error: Error) => {
-        trouble.textContent = error.message;
+        trouble.textContent = visible(error.message);
         confirm.disabled = false;
+        confirm.scrollIntoView({ block: "nearest" });
       },
     );
   });

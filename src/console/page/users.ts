@@ -1,5 +1,6 @@
-import type { UserChange, UserChanged, UserView } from "../picture.js";
+import type { Picture, UserChange, UserChanged, UserView } from "../picture.js";
 import { button, el, keep, table } from "./dom.js";
+import { domainSection } from "./domain.js";
 import { ask, askFields, confirmed, type Field, tell } from "./question.js";
 import { visible } from "./words.js";
 
@@ -9,7 +10,8 @@ const NEW_PASSWORD: readonly Field[] = [
 ];
 
 /** The users of SMB and WebDAV. The cluster shows them to operators only. */
-export function usersPage(): { readonly root: HTMLElement; refresh(): void } {
+export function usersPage(): { readonly root: HTMLElement; refresh(): void; show(picture: Picture): void } {
+  const domain = domainSection();
   const rows = el("tbody");
   const note = el("p", { class: "lead", role: "status" });
   const add = button("Add user", () => addUser(), "main");
@@ -20,6 +22,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void } {
     el("div", { class: "top" }, el("h1", {}, "Users"), add),
     table(["User", "Password for", "Groups", "WebDAV tokens", ""], 1, rows),
     note,
+    domain.root,
   );
 
   const refresh = async () => {
@@ -138,7 +141,7 @@ export function usersPage(): { readonly root: HTMLElement; refresh(): void } {
     );
   };
 
-  return { root, refresh: () => void refresh() };
+  return { root, refresh: () => void refresh(), show: (picture) => domain.show(picture) };
 }
 
 function samePassword([first = "", second]: readonly string[]): string {

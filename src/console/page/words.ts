@@ -14,7 +14,7 @@ export function pause(ms: number): string {
 }
 
 export function bytes(count: number): string {
-  const units = ["B", "KB", "MB", "GB", "TB"];
+  const units = ["B", "KB", "MB", "GB", "TB", "PB"];
   let value = count;
   let unit = 0;
   while (value >= 1000 && unit < units.length - 1) {
@@ -30,13 +30,15 @@ export function clock(ms: number, seconds = true): string {
   return new Date(ms).toLocaleTimeString("en-GB", shown);
 }
 
+export function date(ms: number): string {
+  const then = new Date(ms);
+  if (new Date().toDateString() === then.toDateString()) return "today";
+  return then.toLocaleDateString("en-GB", { day: "numeric", month: "short", year: "numeric" });
+}
+
 export function day(ms: number): string {
   if (ms === 0) return "";
-  const date = new Date(ms);
-  const today = new Date().toDateString() === date.toDateString();
-  return today
-    ? `today, ${clock(ms, false)}`
-    : date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year: "numeric" });
+  return date(ms) === "today" ? `today, ${clock(ms, false)}` : date(ms);
 }
 
 /** Names may hold characters that hide or turn what stands beside them: those are shown by their number. */
