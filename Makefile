@@ -5,7 +5,7 @@ BASE_PORT ?= 7401
 NODE ?= node
 STORAGE ?= local
 
-.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record clean
+.PHONY: help up demo lab test test-slow test-soak build install lint format unit oracle sim mutants chaos figures bench bench-files bench-clients bench-webdav bench-failover bench-peers bench-scale bench-stores explore record picture clean
 
 .DEFAULT_GOAL := help
 
@@ -95,6 +95,9 @@ bench-stores: build ## measure the journal against RocksDB; ROUNDS=n DIR=directo
 
 record: build ## record the logs and files that a release writes, for the upgrade tests; RELEASE=commit ONLY=files|logs
 	@$(NODE) dist/test/upgrade/recorder/main.js "$(RELEASE)" "$(ONLY)"
+
+picture: build ## take the README's picture of the console after a node was killed; needs chromium; PNG=file BASE_PORT=7401
+	@$(NODE) dist/test/integration/picture.js "$(or $(PNG),docs/pictures/console.png)" $(BASE_PORT)
 
 clean: ## remove build output and generated code
 	rm -rf dist src/gen
