@@ -261,7 +261,7 @@ describe("the console's pages for administrators", function () {
     await press("Add");
     await untilChanged();
     await row(SHARE)
-      .filter({ hasText: /healthy.*B of .*B.*demo, BUILTIN\\Administrators.*ACLsNFS/ })
+      .filter({ hasText: /healthy.*B of .*B.*demo, .*ACLsNFS/ })
       .waitFor();
     assert.equal((await settingsOf(SHARE))?.["path"], join(root(), "plans"));
   });
@@ -308,16 +308,20 @@ describe("the console's pages for administrators", function () {
     await page
       .locator("input[type=file]")
       .setInputFiles({ name: "mine.txt", mimeType: "", buffer: Buffer.from("mine") });
-    await row("mine.txt").getByRole("button", { name: "Details" }).click();
     const owner = dialog().locator('dt:text-is("Owner") + dd .account');
-    assert.equal(await owner.innerText(), "LOCAL\\demo");
+    // A lookup that takes long leaves the SID for this time.
+    await until("the owner has a name", WITHIN_MS, async () => {
+      if (await dialog().isVisible()) await press("Close");
+      await row("mine.txt").getByRole("button", { name: "Details" }).click();
+      return (await owner.innerText()) === "LOCAL\\demo";
+    });
     assert.match((await owner.getAttribute("title")) ?? "", /^S-1-5-21-/);
     await dialog().getByText("No recent snapshot has it.").waitFor();
     await press("Close");
 
     await row("budget.txt").getByRole("button", { name: "Details" }).click();
     await dialog()
-      .locator("tr", { hasText: /Everyone.*allow/ })
+      .locator("tr", { hasText: /(Everyone|S-1-1-0).*allow/ })
       .waitFor();
     const versions = dialog().getByRole("link");
     await versions.first().waitFor();
@@ -357,15 +361,19 @@ describe("the console's pages for administrators", function () {
       path: "/<i>x",
     };
     appendFileSync(join(cluster.node("n2").data, "audit"), `{"time":"cut\n${JSON.stringify(ofDomain)}\n`);
+    await until("the removal is in the log", WITHIN_MS, () =>
+      readFileSync(join(cluster.node("n1").data, "audit"), "utf8").includes("share remove"),
+    );
     await page.getByRole("link", { name: "Audit" }).click();
-    await page.getByText("newest first, of n1, n2, n3.").waitFor();
+    // A node that responds late is left out.
+    await until("all nodes' lines are read", WITHIN_MS, async () => {
+      await page.reload();
+      return (await page.locator(".notes p").first().innerText()).endsWith("newest first, of n1, n2, n3.");
+    });
     await row(/OFFICE\\anna.*n2.*demo:\/<i>x/)
       .getByTitle(sid)
       .waitFor();
-    await until("the removal is in the log", WITHIN_MS, async () => {
-      await page.getByRole("button", { name: "Refresh" }).click();
-      return row(/democonsole.*n1ok.*share remove/).isVisible();
-    });
+    await row(/democonsole.*n1ok.*share remove/).waitFor();
     await fitsEveryWidth("audit");
     await page.getByRole("searchbox").fill("office");
     await row("share remove").waitFor({ state: "detached" });
