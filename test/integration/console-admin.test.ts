@@ -332,6 +332,14 @@ describe("the console's pages for administrators", function () {
     await press("Close");
   });
 
+  it("says why a share has no ACLs and no previous versions", async () => {
+    await page.goto(`${origin}/#files`);
+    await row("demo").getByRole("button", { name: "Details" }).click();
+    await dialog().getByText("share demo has no ACLs").waitFor();
+    await dialog().getByText("they need the share's setting snapshots").waitFor();
+    await press("Close");
+  });
+
   it("removes a share after a question, and leaves its directory", async () => {
     await page.goto(`${origin}/#shares`);
     await row(SHARE).getByRole("button", { name: "Remove…" }).click();

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
 import { askAny } from "../../src/admin/ask.js";
 import { failoverRow } from "../../src/admin/failovers.js";
@@ -15,6 +16,9 @@ import { bin, ended, until } from "./cluster.js";
 const WITHIN_MS = 60_000;
 const CLIENTS = 12;
 const FILES_EACH = 3;
+/** So that the timeline has something to show on both sides of the kill. */
+const BEFORE_MS = 20_000;
+const AFTER_MS = 10_000;
 
 const [file = "", basePort = ""] = process.argv.slice(2);
 const data = mkdtempSync(join(tmpdir(), "holdfast-picture-"));
@@ -40,6 +44,7 @@ try {
     for (let j = 0; j < FILES_EACH; j++)
       await session.open(`demo:/report-${i}-${j}.txt`, { disposition: "create" });
   }
+  await sleep(BEFORE_MS);
   const leader = await leaderOf(cluster);
   const victim = nodes.find(({ name }) => name !== leader && sessions.some(({ owner }) => owner === name));
   if (victim === undefined) throw new Error("no follower has a session");
@@ -51,6 +56,7 @@ try {
       .map(failoverRow)
       .some((row) => row.from === victim.name && row.measured === row.sessions);
   });
+  await sleep(AFTER_MS);
   const page = await browser.newPage({
     viewport: { width: 1000, height: 780 },
     httpCredentials: {

@@ -159,10 +159,15 @@ function moveRow(move: MoveView): Element {
 const WIDTH = 1000;
 const LEFT = 48;
 const LANE = 30;
+const HOUR_MS = 3_600_000;
+/** The axis of a young cluster is the shortest of these that holds its lanes. */
+const SPANS_MS = [60_000, 240_000, 1_200_000];
 
 function drawing(lanes: readonly Lane[], nowMs: number): Element {
-  const fromMs = nowMs - 3_600_000;
-  const x = (ms: number) => LEFT + ((WIDTH - LEFT) * (ms - fromMs)) / 3_600_000;
+  const firstMs = Math.min(...lanes.map(({ parts }) => parts[0]?.fromMs ?? nowMs));
+  const spanMs = SPANS_MS.find((ms) => nowMs - firstMs <= ms) ?? HOUR_MS;
+  const fromMs = nowMs - spanMs;
+  const x = (ms: number) => LEFT + ((WIDTH - LEFT) * (ms - fromMs)) / spanMs;
   const height = lanes.length * LANE + 24;
   const picture = svg("svg", {
     class: "lanes",
@@ -171,14 +176,14 @@ function drawing(lanes: readonly Lane[], nowMs: number): Element {
     "aria-label": "The state of each node in the last hour",
   });
   for (let quarter = 0; quarter <= 4; quarter++) {
-    const ms = fromMs + quarter * 900_000;
+    const ms = fromMs + (quarter * spanMs) / 4;
     const anchor = quarter === 0 ? "start" : quarter === 4 ? "end" : "middle";
     picture.append(
       svg("line", { class: "grid", x1: x(ms), x2: x(ms), y1: 0, y2: height - 22 }),
       svg(
         "text",
         { x: x(ms), y: height - 4, "text-anchor": anchor },
-        quarter === 4 ? "now" : clock(ms, false),
+        quarter === 4 ? "now" : clock(ms, spanMs === SPANS_MS[0]),
       ),
     );
   }
