@@ -51,14 +51,3 @@ export function editAcl(
 export function isInherited({ flags }: Ace): boolean {
   return (flags & AceFlag.INHERITED) !== 0;
 }
-
-/** What an entry applies to, as `files acl` shows it. */
-export function scopeOf({ flags }: Ace, directory: boolean): string {
-  const scopes = [
-    ...(flags & AceFlag.INHERIT_ONLY ? [] : ["this"]),
-    ...(directory && flags & AceFlag.CONTAINER_INHERIT ? ["subdirectories"] : []),
-    ...(directory && flags & AceFlag.OBJECT_INHERIT ? ["files"] : []),
-  ];
-  const scope = scopes.length === 3 ? "all" : scopes.join(", ");
-  return flags & AceFlag.NO_PROPAGATE_INHERIT ? `${scope}, one level` : scope;
-}

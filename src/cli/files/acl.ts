@@ -1,5 +1,6 @@
 import { Control, type Descriptor, decodeDescriptor, encodeDescriptor, Part } from "../../acl/descriptor.js";
 import { formatRights, NAMED_RIGHTS, parseRights } from "../../acl/rights.js";
+import { scopeOf } from "../../acl/scope.js";
 import type { Session } from "../../client/index.js";
 import { access } from "../../wire/access.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
@@ -8,7 +9,7 @@ import { parseSid } from "../../wire/sid.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { type Column, isForPrograms, printListing } from "../output.js";
-import { type AclEdit, editAcl, type Grant, isInherited, scopeOf } from "./acl-edit.js";
+import { type AclEdit, editAcl, type Grant, isInherited } from "./acl-edit.js";
 import { setAclOfTree } from "./acl-tree.js";
 import { remote, withSession } from "./session.js";
 

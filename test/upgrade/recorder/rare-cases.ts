@@ -30,6 +30,12 @@ describe("rare cases", () => {
     world.run({ nodeDown: { node: "n1", incarnation: 1, cause: "lease lapsed" } });
   });
 
+  it("the client of a POSIX session makes a further connection", () => {
+    const world = new World();
+    const client = world.client("anna", "n1", { posix: true });
+    world.run({ noteConnection: { fence: world.fence(client) } });
+  });
+
   it("a writer sets the sparse attribute", () => {
     const world = new World();
     const client = world.client("anna");
