@@ -10,20 +10,30 @@ const PRIVATE = `cp -a /etc /run/etc
 mount --bind /run/etc /etc
 mkdir /run/glusterd-files
 cp -a /var/lib/glusterd/{hooks,groups} /run/glusterd-files 2>/dev/null || true
-for directory in /root /srv /var/lib /var/log; do mount -t tmpfs -o mode=755 tmpfs $directory; done
+for directory in /usr /var/lib/dpkg; do
+  layer=/run/layers$directory
+  mkdir -p $layer/{upper,work,merged}
+  mount -t overlay -o lowerdir=$directory,upperdir=$layer/upper,workdir=$layer/work overlay $layer/merged
+done
+for directory in /root /srv /var/lib /var/log /var/cache; do mount -t tmpfs -o mode=755 tmpfs $directory; done
+mkdir -p /var/lib/dpkg /var/{lib/apt/lists,cache/apt/archives}/partial /var/log/apt
+mount --bind /run/layers/var/lib/dpkg/merged /var/lib/dpkg
+mount --rbind /usr/local /run/layers/usr/merged/local
+mount --rbind /run/layers/usr/merged /usr
 mv /run/glusterd-files /var/lib/glusterd
 mkdir /var/log/glusterfs
 mkdir -p /run/systemd/system
 mount --bind /usr/local/bin/systemctl /usr/bin/systemctl
 [ "$(stat -f -c %T /etc /var/lib | sort -u)" = tmpfs ]
-cmp /usr/local/bin/systemctl /usr/bin/systemctl`;
+cmp /usr/local/bin/systemctl /usr/bin/systemctl
+[ "$(stat -f -c %T /usr /var/lib/dpkg /var/cache | xargs)" = "overlayfs overlayfs tmpfs" ]`;
 
 const ENVIRONMENT = ["HOME=/root", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"];
 const SHELL_WITHIN_MS = 5 * WITHIN_MS;
 
 /**
- * Hosts on which a test may install: each has its own /etc, users, /var and /srv. They share /usr/local, with Node.js and stand-ins for
- * systemctl, ssh and scp.
+ * Hosts on which a test may install: each has its own /etc, users, /usr, packages, /var and /srv. They share /usr/local, with Node.js and
+ * stand-ins for systemctl, ssh and scp.
  */
 export class BareHosts {
   /** `prefix` becomes /usr/local. Call it before any host boots. */

@@ -1,7 +1,7 @@
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClientTls } from "../../src/client/options.js";
-import { succeed } from "../package/npm.js";
+import { buildDeb } from "../package/deb.js";
 import { until } from "../until.js";
 import { ADDRESSES, MORE_STORAGE, NODE_NAMES } from "./addresses.js";
 import { BareHosts, must, shell } from "./bare-hosts.js";
@@ -12,7 +12,7 @@ import { hasVirtualIp } from "./keepalived.js";
 import { PASSWORD } from "./lab.js";
 import { commandsOf } from "./manual.js";
 import { joinNetwork } from "./namespaces.js";
-import { CHECKOUT, Network } from "./network.js";
+import { Network } from "./network.js";
 import { WITHIN_MS } from "./processes.js";
 import type { Servers } from "./storage.js";
 
@@ -29,13 +29,14 @@ export interface DeploymentOptions {
 export const step = (heading: string): string => commandsOf("setting-up", heading)[0];
 const glusterStep = (heading: string): string => commandsOf("glusterfs", heading)[0];
 
-/** Hosts on which Holdfast is installed from the packed tarball, by the manual's commands. This process joins the operator's network. */
+/** Hosts on which Holdfast is installed from the Debian package, by the manual's commands. This process joins the operator's network. */
 export class Deployment {
   private constructor(
     readonly options: DeploymentOptions,
-    private readonly work: string,
+    /** The package's file. */
+    readonly deb: string,
     readonly network: Network,
-    readonly bare: BareHosts,
+    private readonly bare: BareHosts,
     readonly operator: Host,
     /** A test that replaces a host changes this. */
     public hosts: Host[],
@@ -44,10 +45,10 @@ export class Deployment {
 
   /** The storage runs, and the program is installed. Nothing is mounted. */
   static async create(options: DeploymentOptions): Promise<Deployment> {
-    const work = mkdtempSync("/var/tmp/holdfast-deployment-");
     const network = await Network.create();
     try {
-      const bare = new BareHosts(network, await installProgram(work));
+      const deb = await buildDeb(network.directory);
+      const bare = new BareHosts(network, join(network.directory, "prefix"));
       const { storage, isColocated } = options;
       const places = isColocated
         ? NODE_NAMES.map((name) => [name, ADDRESSES[name]] as const)
@@ -56,6 +57,7 @@ export class Deployment {
       const ceph = storage === "ceph" ? cephStorage(network, [], addresses) : null;
       const operator = await bare.add("client", ADDRESSES.client);
       const hosts = await Promise.all(NODE_NAMES.map((name) => bare.add(name, ADDRESSES[name])));
+      await Promise.all([operator, ...hosts].map((host) => installPackage(host, deb)));
       const servers = (isColocated
         ? [...hosts]
         : await Promise.all(
@@ -71,15 +73,21 @@ export class Deployment {
         }
         await createVolume(network, servers, "shares");
       }
-      return new Deployment(options, work, network, bare, operator, hosts, servers);
+      return new Deployment(options, deb, network, bare, operator, hosts, servers);
     } catch (error) {
       await network.close();
-      rmSync(work, { recursive: true, force: true });
       throw error;
     }
   }
 
-  /** Step 1 on CephFS. */
+  /** A further host, with the package. */
+  async addHost(name: string, address: string): Promise<Host> {
+    const host = await this.bare.add(name, address);
+    await installPackage(host, this.deb);
+    return host;
+  }
+
+  /** The rest of step 1 on CephFS. */
   async mountCeph(host: Host): Promise<void> {
     await this.quietly(host, step("1.").split("\n").slice(1).join("\n"));
   }
@@ -163,16 +171,10 @@ export class Deployment {
 
   async close(): Promise<void> {
     await this.network.close();
-    rmSync(this.work, { recursive: true, force: true });
   }
 }
 
-/** The lab has no route to the registry, so the manual's first command runs once, for the /usr/local of all hosts. */
-async function installProgram(work: string): Promise<string> {
-  const prefix = join(work, "prefix");
-  const [installing] = step("1.").split("\n");
-  await succeed(CHECKOUT, "npm", "pack", "--silent", "--ignore-scripts", "--pack-destination", work);
-  const flags = `--prefix ${prefix} --prefer-offline --no-audit --no-fund`;
-  await succeed(work, "sh", "-c", `umask 022; ${installing} ${flags}`);
-  return prefix;
+/** The manual's first command. */
+async function installPackage(host: Host, deb: string): Promise<void> {
+  await must(host, `ln -s ${deb} .; ${step("1.").split("\n")[0]}`);
 }

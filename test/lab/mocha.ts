@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { needRegistry } from "../package/npm.js";
+import { DEB_PROGRAMS } from "../package/deb.js";
 import { Deployment, type DeploymentOptions } from "./deployment.js";
 import { Lab, type LabOptions, missing } from "./lab.js";
 import { WITHIN_MS } from "./processes.js";
@@ -44,13 +44,15 @@ export function useDeployment(
   let site: Deployment | undefined;
   let hasFailed = false;
   before(async function () {
-    const why = missing({ storage: options.storage, virtualIp: true }, { systemctl: "systemd", ...programs });
+    const why = missing(
+      { storage: options.storage, virtualIp: true },
+      { systemctl: "systemd", ...DEB_PROGRAMS, ...programs },
+    );
     if (why !== null) {
       console.log(`      SKIPPED: ${why}`);
       this.skip();
     }
     this.timeout(START_WITHIN_MS);
-    await needRegistry(this);
     site = await Deployment.create(options);
   });
   beforeEach(() => assert.ok(!hasFailed, "an earlier step has failed"));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Writer } from "../kernel/writer.js";
 import { ADDRESSES, VIRTUAL_IP } from "../lab/addresses.js";
@@ -9,6 +9,7 @@ import { step } from "../lab/deployment.js";
 import { Guest, guestPrograms } from "../lab/guest/guest.js";
 import type { Host } from "../lab/host.js";
 import { PASSWORD } from "../lab/lab.js";
+import { commandsOf } from "../lab/manual.js";
 import { useDeployment } from "../lab/mocha.js";
 import { CHECKOUT } from "../lab/network.js";
 import { WITHIN_MS } from "../lab/processes.js";
@@ -23,7 +24,7 @@ const SLOW_MACHINE =
 /** Every file that an installation writes, with its inode and time, and the processes that it has started. */
 const FINGERPRINT = "find /etc /run/systemd -type f -printf '%p %i %C@\\n' | sort; ls /var/lib /srv/holdfast";
 
-describe("the deployment page, from the packed tarball on CephFS", function () {
+describe("the deployment page, from the Debian package on CephFS", function () {
   this.timeout(8 * WITHIN_MS);
   const site = useDeployment(
     { storage: "ceph" },
@@ -99,6 +100,10 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
       await must(n1, "stat -c %u /proc/$(cat /var/lib/holdfast/pid) /srv/holdfast/demo | uniq"),
       `${SERVICE_ID}\n`,
     );
+    assert.equal(
+      await must(n1, "readlink /proc/$(cat /var/lib/holdfast/pid)/exe"),
+      "/usr/lib/holdfast/node\n",
+    );
     assert.match(await must(n1, "holdfast users list"), /anna/);
     await must(n1, 'test "$(stat -c %a:%u /etc/holdfast/node.yaml)" = 640:0');
     await must(n1, "echo '# mine' >>/etc/holdfast/node.yaml");
@@ -126,7 +131,7 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
   });
 
   it("a new host replaces the dead one", async () => {
-    const n4 = await site().bare.add("n4", "10.77.0.4");
+    const n4 = await site().addHost("n4", "10.77.0.4");
     hosts.push(n4);
     await must(n4, `ceph fs authorize ${CEPH_FS} client.n4 / rw -o /etc/ceph/ceph.client.n4.keyring`);
     await prepare(n4);
@@ -156,16 +161,23 @@ describe("the deployment page, from the packed tarball on CephFS", function () {
     await assertNothingLost();
   });
 
-  it("a rolling upgrade stops where its command fails, and then goes through under the mount", async () => {
-    const buildId = operator.path("/usr/local/lib/node_modules/holdfast/dist/src/build-id");
-    assert.ok(existsSync(buildId));
-    writeFileSync(buildId, "newer\n");
-    const failed = await shell(operator, "holdfast upgrade --run false");
-    assert.deepEqual([failed.code, failed.stdout.match(/ -> /g)?.length], [5, 1], failed.stderr);
+  it("a rolling upgrade stops where apt meets a running node, and by the manual goes through under the mount", async () => {
+    const newer = join(site().network.directory, "newer");
     await must(
       operator,
-      "holdfast upgrade --wait 2m --run 'ssh root@{address} systemctl restart holdfast holdfast-companion'",
+      `mkdir ${newer}; cd ${newer}; dpkg-deb --raw-extract ${site().deb} tree
+      sed -i '/^Version/s/$/+1/' tree/DEBIAN/control; echo newer >tree/usr/lib/holdfast/dist/src/build-id
+      dpkg-deb -Znone --build tree .; apt install ./holdfast_*.deb
+      { echo cd ${newer}; cat; } >upgrade.sh`,
+      commandsOf("upgrades", "Rolling upgrade")[0],
     );
+    const failed = await shell(
+      operator,
+      `holdfast upgrade --run 'ssh root@{address} apt install ${newer}/*.deb'`,
+    );
+    assert.deepEqual([failed.code, failed.stdout.match(/ -> /g)?.length], [5, 1], failed.stderr);
+    assert.match(failed.stdout + failed.stderr, /runs from this package\. Next: systemctl stop/);
+    await must(operator, `holdfast upgrade --wait 2m --run 'ssh root@{address} sh -e ${newer}/upgrade.sh'`);
     await healthy();
     for (const { build } of await site().items<{ build: string }>("status")) assert.match(build, /\+newer$/);
     await assertNothingLost();

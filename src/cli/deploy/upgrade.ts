@@ -143,8 +143,10 @@ async function instruct(context: CliContext, row: NodeRow): Promise<void> {
     [
       `  Run on ${row.node} (${hostOf(row)}), as root. This command waits, and goes on by itself:`,
       "    systemctl stop holdfast",
-      "    npm install --global TARBALL",
-      "    systemctl restart holdfast holdfast-companion",
+      "    systemctl stop holdfast-companion",
+      "    apt install ./holdfast_*.deb   # or: npm install --global TARBALL",
+      "    systemctl start holdfast holdfast-companion",
+      "  To change from the tarball to the Debian package, follow docs/upgrades.md instead.",
     ].join("\n"),
   );
 }
