@@ -74,7 +74,7 @@ async function setUpGlusterAfterMistakes(site: Deployment): Promise<void> {
 }
 
 for (const storage of ["ceph", "gluster"] as const)
-  describe(`a cluster on ${storage}, from the packed tarball by the manual's commands`, function () {
+  describe(`a cluster on ${storage}, from the Debian package by the manual's commands`, function () {
     this.timeout((DEATHS_MAX + 2) * WITHIN_MS);
     const site = useDeployment({ storage });
 
