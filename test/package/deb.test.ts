@@ -93,6 +93,7 @@ describe("the Debian package", function () {
     const up = new Up(directory, "env", alone("up", "--base-port", String(port)));
     try {
       await up.untilReady();
+      assert.match(up.output, /^ {2}holdfast status/m);
       const cluster = ["--endpoints", `127.0.0.1:${port}`];
       await holdfast(...cluster, "files", "put", at("usr/lib/holdfast/LICENSE"), "demo:/licence");
       assert.match(await holdfast(...cluster, "files", "cat", "demo:/licence"), /^MIT License/);

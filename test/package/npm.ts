@@ -68,7 +68,7 @@ export async function freeBasePort(): Promise<number> {
 
 /** `holdfast up` as a process of its own. The service user runs it, and is given `directory`. */
 export class Up {
-  private output = "";
+  output = "";
   private readonly ended: Promise<Ended>;
   private readonly child;
 

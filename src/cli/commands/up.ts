@@ -1,6 +1,8 @@
+import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseAddress } from "../../wire/address.js";
 import { NODE_EXIT } from "../../runtime/exit-codes.js";
+import { packagePath } from "../../runtime/package-path.js";
 import { findContextFile } from "../context-file.js";
 import { DEFAULT_ENDPOINTS, usageError, type CliContext } from "../context.js";
 import { DEMO_PASSWORD_FILE, DEMO_USER, demoPassword } from "../demo-user.js";
@@ -13,6 +15,9 @@ import { requireNodeParts } from "../node-parts.js";
 import { attachWatchdog, NodeProcess, READY_WITHIN_MS } from "../node-process.js";
 import { quoted } from "../../wire/shell.js";
 import { status } from "./status.js";
+
+/** The Debian package has its own `node`, and no npx. */
+const COMMAND = existsSync(packagePath("node")) ? "holdfast" : "npx holdfast";
 
 const NODES = 3;
 
@@ -135,9 +140,9 @@ function smbLine({ smb = "" }: LocalNode): string {
 
 function demoTour(first: LocalNode): string[] {
   return [
-    "  npx holdfast files put README.md demo:/README.md",
-    "  npx holdfast status -o wide",
-    `  kill -9 $(cat ${quoted(`${shown(first.data)}/pid`)}); npx holdfast files cat demo:/README.md`,
+    `  ${COMMAND} files put README.md demo:/README.md`,
+    `  ${COMMAND} status -o wide`,
+    `  kill -9 $(cat ${quoted(`${shown(first.data)}/pid`)}); ${COMMAND} files cat demo:/README.md`,
     smbLine(first),
     `  curl -u ${DEMO_USER} http://${first.dav}/demo/README.md`,
   ];
@@ -145,7 +150,7 @@ function demoTour(first: LocalNode): string[] {
 
 function sharesTour({ smb = "", dav }: LocalNode, shares: readonly LocalShare[]): string[] {
   return [
-    "  npx holdfast status",
+    `  ${COMMAND} status`,
     ...mountCommands({ smb, dav: `http://${dav}`, user: DEMO_USER }, shares),
     "",
     "gRPC on loopback asks for no password: every user of this host can read and write these shares.",
@@ -203,7 +208,7 @@ function watch(
       if (stopping()) return;
       context.say(`${each.node.name} ended by ${signal ?? `itself with exit code ${code}`}`);
       if (!options.restart) {
-        context.say(`start it again: npx holdfast node --config ${quoted(shown(each.node.config))}`);
+        context.say(`start it again: ${COMMAND} node --config ${quoted(shown(each.node.config))}`);
         return;
       }
       setTimeout(() => {
