@@ -103,6 +103,7 @@ const DETAILS = [
   "to",
   "share",
   "settings",
+  "checkOnly",
   "id",
   "sessionId",
   "handleId",
