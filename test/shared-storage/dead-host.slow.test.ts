@@ -8,7 +8,7 @@ import { repeats } from "../soak.js";
 import { until } from "../until.js";
 import { hostDies, KINDS, type Pause, processIsKilled, sceneOf } from "./failures.js";
 
-/** The victim leads in every other run. The README's figures are of the soak tier. */
+/** The victim leads in every other run. */
 const DEATHS_MAX = 10;
 const DEATHS_MIN = repeats(3, DEATHS_MAX);
 /** A kill is far within the targets, so CI needs no median of it. */

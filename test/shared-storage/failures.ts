@@ -1,4 +1,4 @@
-/** The failures of the README's table, on a cluster that was set up by the manual. */
+/** A killed node and a dead host, in a cluster that was set up by the manual. */
 import assert from "node:assert/strict";
 import { PORTS } from "../lab/addresses.js";
 import { must, shell } from "../lab/bare-hosts.js";
