@@ -37,7 +37,7 @@ export function copyPackage(from, to) {
 /** With the licences of the code that is compiled into it. */
 export function licenceOf(directory) {
   const { name, version, license, author } = readJson(directory, "package.json");
-  const texts = readdirSync(directory, { recursive: true })
+  const texts = readdirSync(directory, { recursive: true, encoding: "utf8" })
     .filter((path) => LICENCE.test(basename(path)) && !path.startsWith("node_modules/"))
     .sort()
     .map((path) => `--- ${path}\n\n${readFileSync(join(directory, path), "utf8").trim()}`);
