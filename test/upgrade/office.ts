@@ -6,13 +6,16 @@ import { promisify } from "node:util";
 import { parse, stringify } from "yaml";
 import type { Session } from "../../src/client/index.js";
 import { freePorts, type TestCluster } from "../integration/cluster.js";
+import { NfsTalker, overTcp } from "../protocols/nfs/client.js";
+import * as ops from "../protocols/nfs/operations.js";
 import { type Plain, plain } from "./recorded.js";
 import type { ClientLibrary } from "./work.js";
 
 const PASSWORD = "pass wörd";
-/** The first cluster versions with users in the cluster, and with ACLs, groups and streams. */
+/** The first cluster versions with users in the cluster, with ACLs, groups and streams, and with NFS. */
 const CLUSTER_USERS = 4;
 const ACLS = 5;
+const NFS = 10;
 const STREAM = "demo:/plan.txt/.holdfast-streams/Zone.Identifier";
 const PROPERTY = '<z:colour xmlns:z="urn:example">grün</z:colour>';
 
@@ -29,20 +32,26 @@ export class Office {
     private readonly version: number,
     private readonly smbPort: number,
     private readonly davPort: number,
+    private readonly nfsPort: number,
   ) {}
 
-  /** Configures the nodes, before they start. n1 serves SMB and WebDAV. */
+  /** Configures the nodes, before they start. n1 serves SMB, WebDAV and NFS. */
   static async of(cluster: TestCluster, version: number): Promise<Office> {
-    const [smbPort = 0, davPort = 0] = await freePorts(2);
+    const [smbPort = 0, davPort = 0, nfsPort = 0] = await freePorts(3);
     for (const { name, config } of cluster.nodes) {
       const settings = parse(readFileSync(config, "utf8")) as { shares: object[] };
       const more = version < ACLS ? {} : { acls: true, streams: true };
-      const shares = settings.shares.map((share) => ({ ...share, ...more }));
-      const listeners = { smb: { listen: `127.0.0.1:${smbPort}` }, dav: { listen: `127.0.0.1:${davPort}` } };
+      const exported = version < NFS ? {} : { nfs: [{ from: "127.0.0.1", as: "user:anna" }] };
+      const shares = settings.shares.map((share) => ({ ...share, ...more, ...exported }));
+      const listeners = {
+        smb: { listen: `127.0.0.1:${smbPort}` },
+        dav: { listen: `127.0.0.1:${davPort}` },
+        ...(version < NFS ? {} : { nfs: { listen: `127.0.0.1:${nfsPort}` } }),
+      };
       const users = join(cluster.folder, "users");
       writeFileSync(config, stringify({ ...settings, shares, users, ...(name === "n1" ? listeners : {}) }));
     }
-    return new Office(cluster, version, smbPort, davPort);
+    return new Office(cluster, version, smbPort, davPort, nfsPort);
   }
 
   /** Writes the users file. Returns anna's token. */
@@ -79,6 +88,12 @@ export class Office {
     const allowed = ["group:sales=modify", "anonymous=full"].flatMap((entry) => ["--allow", entry]);
     command(["files", "acl", "demo:/sales", "--inherit", "off", ...allowed]);
     command(["files", "acl", "demo:/plan.txt", "--deny", "ben=read"]);
+    if (this.version < NFS) return;
+    await this.withMount("maker", async (mount) => {
+      await mount.on(await mount.put("tool", "text"), ops.setattr({ mode: 0o4750, owner: "7", group: "8" }));
+      await mount.on(await mount.mkdir("team"), ops.setattr({ mode: 0o2575, group: "9" }));
+      await mount.on(mount.root, ops.symlink("link", "tool"));
+    });
   }
 
   /** What clients of each protocol see. */
@@ -106,7 +121,24 @@ export class Office {
     seen["with the token"] = (await this.dav("anna", token, "GET", "sales/pay.txt")).text;
     for (const user of this.version < CLUSTER_USERS ? ["anna"] : ["anna", "dora"])
       seen[`${user} over SMB`] = await this.smb(user, "get final.txt -");
+    if (this.version >= NFS)
+      await this.withMount("reader", async (mount) => {
+        for (const name of ["tool", "team"]) {
+          const [, , shown] = await mount.must(ops.putfh(mount.root), ops.lookup(name), ops.getattr);
+          seen[`${name} over NFS`] = [shown.mode, shown.owner, shown.owner_group];
+        }
+        [, , seen["link"]] = await mount.must(ops.putfh(mount.root), ops.lookup("link"), ops.readlink);
+      });
     return plain(seen) as Plain;
+  }
+
+  private async withMount(host: string, use: (mount: NfsTalker) => Promise<void>): Promise<void> {
+    const mount = new NfsTalker(() => overTcp(this.nfsPort), host);
+    try {
+      await use(await mount.mount());
+    } finally {
+      await mount.disconnect();
+    }
   }
 
   private async withSession(library: ClientLibrary, use: (session: Session) => Promise<void>): Promise<void> {

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import {
   chmodSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   readFileSync,
-  statSync,
+  readlinkSync,
+  symlinkSync,
   truncateSync,
   utimesSync,
   writeFileSync,
@@ -20,6 +22,8 @@ interface TreeEntry {
   readonly attributes: Readonly<Record<string, string>>;
   /** Null for a directory. `content` is base64, without the zeros at its end: journal segments are mostly those. */
   readonly file: { readonly size: number; readonly content: string } | null;
+  /** The target, if it is a symbolic link. */
+  readonly link?: string;
 }
 
 /** Files with their extended attributes, which git does not keep. Parents come first. */
@@ -33,7 +37,11 @@ export async function readTree(root: string, paths: readonly string[]): Promise<
   const tree: TreeEntry[] = [];
   for (const path of paths) {
     const at = join(root, path);
-    const stat = statSync(at);
+    const stat = lstatSync(at);
+    if (stat.isSymbolicLink()) {
+      tree.push({ path, mode: 0, modifiedMs: 0, attributes: {}, file: null, link: readlinkSync(at) });
+      continue;
+    }
     const attributes: Record<string, string> = {};
     for (const name of await calls.list(at))
       if (name.startsWith("user.")) attributes[name] = (await calls.get(at, name))?.toString("base64") ?? "";
@@ -56,9 +64,10 @@ export async function readTree(root: string, paths: readonly string[]): Promise<
 export async function writeTree(tree: Tree, top: string, root: string): Promise<void> {
   const entries = tree.filter(({ path }) => `${path}/`.startsWith(`${top}/`));
   assert.ok(entries.length > 0, `${top} was not recorded`);
-  for (const { path, attributes, file } of entries) {
+  for (const { path, attributes, file, link } of entries) {
     const at = join(root, path);
-    if (file === null) mkdirSync(at, { recursive: true });
+    if (link !== undefined) symlinkSync(link, at);
+    else if (file === null) mkdirSync(at, { recursive: true });
     else {
       writeFileSync(at, Buffer.from(file.content, "base64"));
       truncateSync(at, file.size);
@@ -66,7 +75,7 @@ export async function writeTree(tree: Tree, top: string, root: string): Promise<
     for (const [name, value] of Object.entries(attributes))
       await (await system()).set(at, name, Buffer.from(value, "base64"));
   }
-  for (const { path, mode, modifiedMs } of entries) {
+  for (const { path, mode, modifiedMs } of entries.filter(({ link }) => link === undefined)) {
     chmodSync(join(root, path), mode);
     utimesSync(join(root, path), new Date(modifiedMs), new Date(modifiedMs));
   }
