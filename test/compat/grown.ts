@@ -18,4 +18,5 @@ export const GROWN: Readonly<Record<Release, readonly string[]>> = {
   // `Meter.forget` is optional, so that a meter of 0628d62 will do: a program that calls it writes `forget?.(`.
   "93b55f2": ["uses client.processRuntime", "uses testing.SimProcess"],
   "8172e4c2": [],
+  ee0a8eae: [],
 };
