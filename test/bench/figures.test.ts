@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { readSections } from "../../bench/markdown.js";
+
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+const RATIO = /\d+\.\d+ \([\d.]+ to [\d.]+\)/;
+
+const cellsOf = (row: string) => row.split(/\s*\|\s*/).slice(1, -1);
+const tablesOf = (text: string) =>
+  (text.match(/(^\|.*\n?)+/gm) ?? []).map((table) => table.trim().split("\n").map(cellsOf));
+
+describe("the figures of the manual", () => {
+  const sections = readSections(ROOT);
+  const tables = [...sections.values()].flatMap(tablesOf);
+  const page = (name: string) => readFileSync(join(ROOT, name), "utf8");
+
+  it("name their build, and fill every section", () => {
+    assert.match(sections.get("build") ?? "", /^Build [0-9a-f]{7,}\. /);
+    const empty = [...sections].filter(([, text]) => tablesOf(text).length === 0).map(([name]) => name);
+    assert.deepEqual(empty, ["build"]);
+  });
+
+  it("give each ratio with its range", () => {
+    const ratios = tables.flatMap(([head = [], , ...rows]) =>
+      rows.flatMap((row) => row.filter((_, at) => at > 0 && [head[0], head[at]].includes("ratio"))),
+    );
+    assert.ok(ratios.length > 0);
+    assert.deepEqual(
+      ratios.filter((cell) => !RATIO.test(cell)),
+      [],
+    );
+  });
+
+  it("are those that the README's tables quote, side by side as in one measured row", () => {
+    const medianOf = (cell: string) => /^\**([\d.,]+)/.exec(cell)?.[1] ?? [];
+    const rows = tables.flat().map((row) => row.slice(1).flatMap(medianOf));
+    const quoted = tablesOf(page("README.md"))
+      .flatMap((table) => table.slice(2))
+      .map((row) => row.slice(1).flatMap(medianOf))
+      .filter((figures) => figures.length > 0);
+    assert.ok(quoted.length > 0);
+    assert.deepEqual(
+      quoted.filter((figures) => !rows.some((row) => figures.every((figure) => row.includes(figure)))),
+      [],
+    );
+  });
+});
