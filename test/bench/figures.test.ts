@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { readSections } from "../../bench/markdown.js";
+import { root } from "../package/npm.js";
 
-const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const RATIO = /\d+\.\d+ \([\d.]+ to [\d.]+\)/;
 
 const cellsOf = (row: string) => row.split(/\s*\|\s*/).slice(1, -1);
@@ -12,9 +11,8 @@ const tablesOf = (text: string) =>
   (text.match(/(^\|.*\n?)+/gm) ?? []).map((table) => table.trim().split("\n").map(cellsOf));
 
 describe("the figures of the manual", () => {
-  const sections = readSections(ROOT);
+  const sections = readSections(root);
   const tables = [...sections.values()].flatMap(tablesOf);
-  const page = (name: string) => readFileSync(join(ROOT, name), "utf8");
 
   it("name their build, and fill every section", () => {
     assert.match(sections.get("build") ?? "", /^Build [0-9a-f]{7,}\. /);
@@ -33,16 +31,21 @@ describe("the figures of the manual", () => {
     );
   });
 
-  it("are those that the README's tables quote, side by side as in one measured row", () => {
+  it("are those that the README's tables quote, in the order of one measured row", () => {
     const medianOf = (cell: string) => /^\**([\d.,]+)/.exec(cell)?.[1] ?? [];
     const rows = tables.flat().map((row) => row.slice(1).flatMap(medianOf));
-    const quoted = tablesOf(page("README.md"))
+    const quoted = tablesOf(readFileSync(join(root, "README.md"), "utf8"))
       .flatMap((table) => table.slice(2))
       .map((row) => row.slice(1).flatMap(medianOf))
       .filter((figures) => figures.length > 0);
     assert.ok(quoted.length > 0);
+    const isQuotedFrom = (row: string[], figures: string[]) =>
+      row
+        .filter((figure) => figures.includes(figure))
+        .join(" ")
+        .includes(figures.join(" "));
     assert.deepEqual(
-      quoted.filter((figures) => !rows.some((row) => figures.every((figure) => row.includes(figure)))),
+      quoted.filter((figures) => !rows.some((row) => isQuotedFrom(row, figures))),
       [],
     );
   });

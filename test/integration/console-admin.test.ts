@@ -372,6 +372,8 @@ describe("the console's pages for administrators", function () {
     await until("the removal is in the log", WITHIN_MS, () =>
       readFileSync(join(cluster.node("n1").data, "audit"), "utf8").includes("share remove"),
     );
+    // Every node checks a change first, and its line says so.
+    assert.match(readFileSync(join(cluster.node("n3").data, "audit"), "utf8"), /"checkOnly":"true"/);
     await page.getByRole("link", { name: "Audit" }).click();
     // A node that responds late is left out.
     await until("all nodes' lines are read", WITHIN_MS, async () => {

@@ -1,4 +1,4 @@
-/** What programs of that release did with what it added: each line compiled and ran then. */
+/** What programs of that release did with what it added: `inspect` is only compiled, the rest runs too. */
 import assert from "node:assert/strict";
 import { type Handle, processRuntime } from "holdfast/client";
 import { ROCKSDB_SITUATIONS } from "holdfast/testing";
