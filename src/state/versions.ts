@@ -93,6 +93,9 @@ const FEATURES = {
   delegatedReclaims: 10,
   /** Sessions with advisory locks, and with names that go while their files are open. */
   posix: 10,
+
+  /** The outcome of a file system operation that failed keeps its errno. */
+  errnoOutcomes: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
