@@ -4,6 +4,7 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -11,6 +12,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -33,12 +35,30 @@ if (!existsSync(dts) || statSync(dts).mtimeMs <= newest) {
   rmSync(outDir, { recursive: true, force: true });
   mkdirSync(outDir, { recursive: true });
   copyRuntime();
-  generate();
+  const copies = mkdtempSync(join(tmpdir(), "holdfast-proto-"));
+  try {
+    generate(copies);
+  } finally {
+    rmSync(copies, { recursive: true });
+  }
 }
 // The compiler passes these by: it copies neither JavaScript nor declarations.
 cpSync(outDir, join(root, "dist", "src", "gen"), { recursive: true });
 
-function generate() {
+/**
+ * A field that may be absent is written `oneof _name { type name = 1; }`. That is what `optional` stands for, and a protoc
+ * before 3.15 rejects the keyword. pbjs gets the keyword, or it would add `_name` to the types and to JSON.
+ */
+function copyWithOptional(file, directory) {
+  const copy = join(directory, relative(join(root, "proto"), file));
+  const text = readFileSync(file, "utf8");
+  mkdirSync(dirname(copy), { recursive: true });
+  writeFileSync(copy, text.replace(/\boneof _(\w+) \{\s*([\w.]+ \1 = \d+;)\s*\}/g, "optional $2"));
+  return copy;
+}
+
+function generate(directory) {
+  const copies = files.map((file) => copyWithOptional(file, directory));
   const bin = (name) => join(root, "node_modules", "protobufjs-cli", "bin", name);
   const run = (name, args) =>
     execFileSync(process.execPath, [bin(name), ...args], {
@@ -58,9 +78,9 @@ function generate() {
     "--no-verify",
     "--no-delimited",
     "-p",
-    join(root, "proto"),
+    directory,
   ];
-  run("pbjs", [...staticArgs, "-o", js, ...files]);
+  run("pbjs", [...staticArgs, "-o", js, ...copies]);
   run("pbts", ["-o", dts, js]);
   const declarations = readFileSync(dts, "utf8")
     // What they say of a field is its name once more.
@@ -69,7 +89,7 @@ function generate() {
     .replace('from "protobufjs"', 'from "./protobufjs/minimal.js"');
   // Comments serve pbts alone. Without them and its indentation the module is a fifth of the size, which every start of a
   // process and every installation pays for.
-  run("pbjs", [...staticArgs, "--no-comments", "-o", js, ...files]);
+  run("pbjs", [...staticArgs, "--no-comments", "-o", js, ...copies]);
   writeFileSync(js, withoutIndentation(readFileSync(js, "utf8")));
   writeFileSync(dts, withoutIndentation(declarations));
 }
