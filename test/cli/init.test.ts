@@ -94,7 +94,10 @@ describe("holdfast init", () => {
       [nfs?.listen, shares[0]?.nfs],
       ["0.0.0.0:2049", [{ from: "192.0.2.0/24", as: "user:anna" }]],
     );
-    assert.match(said, /users passwd anna\n[^]*mount -t nfs -o vers=4.1 192.0.2.10:\/demo \/mnt\n/);
+    assert.match(
+      said,
+      /users passwd anna\n[^]*mount -t nfs -o vers=4.1,nosuid,nodev 192.0.2.10:\/demo \/mnt\n/,
+    );
     assert.match(read("n2", "holdfast-nfs.service"), /^ExecStart=.* \/etc\/holdfast\/nfs.nft$/m);
 
     const setPort = (line: string) => {

@@ -69,11 +69,11 @@ describe("NFS on the command line", () => {
   it("prints a mount command that a shell takes", () => {
     assert.equal(
       nfsMountCommand("192.0.2.1:2049", "demo"),
-      "  sudo mount -t nfs -o vers=4.1 192.0.2.1:/demo /mnt",
+      "  sudo mount -t nfs -o vers=4.1,nosuid,nodev 192.0.2.1:/demo /mnt",
     );
     assert.equal(
       nfsMountCommand("[::1]:7901", "a $&"),
-      "  sudo mount -t nfs -o vers=4.1,port=7901 '[::1]:/a $&' /mnt",
+      "  sudo mount -t nfs -o vers=4.1,nosuid,nodev,port=7901 '[::1]:/a $&' /mnt",
     );
   });
 

@@ -73,7 +73,10 @@ describe("a user's own directory", function () {
   /** The mount command is printed, and its port answers the NULL procedure of NFS 4. */
   async function assertServesNfs(output: string, host: string, share: string): Promise<void> {
     const port = Number(base) + 500;
-    assert.ok(output.includes(`mount -t nfs -o vers=4.1,port=${port} ${host}:/${share} /mnt`), output);
+    assert.ok(
+      output.includes(`mount -t nfs -o vers=4.1,nosuid,nodev,port=${port} ${host}:/${share} /mnt`),
+      output,
+    );
     const call = Buffer.alloc(44);
     [0x8000_0028, 7, 0, 2, 100_003, 4].forEach((word, i) => call.writeUInt32BE(word, 4 * i));
     const socket = createConnection(port, host);

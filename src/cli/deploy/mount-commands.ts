@@ -16,7 +16,7 @@ export interface Reach {
 }
 
 /** As in docs/smb.md. */
-const CIFS_OPTIONS = "vers=3.1.1,persistenthandles,hard,echo_interval=5";
+const CIFS_OPTIONS = "vers=3.1.1,persistenthandles,hard,echo_interval=5,nosuid,nodev";
 
 /** Indented lines with the commands that mount or list each share. */
 export function mountCommands(
@@ -42,5 +42,5 @@ export function mountCommands(
 export function nfsMountCommand(address: string, share: string): string {
   const port = parseAddress(address)?.port;
   const source = quoted(address.replace(/\d+$/, () => `/${share}`));
-  return `  sudo mount -t nfs -o vers=4.1${port === NFS_PORT ? "" : `,port=${port}`} ${source} /mnt`;
+  return `  sudo mount -t nfs -o vers=4.1,nosuid,nodev${port === NFS_PORT ? "" : `,port=${port}`} ${source} /mnt`;
 }

@@ -4,7 +4,7 @@ type Command = readonly [client: string, command: string];
 
 const SMB_PORT = "445";
 const NFS_PORT = "2049";
-const CIFS_OPTIONS = "username=USER,vers=3.1.1,persistenthandles,hard,echo_interval=5";
+const CIFS_OPTIONS = "username=USER,vers=3.1.1,persistenthandles,hard,echo_interval=5,nosuid,nodev";
 /** cmd or PowerShell reads these also within quotes, and no quoting suits both. */
 const EXPANDED_BY_WINDOWS = /[%`"“”„]|\$./;
 
@@ -44,7 +44,10 @@ function nfsCommand(share: string, address: string, server: string): Command {
   const colon = address.lastIndexOf(":");
   const port = address.slice(colon + 1);
   const source = forShell(`${server || address.slice(0, colon)}:/${share}`);
-  return ["NFS", `mount -t nfs -o vers=4.1${port === NFS_PORT ? "" : `,port=${port}`} ${source} /mnt`];
+  return [
+    "NFS",
+    `mount -t nfs -o vers=4.1,nosuid,nodev${port === NFS_PORT ? "" : `,port=${port}`} ${source} /mnt`,
+  ];
 }
 
 function webdavCommand(share: string, root: string, server: string): Command {

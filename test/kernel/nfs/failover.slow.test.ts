@@ -22,7 +22,7 @@ const EVERYDAY = String.raw`
   grep -q Short /v4.2/everyday/f
   setpriv --reuid 1000 --regid 1000 --clear-groups sh -ec 'mkdir own; echo x >own/f; chmod 600 own/f; mv own/f own/g'
   test "$(stat -c '%u %g %a' /v4.2/everyday/own/g)" = '1000 1000 600'
-  mkdir /part; mount -t nfs -o vers=4.1,nconnect=2,nosharecache holdfast:/demo/everyday/own /part; cmp /part/g own/g; umount /part
+  mkdir /part; mount -t nfs -o vers=4.1,nosuid,nodev,nconnect=2,nosharecache holdfast:/demo/everyday/own /part; cmp /part/g own/g; umount /part
   touch 'a:b\c' 'x.' 'ü'; test "$(ls /v4.2/everyday | wc -l)" = 7
   exec 3<f; cd ..; rm -r everyday; read -r line <&3; test "$line" = Short`;
 

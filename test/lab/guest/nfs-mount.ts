@@ -20,7 +20,7 @@ export async function mountNfs(
   guest: Guest,
   source: string,
   point: string,
-  options: readonly string[] = ["vers=4.1"],
+  options: readonly string[] = ["vers=4.1", "nosuid", "nodev"],
 ): Promise<void> {
   await guest.must(["mkdir", "-p", point]);
   await guest.must(["mount", "-t", "nfs", "-o", options.join(","), source, point]);
