@@ -1,6 +1,6 @@
 /**
  * `make bench-clients`: many SMB connections with open files on three nodes, a tenth of them busy; then one node is killed. Before
- * that, the CPU time of each operation by the role of the node, from which docs/sizing.md is derived. Environment: CLIENTS (1000),
+ * that, the CPU time of each operation by the role of the node, from which docs/operating/sizing.md is derived. Environment: CLIENTS (1000),
  * FILES (open at each client: 100), SECONDS_MAX (of the busy time: 10), OPERATIONS (of each kind in a round, for its CPU time: 1000),
  * ROUNDS (3), ONLY (cost or clients), PROFILE (directory for CPU profiles of the nodes).
  */

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 /** The pages that have figures. A section stands between `<!-- NAME: begin -->` and `<!-- NAME: end -->`. */
-export const PAGES = ["docs/benchmarks.md", "docs/sizing.md"];
+export const PAGES = ["docs/reference/benchmarks.md", "docs/operating/sizing.md"];
 const SECTION = /<!-- ([a-z-]+): begin -->\n([^]*?)<!-- \1: end -->/g;
 
 /** The text of each section in the pages below `root`, by name. */

@@ -44,7 +44,7 @@ export function machineText({ cores, cpu, memoryGb, node, kernel, build }: Machi
 /** In flight. */
 const LEVELS = [1, 16, 64, 256];
 
-/** The tables of docs/benchmarks.md that can be made from what was measured. */
+/** The tables of docs/reference/benchmarks.md that can be made from what was measured. */
 export function tables(rows: readonly Row[]): string[][] {
   const find = (target: string, operation: string, inFlight: number) =>
     rows.find(

@@ -1,7 +1,7 @@
 import { figure, table } from "./markdown.js";
 import { median } from "./samples.js";
 
-/** What a part has measured: the paragraphs of its section in docs/benchmarks.md, and every value behind them. */
+/** What a part has measured: the paragraphs of its section in docs/reference/benchmarks.md, and every value behind them. */
 export interface Report {
   readonly paragraphs: readonly (readonly string[])[];
   readonly values: object;

@@ -15,11 +15,11 @@ export interface Cost {
 const ROLES = ["server", "leader", "follower"] as const;
 type Role = (typeof ROLES)[number];
 
-/** The assumptions of docs/sizing.md. */
+/** The assumptions of docs/operating/sizing.md. */
 const BUDGET_MS_PER_SECOND = 500;
 const OPERATIONS_PER_USER_SECOND = 0.2;
 
-/** The measured table of docs/sizing.md, and the one that is derived from it. */
+/** The measured table of docs/operating/sizing.md, and the one that is derived from it. */
 export function sizingTables(costs: readonly Cost[]): [string[], string[]] {
   const works = [...new Set(costs.map(({ work }) => work))];
   const roundsOf = (work: string, role: Role) =>

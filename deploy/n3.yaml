@@ -1,5 +1,5 @@
 # Host n3 of three. The three files differ in `name` alone; copy one to each host as /etc/holdfast/node.yaml.
-# Every field, its limits and its default: docs/configuration.md. To validate it: holdfast node --config FILE --check
+# Every field, its limits and its default: docs/reference/configuration.md. To validate it: holdfast node --config FILE --check
 name: n3
 
 cluster:
@@ -18,11 +18,11 @@ roles: [coordinator, file-node]
 data: /var/lib/holdfast
 
 # The same directory on every host, on storage that all of them mount. Supported storage and mount options:
-# docs/storage.md.
+# docs/operating/storage.md.
 shares:
   - { name: demo, path: /srv/holdfast/demo }
 
-# `holdfast certs` makes these files: docs/setting-up.md. Only on a network that you trust, `insecure: true` may replace the section.
+# `holdfast certs` makes these files: docs/operating/setting-up.md. Only on a network that you trust, `insecure: true` may replace the section.
 tls:
   ca: /etc/holdfast/tls/ca.crt
   cert: /etc/holdfast/tls/node.crt

@@ -246,7 +246,7 @@ const stringsOf = (line) =>
   /^\s*(\/\/|\/?\*)/.test(line) ? "" : (line.match(/"[^"]* [^"]*"|`[^`]*`/g) ?? []).join("\n");
 for (const path of sources(join(root, "src")))
   if (!KEEPS_WORDS.test(relative(root, path))) checkWords(path, stringsOf);
-const pages = readdirSync(join(root, "docs")).filter((name) => name.endsWith(".md"));
+const pages = readdirSync(join(root, "docs"), { recursive: true }).filter((name) => name.endsWith(".md"));
 for (const page of ["README.md", "CHANGELOG.md", ...pages.map((name) => join("docs", name))])
   checkWords(join(root, page), (line) => line);
 

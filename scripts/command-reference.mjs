@@ -1,5 +1,5 @@
 // Makes the reference of the commands from their own help, after a build:
-//   node scripts/command-reference.mjs > docs/commands.md
+//   node scripts/command-reference.mjs > docs/reference/commands.md
 //   node scripts/command-reference.mjs --man DIRECTORY      writes the manual pages
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
-// Prints docs/configuration.md, made from the schema by which a node reads its configuration:
-// node scripts/configuration-page.mjs > docs/configuration.md, after a build.
+// Prints docs/reference/configuration.md, made from the schema by which a node reads its configuration:
+// node scripts/configuration-page.mjs > docs/reference/configuration.md, after a build.
 import { z } from "zod";
 import { configSchema } from "../dist/src/node/config-schema.js";
 
@@ -7,7 +7,7 @@ const root = z.toJSONSchema(configSchema, { io: "input", unrepresentable: "any" 
 
 process.stdout.write(`# Configuration of a node
 
-A YAML file, given with \`holdfast node --config FILE\`. [deploy/n1.yaml](../deploy/n1.yaml) is one to begin with. \`--check\` says
+A YAML file, given with \`holdfast node --config FILE\`. [deploy/n1.yaml](../../deploy/n1.yaml) is one to begin with. \`--check\` says
 whether a file is right, and starts nothing. A field that is not in this table is rejected.
 
 A field can also be set by the environment (\`HOLDFAST_NODE_OPTIONS_LEASEMS=2000\`) and, above both, on the command line (\`--set

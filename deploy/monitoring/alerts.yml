@@ -19,7 +19,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No node knows a leader: nothing can be changed, clients wait"
-          next: "start the nodes that are down; if the quorum is permanently lost: docs/recovery.md, The majority is lost"
+          next: "start the nodes that are down; if the quorum is permanently lost: docs/operating/recovery.md#the-majority-is-lost"
       - alert: HoldfastServesNoFiles
         expr: holdfast_lease_left_seconds <= 0
         for: 1m

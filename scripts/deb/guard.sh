@@ -25,7 +25,7 @@ require_no_npm_command() {
   for command in /usr/local/bin/holdfast /usr/bin/holdfast; do
     case $(readlink "${DPKG_ROOT:-}$command") in
       */node_modules/holdfast/*)
-        reject "$command was installed by npm" "stop its node, and run npm uninstall --global holdfast. See docs/upgrades.md"
+        reject "$command was installed by npm" "stop its node, and run npm uninstall --global holdfast. See docs/operating/upgrades.md"
         ;;
     esac
   done

@@ -137,7 +137,7 @@ function addControl() {
       "files, locks and leases outlive the node that granted them.",
       ".",
       `This package has its own Node.js ${process.versions.node}. It starts nothing:`,
-      `see /${DOCS}/docs/setting-up.md.`,
+      `see /${DOCS}/docs/operating/setting-up.md.`,
     ].join("\n "),
   };
   const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\n`);

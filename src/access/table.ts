@@ -1,4 +1,4 @@
-/** Who may use what. The servers look each request up here, and reject what has no row. docs/access.md explains the rows. */
+/** Who may use what. The servers look each request up here, and reject what has no row. docs/reference/access.md explains the rows. */
 import { access } from "../wire/access.js";
 import { v1 } from "../wire/index.js";
 import { LeaseBit } from "../wire/lease-state.js";

@@ -68,7 +68,7 @@ export interface Named {
 /** What operators see of a share. */
 export interface ShareDefinition {
   readonly name: string;
-  /** Its entry of `shares` in docs/configuration.md. */
+  /** Its entry of `shares` in docs/reference/configuration.md. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** Null: all. */
   readonly users: readonly Named[] | null;

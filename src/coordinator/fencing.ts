@@ -67,7 +67,7 @@ const CONFIRM_MS = 500;
 const { STOP_ASKED, STOP_DRAINING, STOP_DONE } = v1.Stop;
 
 /**
- * Decides whether a node has to be fenced before its sessions move (docs/fencing.md). The leader asks it to stop. One that
+ * Decides whether a node has to be fenced before its sessions move (docs/operating/fencing.md). The leader asks it to stop. One that
  * confirms is spared; one that is silent, or whose mount alone hangs with changes in the kernel, is fenced.
  */
 export class Fencing {

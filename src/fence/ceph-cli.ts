@@ -62,7 +62,7 @@ export class CephCli {
   constructor({ user, conf, keyring }: CephSettings, run: Run, timeoutMs: number) {
     const common = ["--admin-socket=", "--log-file=", ...(conf === undefined ? [] : [`--conf=${conf}`])];
     const key = [`--id=${user}`, ...(keyring === undefined ? [] : [`--keyring=${keyring}`])];
-    const advice = `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/fencing.md`;
+    const advice = `the node's user needs the program ceph and the key of client.${user}, with the caps of docs/operating/fencing.md`;
     this.ceph = tool(run, ["ceph", ...key, "--format=json", ...common], timeoutMs, advice);
     this.cephConf = tool(run, ["ceph-conf", ...common], timeoutMs, advice);
   }

@@ -37,7 +37,7 @@ export function glusterFence(
     run,
     [...command, "--mode=script", "--log-file=/dev/null"],
     timeoutMs,
-    "the node's user needs a glusterd that runs, and access to its socket, as in docs/glusterfs.md",
+    "the node's user needs a glusterd that runs, and access to its socket, as in docs/operating/glusterfs.md",
   );
   /** Takes no lock, and asks no peer. */
   const info = async () => volumeIn(await gluster("volume", "info", volume));

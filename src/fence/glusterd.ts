@@ -8,7 +8,7 @@ export const GLUSTERD_SOCKET = "/run/glusterd.socket";
 const VOLFILE = "/etc/glusterfs/glusterd.vol";
 const PORT = 24_007;
 
-/** With these, glusterd drops a dead peer within two seconds. docs/glusterfs.md has the command that sets them. */
+/** With these, glusterd drops a dead peer within two seconds. docs/operating/glusterfs.md has the command that sets them. */
 const TIMEOUTS_S = {
   "transport.socket.keepalive-time": 1,
   "transport.socket.keepalive-interval": 1,
@@ -39,7 +39,7 @@ export function localGlusterd(volfile = VOLFILE, socket = GLUSTERD_SOCKET, port 
       const slow = Object.entries(TIMEOUTS_S).filter(([name, most]) => (set.get(name) ?? Infinity) > most);
       const why = "glusterd waits for a dead host for half a minute or more, and so do clients";
       if (slow.length > 0)
-        return `${why}. For a pause of seconds, set ${slow.map((option) => option.join(" ")).join(", ")} in ${volfile} on all peers, as in docs/glusterfs.md`;
+        return `${why}. For a pause of seconds, set ${slow.map((option) => option.join(" ")).join(", ")} in ${volfile} on all peers, as in docs/operating/glusterfs.md`;
       const [changed, started] = await Promise.all([stat(volfile), stat(socket).catch(() => null)]);
       if (started === null || changed.mtimeMs <= started.mtimeMs) return "";
       return `${volfile} has changed since glusterd started, so its timeouts may not apply: systemctl restart glusterd`;

@@ -292,7 +292,7 @@ export async function permissionsOn(
 ): Promise<Permissions> {
   if (core.aclMode(share) === "off")
     throw new HoldfastError(ErrorCode.NOT_SUPPORTED, `share ${share} has no ACLs`, {
-      next: "an operator can give it the setting acls: see docs/permissions.md",
+      next: "an operator can give it the setting acls: see docs/operating/permissions.md",
     });
   if (core.has("acls")) return new Permissions(core.identityOf(caller.session), vfs);
   throw notUpgraded(share, "ACLs");

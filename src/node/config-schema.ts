@@ -47,7 +47,7 @@ const consoleSchema = z.strictObject({
     .describe("Local users who may sign in and change the cluster there."),
 });
 
-/** Every field of a node's configuration file. docs/configuration.md is made from it. */
+/** Every field of a node's configuration file. docs/reference/configuration.md is made from it. */
 export const configSchema = z.strictObject({
   name: name.describe("This node: one of `cluster.members`."),
   cluster: z.strictObject({
@@ -106,7 +106,7 @@ export const configSchema = z.strictObject({
     .array(shareSchema)
     .default([])
     .describe(
-      "The directories that file nodes serve. The same on all nodes. A share that [`holdfast shares`](setting-up.md#shares) has changed or removed is stored in the cluster, and its entry here counts only for `path` and `adopt`.",
+      "The directories that file nodes serve. The same on all nodes. A share that [`holdfast shares`](../operating/setting-up.md#shares) has changed or removed is stored in the cluster, and its entry here counts only for `path` and `adopt`.",
     ),
   shareRoots: z
     .array(z.string().min(1))
@@ -117,11 +117,11 @@ export const configSchema = z.strictObject({
     .min(1)
     .optional()
     .describe(
-      "A users file, in addition to the users in the cluster; the same on every node. See [users.md](users.md).",
+      "A users file, in addition to the users in the cluster; the same on every node. See [users.md](../operating/users.md).",
     ),
   domain: domainSchema
     .optional()
-    .describe("Lets the users of an Active Directory domain in. See [domain.md](domain.md)."),
+    .describe("Lets the users of an Active Directory domain in. See [domain.md](../operating/domain.md)."),
   smb: smbSchema.optional().describe("Serves the shares over SMB too."),
   nfs: nfsSchema.optional().describe("Serves the shares that have `nfs` over NFS 4.1 too."),
   dav: davSchema.optional().describe("Serves the shares over WebDAV too."),
@@ -141,13 +141,13 @@ export const configSchema = z.strictObject({
     .enum(["tcp", "grpc"])
     .default("tcp")
     .describe(
-      "`grpc` turns the [raw TCP transport](protocol.md#the-raw-tcp-transport) off: this node neither offers nor dials it. Nodes may differ.",
+      "`grpc` turns the [raw TCP transport](../coding/protocol.md#the-raw-tcp-transport) off: this node neither offers nor dials it. Nodes may differ.",
     ),
   deferCommits: z
     .boolean()
     .default(true)
     .describe(
-      "`false` makes each response of this node wait for its commits, with no [deferred commits or delegations](deferred-commits.md). It is slower, and promises no more. Nodes may differ.",
+      "`false` makes each response of this node wait for its commits, with no [deferred commits or delegations](../internals/deferred-commits.md). It is slower, and promises no more. Nodes may differ.",
     ),
   insecure: z
     .boolean()

@@ -27,7 +27,7 @@ export interface ConfigSources {
   readonly settings: readonly string[];
 }
 
-const NEXT = "see docs/configuration.md for every field, deploy/n1.yaml for an example";
+const NEXT = "see docs/reference/configuration.md for every field, deploy/n1.yaml for an example";
 
 function reject(what: string, next = NEXT): never {
   throw new NodeExitError(NODE_EXIT.usage, what, next);
@@ -103,9 +103,9 @@ function applySetting(raw: Record<string, unknown>, setting: string): void {
 function settingsLike(unknown: string): string {
   const [section = ""] = unknown.toLowerCase().split(/[._[]/);
   const like = settablePaths().filter((path) => path.startsWith(`${section}.`));
-  if (section === "options") return "docs/configuration.md lists the options";
+  if (section === "options") return "docs/reference/configuration.md lists the options";
   if (like.length > 0) return `use one of ${like.join(", ")}, or the configuration file`;
-  return "set it in the configuration file; docs/configuration.md lists the fields";
+  return "set it in the configuration file; docs/reference/configuration.md lists the fields";
 }
 
 function settablePaths(): string[] {
@@ -279,7 +279,7 @@ export function checkNfs({ nfs, shares, fence }: Pick<ParsedConfig, "nfs" | "sha
   if (fence.copyOnTakeover && (nfs !== undefined || shares.some((share) => share.nfs?.length)))
     reject(
       "configuration: nfs cannot be used with fence.copyOnTakeover: a failover would make filehandles stale",
-      "use another fence (docs/fencing.md), or remove nfs",
+      "use another fence (docs/operating/fencing.md), or remove nfs",
     );
 }
 

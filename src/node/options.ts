@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { limits } from "../wire/limits.js";
 
-/** An integer option within bounds. What it says of itself stands in docs/configuration.md. */
+/** An integer option within bounds. What it says of itself stands in docs/reference/configuration.md. */
 const int = (value: number, min: number, max: number, says: string) =>
   z.number().int().min(min).max(max).default(value).describe(says);
 

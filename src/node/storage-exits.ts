@@ -69,7 +69,7 @@ function rolledBackExit(name: string, directory: string, broken: InvariantError)
 
 /** What an operator does when a majority has forgotten what it had acknowledged. */
 const OLDER_MAJORITY =
-  'stop all nodes, keep their data directories, and restore the newest copy of each before they restart; without one see "Older copies" in docs/recovery.md';
+  'stop all nodes, keep their data directories, and restore the newest copy of each before they restart; without one see "Older copies" in docs/operating/recovery.md';
 
 /** Two histories, both of them committed: only a majority of older copies can have made the second one. */
 function olderMajorityExit(name: string, directory: string, broken: InvariantError): NodeExitError {

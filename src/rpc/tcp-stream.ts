@@ -1,5 +1,5 @@
 /**
- * The raw TCP transport (docs/protocol.md) carries one bidirectional RPC on a socket of its own at the gRPC port. It spares
+ * The raw TCP transport (docs/coding/protocol.md) carries one bidirectional RPC on a socket of its own at the gRPC port. It spares
  * HTTP/2, which costs more than most messages do.
  */
 import type { Socket } from "node:net";

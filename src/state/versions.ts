@@ -1,7 +1,7 @@
 /**
  * The cluster version that each feature needs. Whatever makes a log entry do something that older programs do not know (a new
  * command, a new field, another effect) is a feature, and waits until every member can apply it. Version 1 is all that has no
- * line here. A release adds one version; docs/upgrades.md says what each brings to users.
+ * line here. A release adds one version; docs/operating/upgrades.md says what each brings to users.
  */
 const FEATURES = {
   puts: 2,

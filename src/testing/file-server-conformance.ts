@@ -130,7 +130,7 @@ async function overtakenAt(
   return { stopped, heir, done, late };
 }
 
-/** The known ways to get a file server wrong, as cases (docs/file-servers.md). */
+/** The known ways to get a file server wrong, as cases (docs/coding/file-servers.md). */
 export const fileServerConformance: readonly FileServerCase[] = [
   {
     name: "a repeat gets the first answer and changes nothing",

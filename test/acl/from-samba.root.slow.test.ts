@@ -149,7 +149,7 @@ describe("moving from Samba", function () {
       execFileSync("getfacl", ["-Rnp", ...PATHS.map((path) => join(share, path))], { encoding: "utf8" });
     const before = posix();
     let printed = "";
-    for (const [, ...words] of commandsOf("moving-from-samba.md", /^holdfast (?!.*--mount)/)) {
+    for (const [, ...words] of commandsOf("operating/moving-from-samba.md", /^holdfast (?!.*--mount)/)) {
       assert.equal(posix(), before, "only the last command changes files");
       const output = await outputOf(holdfast(...words));
       if (words[1] === "samba") printed = output;
@@ -174,7 +174,7 @@ describe("moving from Samba", function () {
     await node.cluster.destroy();
     node = undefined;
     execFileSync("find", [share, "-name", ".holdfast*", "-prune", "-exec", "rm", "-r", "{}", "+"]);
-    for (const command of commandsOf("moving-from-samba.md", /^setfacl /))
+    for (const command of commandsOf("operating/moving-from-samba.md", /^setfacl /))
       await outputOf(runProgram(inside(...command)));
     assert.equal(posix(), before);
   });

@@ -182,7 +182,7 @@ describe("a share with ACLs", function () {
     });
 
   it("is set up by the commands of the manual", async () => {
-    for (const [, ...args] of commandsOf("permissions.md", /^holdfast files /))
+    for (const [, ...args] of commandsOf("operating/permissions.md", /^holdfast files /))
       await outputOf(node.cluster.cli(...args));
     assert.match(
       await outputOf(smbclient("anna", "office", `put ${config} sales/offer; ls sales/*`)),

@@ -1,4 +1,4 @@
-/** Three nodes in a real Samba domain, set up by the commands of docs/domain.md. The tests build on each other, in this order. */
+/** Three nodes in a real Samba domain, set up by the commands of docs/operating/domain.md. The tests build on each other, in this order. */
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +20,7 @@ import { TcpSmbClient } from "../lab/smb.js";
 import { until } from "../until.js";
 import { logInWithKerberosSecond } from "./spnego-client.js";
 
-const MANUAL = readFileSync(join(CHECKOUT, "docs", "domain.md"), "utf8");
+const MANUAL = readFileSync(join(CHECKOUT, "docs", "operating", "domain.md"), "utf8");
 const KEYTAB = "/etc/holdfast/files.keytab";
 const DAV = `http://${SERVER_NAME}:8080`;
 /** The lab shares its machine with other tests. The watchdog still reports a kill at once. */

@@ -6,7 +6,7 @@ const KERNEL_WRITES_MAX = 4;
 
 /**
  * What an owner that was stopped had handed to the kernel and what landed after it went on: possible without a fence
- * (docs/guarantees.md). Each find that a stop does not explain stays a violation.
+ * (docs/reference/guarantees.md). Each find that a stop does not explain stays a violation.
  */
 export class LateWrites {
   readonly found: string[] = [];

@@ -160,7 +160,7 @@ async function injectFaults(cluster: ChaosCluster, counts: Map<string, number>):
   }
 }
 
-/** A node that was still starting from an earlier fault when its disk filled up says so and ends (docs/operations.md). */
+/** A node that was still starting from an earlier fault when its disk filled up says so and ends (docs/operating/operations.md). */
 function isDocumented(fault: string, code: number | null): boolean {
   return /^(full-disk|disk-full-at-once)$/.test(fault) && code === NODE_EXIT.dataUnwritable;
 }

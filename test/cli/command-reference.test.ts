@@ -13,11 +13,11 @@ const generate = (...words: string[]) =>
   });
 
 describe("the reference of the commands", () => {
-  it("docs/commands.md says what the help says", () => {
+  it("docs/reference/commands.md says what the help says", () => {
     assert.equal(
-      readFileSync("docs/commands.md", "utf8"),
+      readFileSync("docs/reference/commands.md", "utf8"),
       generate(),
-      "made of an older program. Next: node scripts/command-reference.mjs > docs/commands.md",
+      "made of an older program. Next: node scripts/command-reference.mjs > docs/reference/commands.md",
     );
   });
 

@@ -8,7 +8,7 @@ import { Supervised } from "./supervised.js";
 const source = fileURLToPath(new URL("../../../examples/kv-file-server.ts", import.meta.url));
 const script = fileURLToPath(new URL("../../examples/kv-file-server.js", import.meta.url));
 
-/** The worked example of docs/file-servers.md, run as it is described there: two servers on one directory, one is killed. */
+/** The worked example of docs/coding/file-servers.md, run as it is described there: two servers on one directory, one is killed. */
 describe("a file server that is not ours", function () {
   this.timeout(300_000);
   let cluster: TestCluster;

@@ -62,8 +62,8 @@ describe("the recipes of the manual", function () {
   });
 
   it("the guide quotes them as they are", () => {
-    const guide = readFileSync(join(root, "docs", "client.md"), "utf8");
-    const quotes = [...guide.matchAll(/\(\.\.\/(examples\/\w+\.mjs)\).*?```js\n(.*?)```/gs)];
+    const guide = readFileSync(join(root, "docs", "coding", "client.md"), "utf8");
+    const quotes = [...guide.matchAll(/\(\.\.\/\.\.\/(examples\/\w+\.mjs)\).*?```js\n(.*?)```/gs)];
     assert.notEqual(quotes.length, 0);
     for (const [, file = "", quote = ""] of quotes)
       assert.ok(readFileSync(join(root, file), "utf8").includes(quote), file);

@@ -12,7 +12,7 @@ import { bin, ended, freePorts, TestCluster, until } from "./cluster.js";
 const WITHIN_MS = 90_000;
 const SECRET = "open-sesame";
 
-/** The commands of docs/operations.md, in the order of a cluster's life. Those of its worst days: disasters.test.ts. */
+/** The commands of docs/operating/operations.md, in the order of a cluster's life. Those of its worst days: disasters.test.ts. */
 describe("an operator's commands on three nodes", function () {
   this.timeout(300_000);
   let cluster: TestCluster;

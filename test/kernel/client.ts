@@ -14,9 +14,9 @@ export const PACKAGES = {
 
 /** Mounts share `demo` with the options of the manual, and `more`. Each mount has a connection and a cache of its own. */
 export async function mount(guest: Guest, server: string, point: string, ...more: string[]): Promise<void> {
-  const page = readFileSync(join(CHECKOUT, "docs", "smb.md"), "utf8");
+  const page = readFileSync(join(CHECKOUT, "docs", "clients", "smb.md"), "utf8");
   const manual = /`mount -t cifs \S+ \S+ -o (\S+)`/.exec(page)?.[1];
-  if (manual === undefined) throw new Error("docs/smb.md has no mount line");
+  if (manual === undefined) throw new Error("docs/clients/smb.md has no mount line");
   const options = [manual, "nosharesock", ...more].join(",");
   await guest.must(["mkdir", "-p", point]);
   await guest.must(["mount", "-t", "cifs", `//${server}/demo`, point, "-o", options], {

@@ -18,7 +18,7 @@ const ORDINARY: Readonly<Record<string, readonly string[] | null>> = {
   ERESTARTSYS: null,
 };
 
-/** What docs/smb.md lists for any call of Linux 6.1 when its connection breaks. */
+/** What docs/clients/smb.md lists for any call of Linux 6.1 when its connection breaks. */
 export const LISTED = ["EAGAIN", "ECONNABORTED", "EHOSTDOWN", "EDEADLK", "EBADF"];
 
 const isUnlock = ({ name, line }: Call) => name === "flock" && line.includes("LOCK_UN");

@@ -72,7 +72,7 @@ export const PROGRAMS: Readonly<Record<string, Program>> = {
     run: "exec 3>>log; echo first >&3; echo second >>$B/log; exec 3>&-; sync log $B/log",
     check: "printf 'first\\nsecond\\n' | cmp - log",
   },
-  // With the file open on both mounts neither caches its locks: Linux can lose those by itself (docs/smb.md).
+  // With the file open on both mounts neither caches its locks: Linux can lose those by itself (docs/clients/smb.md).
   locks: {
     run: `exec 8>>$A/lock 9>>$B/lock
       perl -e '${APPEND_LOCKED}' $A a & perl -e '${APPEND_LOCKED}' $B b || { wait; exit 1; }; wait $!`,

@@ -143,7 +143,7 @@ describe("the Debian package and its units under systemd", function () {
   });
 
   it("start the node again after a crash, which the watchdog sees and a mount's open file survives", async () => {
-    const [mount] = commandsOf("setting-up", "5.");
+    const [mount] = commandsOf("operating/setting-up", "5.");
     await sh(`PASSWD=secret ${mount.replace("10.77.0.10", guest.host.address)}`);
     const writer = new Writer(guest, "/mnt", "records");
     await writer.progress();
@@ -195,7 +195,7 @@ describe("the Debian package and its units under systemd", function () {
   });
 
   it("are not removed under a running node, and leave data and shares when they are", async () => {
-    const [dryRun = "", uninstall = "", remove = ""] = commandsOf("setting-up", "Uninstalling")[0].split(
+    const [dryRun = "", uninstall = "", remove = ""] = commandsOf("operating/setting-up", "Uninstalling")[0].split(
       "\n",
     );
     await rejected(

@@ -25,9 +25,9 @@ export interface DeploymentOptions {
   readonly isColocated?: boolean;
 }
 
-/** The first block of commands below a heading of docs/setting-up.md. */
-export const step = (heading: string): string => commandsOf("setting-up", heading)[0];
-const glusterStep = (heading: string): string => commandsOf("glusterfs", heading)[0];
+/** The first block of commands below a heading of docs/operating/setting-up.md. */
+export const step = (heading: string): string => commandsOf("operating/setting-up", heading)[0];
+const glusterStep = (heading: string): string => commandsOf("operating/glusterfs", heading)[0];
 
 /** Hosts on which Holdfast is installed from the Debian package, by the manual's commands. This process joins the operator's network. */
 export class Deployment {

@@ -31,10 +31,10 @@ mount --bind "$1/log" /var/log/glusterfs`;
 
 const gluster = (host: Host, ...words: string[]) => host.must(["gluster", "--mode=script", ...words]);
 
-/** Starts glusterd with the distribution's files, and the timeouts that docs/glusterfs.md sets in them. */
+/** Starts glusterd with the distribution's files, and the timeouts that docs/operating/glusterfs.md sets in them. */
 export async function startGlusterd(network: Network, host: Host): Promise<void> {
   await host.must(["sh", "-ec", OWN_FILES, "sh", `${network.directory}/gluster/${host.name}`]);
-  const [timeouts] = commandsOf("glusterfs", "The pool");
+  const [timeouts] = commandsOf("operating/glusterfs", "The pool");
   await host.must(["sh", "-ec", timeouts.replaceAll(/^systemctl .*$/gm, "")]);
   host.daemon("glusterd", ["glusterd", "--no-daemon", "--log-file=/dev/stderr"]);
   await until("glusterd responds", WITHIN_MS, () => gluster(host, "volume", "list").then(() => true));

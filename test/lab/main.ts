@@ -42,7 +42,7 @@ Only the lab's hosts reach these addresses. In a second terminal, as root:
   lab=${script}
 ${commands.map(([command = "", what]) => `  ${command.padEnd(24)} # ${what}`).join("\n")}
 
-More in docs/lab.md. Ctrl-C ends the lab and deletes its files.`;
+More in docs/internals/lab.md. Ctrl-C ends the lab and deletes its files.`;
 }
 
 async function startHere(storage: StorageKind): Promise<void> {

@@ -6,7 +6,7 @@ export type Patch = readonly [file: string, text: string, replacement: string];
 
 /** A known bug that is planted while the product is loaded: a check that does not find it checks nothing. */
 export interface Bug {
-  /** What it violates: a lesson (lessons.md) or a section of docs/semantics.md. */
+  /** What it violates: a lesson (lessons.md) or a section of docs/internals/semantics.md. */
   readonly rule: string;
   readonly breaks: string;
   readonly patches: readonly Patch[];

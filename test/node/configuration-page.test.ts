@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-describe("docs/configuration.md", () => {
+describe("docs/reference/configuration.md", () => {
   it("says what the program reads", () => {
     const made = execFileSync(process.execPath, ["scripts/configuration-page.mjs"], { encoding: "utf8" });
     assert.equal(
-      readFileSync("docs/configuration.md", "utf8"),
+      readFileSync("docs/reference/configuration.md", "utf8"),
       made,
-      "made of an older program. Next: node scripts/configuration-page.mjs > docs/configuration.md",
+      "made of an older program. Next: node scripts/configuration-page.mjs > docs/reference/configuration.md",
     );
   });
 });

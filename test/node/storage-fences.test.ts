@@ -236,7 +236,7 @@ describe("the fence for GlusterFS", () => {
       "volume management\n    option ping-timeout 0\n#   option transport.tcp-user-timeout 1\nend-volume\n",
     );
     assert.match(await glusterd.warning(), /set .*transport.tcp-user-timeout 1, ping-timeout 10 in /);
-    const [commands] = commandsOf("glusterfs", "The pool");
+    const [commands] = commandsOf("operating/glusterfs", "The pool");
     execSync(commands.replace("/etc/glusterfs/glusterd.vol", volfile).replaceAll(/^systemctl .*/gm, ""));
     writeFileSync(socket, "");
     assert.equal(await glusterd.warning(), "");

@@ -33,7 +33,7 @@ describe("what is packed", function () {
 
   it("has whatever its pages link to", () => {
     const pages = packed.filter((path) => path.endsWith(".md"));
-    assert.ok(pages.includes("README.md") && pages.includes("docs/operations.md"));
+    assert.ok(pages.includes("README.md") && pages.includes("docs/operating/operations.md"));
     const missing = pages.flatMap((page) =>
       linksOf(page).filter((path) => !packed.some((each) => each === path || each.startsWith(`${path}/`))),
     );

@@ -54,7 +54,7 @@ describe("the Debian package", function () {
 
   it("has the manual, completions, and the licences of Node.js and of each dependency", () => {
     for (const path of [
-      "doc/holdfast/docs/setting-up.md",
+      "doc/holdfast/docs/operating/setting-up.md",
       "man/man1/holdfast.1.gz",
       "man/man1/holdfast-install.1.gz",
       "bash-completion/completions/holdfast",

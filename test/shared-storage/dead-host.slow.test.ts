@@ -65,7 +65,7 @@ async function setUpGlusterAfterMistakes(site: Deployment): Promise<void> {
   await site.init();
   await must(site.operator, `scp -r holdfast-cluster/n1 root@${n1.address}:`);
   await site.quietly(n1, `mkdir ${MOUNT}; mount -t glusterfs 10.77.0.20:/shares ${MOUNT}`);
-  await rejected(/needs glusterd on this host.* Next: follow docs\/glusterfs\.md/);
+  await rejected(/needs glusterd on this host.* Next: follow docs\/operating\/glusterfs\.md/);
   await site.joinGlusterPool();
   await rejected(/the mount caches .*attribute-timeout=0/);
   await must(n1, `umount -l ${MOUNT}`);

@@ -16,7 +16,7 @@ import { WITHIN_MS } from "../lab/processes.js";
 import { SERVICE_ID } from "../service-user.js";
 import { until } from "../until.js";
 
-const PAGE = readFileSync(join(CHECKOUT, "docs", "setting-up.md"), "utf8");
+const PAGE = readFileSync(join(CHECKOUT, "docs", "operating", "setting-up.md"), "utf8");
 
 /** All hosts, the storage and a guest share this machine's cores. A lease of a second would get live hosts fenced. */
 const SLOW_MACHINE =
@@ -46,7 +46,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     assert.ok(writer);
     await writer.progress();
     const { acknowledged } = writer;
-    // The writer goes on, and ceph-fuse may garble a read that is not direct (docs/storage.md).
+    // The writer goes on, and ceph-fuse may garble a read that is not direct (docs/operating/storage.md).
     const read = `dd if=/srv/holdfast/demo/${writer.name} iflag=direct bs=1M status=none`;
     const stored = await must(hosts[0] as Host, read);
     assert.equal(stored.slice(0, acknowledged.length), acknowledged);
@@ -169,7 +169,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
       sed -i '/^Version/s/$/+1/' tree/DEBIAN/control; echo newer >tree/usr/lib/holdfast/dist/src/build-id
       dpkg-deb -Znone --build tree .; apt install ./holdfast_*.deb
       { echo cd ${newer}; cat; } >upgrade.sh`,
-      commandsOf("upgrades", "Rolling upgrade")[0],
+      commandsOf("operating/upgrades", "Rolling upgrade")[0],
     );
     const failed = await shell(
       operator,

@@ -207,7 +207,7 @@ function acceptor(koffi: typeof Koffi, library: string): Acceptor {
 
   function accept(keytab: string, token: Uint8Array): AcceptedTicket {
     const [cred, context, client]: [Out, Out, Out] = [[null], [null], [null]];
-    // No replay cache: it would not span nodes, and nodes forward WebDAV requests with their tokens. See docs/domain.md.
+    // No replay cache: it would not span nodes, and nodes forward WebDAV requests with their tokens. See docs/operating/domain.md.
     const elements = [
       { key: "keytab", value: keytab },
       { key: "rcache", value: "none:" },

@@ -73,7 +73,7 @@ export function bundleFiles(plan: Plan, host: PlannedHost, data = DATA): Map<str
   const files = new Map([
     [
       "node.yaml",
-      `# Node ${host.name}. All fields: docs/configuration.md\n${REWRITTEN}\n${stringify(config)}`,
+      `# Node ${host.name}. All fields: docs/reference/configuration.md\n${REWRITTEN}\n${stringify(config)}`,
     ],
     ["site.yaml", `# Read by holdfast install.\n${stringify({ storage, mount, uid, virtualIp })}`],
     [UNITS[0], nodeUnit(mount)],

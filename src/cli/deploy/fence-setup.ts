@@ -65,12 +65,12 @@ async function glusterdAccess({ config, site }: Bundle, { name, gid }: Account):
   if (!ok)
     throw unfit(
       `the fence needs glusterd on this host, as a peer of the pool that has volume ${gluster.volume} (${why})`,
-      "follow docs/glusterfs.md",
+      "follow docs/operating/glusterfs.md",
     );
   const isShared =
     config.cluster.members.length > 1 && config.shares.some((share) => !share.acceptIncoherent);
   const caches = isShared ? await glusterCaches(await mountOf(site.mount)) : "";
-  if (caches !== "") throw unfit(caches, "follow docs/glusterfs.md");
+  if (caches !== "") throw unfit(caches, "follow docs/operating/glusterfs.md");
   const { commands, content } = glusterdDropIn(gid);
   const dropIn = file({ path: GLUSTERD_DROP_IN, content, mode: 0o644 });
   const socket = statSync(GLUSTERD_SOCKET, { throwIfNoEntry: false });

@@ -135,7 +135,7 @@ export async function init(
     context.say("warning: with fewer than three hosts, the failure of one stops the cluster");
   if (plan.hosts.length > 1 && (fence?.ceph ?? fence?.gluster ?? fence?.command) === undefined)
     context.say(
-      "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/fencing.md",
+      "warning: without a fence, a dead host's files stay blocked, and its late writes can land. See docs/operating/fencing.md",
     );
   if (plan.virtualIp !== undefined && plan.vrrp === undefined)
     context.say(

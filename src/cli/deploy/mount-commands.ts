@@ -15,7 +15,7 @@ export interface Reach {
   readonly ca?: string;
 }
 
-/** As in docs/smb.md. */
+/** As in docs/clients/smb.md. */
 const CIFS_OPTIONS = "vers=3.1.1,persistenthandles,hard,echo_interval=5,nosuid,nodev";
 
 /** Indented lines with the commands that mount or list each share. */
@@ -38,7 +38,7 @@ export function mountCommands(
   });
 }
 
-/** An indented line, as in docs/nfs.md. `address` is `host:port`. */
+/** An indented line, as in docs/clients/nfs.md. `address` is `host:port`. */
 export function nfsMountCommand(address: string, share: string): string {
   const port = parseAddress(address)?.port;
   const source = quoted(address.replace(/\d+$/, () => `/${share}`));

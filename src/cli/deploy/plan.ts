@@ -108,7 +108,7 @@ export function checkPlan(raw: unknown, next: string): Plan {
   if (plan.storage === "local" && plan.hosts.length > 1)
     throw usageError(
       "several hosts cannot share local storage",
-      "see docs/storage.md for what they can share",
+      "see docs/operating/storage.md for what they can share",
     );
   for (const field of ["name", "address"] as const) {
     const values = plan.hosts.map((host) => host[field]);

@@ -112,7 +112,7 @@ function withAddress({ path, plan, config, document }: Former, wanted: string | 
       return plan;
     throw usageError(
       `${path} has grown into a cluster, which knows this host as ${before}`,
-      "start it without --address, or see Hosts have moved in docs/operations.md",
+      'start it without --address, or see "Hosts have moved" in docs/operating/operations.md',
     );
   }
   const isAnywhere = wanted === undefined ? listensOnAll(config) : isUnspecified(wanted);

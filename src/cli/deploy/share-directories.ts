@@ -15,7 +15,7 @@ const MOUNT_TYPES: Partial<Record<Site["storage"], RegExp>> = {
 };
 /** Local users pass no ACL, so none but the node's may enter a share that has them. */
 const ACL_MODE = 0o700;
-const MOUNT_IT = "mount the shared storage there, as in docs/storage.md";
+const MOUNT_IT = "mount the shared storage there, as in docs/operating/storage.md";
 
 /** Throws unless the storage is mounted and open to the account. Returns the creation of the shares' missing directories. */
 export function shareDirectories({ shares }: NodeConfig, site: Site, account: Account): Change[] {

@@ -78,7 +78,7 @@ function notesOnServer(conf: SmbConf): string[] {
     );
   if (isDomainMember(conf))
     notes.push(
-      "Samba is a member of a domain: add the section `domain` below `settings` in cluster.yaml, as in docs/domain.md",
+      "Samba is a member of a domain: add the section `domain` below `settings` in cluster.yaml, as in docs/operating/domain.md",
     );
   return notes;
 }

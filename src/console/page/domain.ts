@@ -10,7 +10,7 @@ export function domainSection(): { readonly root: HTMLElement; show(picture: Pic
   const none = el(
     "p",
     { class: "lead", hidden: true },
-    "No node that responds has a domain. See docs/domain.md to join one.",
+    "No node that responds has a domain. See docs/operating/domain.md to join one.",
   );
   const root = el(
     "section",

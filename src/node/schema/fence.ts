@@ -29,10 +29,10 @@ const glusterSchema = z.strictObject({
 const fields = z.strictObject({
   ceph: cephSchema
     .optional()
-    .describe("Evicts a dead host's CephFS mount. See [fencing](fencing.md#cephfs)."),
+    .describe("Evicts a dead host's CephFS mount. See [fencing](../operating/fencing.md#cephfs)."),
   gluster: glusterSchema
     .optional()
-    .describe("Evicts a dead host from a GlusterFS volume. See [fencing](fencing.md#glusterfs)."),
+    .describe("Evicts a dead host from a GlusterFS volume. See [fencing](../operating/fencing.md#glusterfs)."),
   command: command
     .optional()
     .describe(

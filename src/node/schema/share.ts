@@ -92,32 +92,32 @@ export const shareSchema = z.strictObject({
   nfs: exportsSchema
     .optional()
     .describe(
-      "Exports the share over [NFS](nfs.md). The first entry that names a client's network counts. If unset, to none. Not with `encrypt` or `continuouslyAvailable: false`.",
+      "Exports the share over [NFS](../clients/nfs.md). The first entry that names a client's network counts. If unset, to none. Not with `encrypt` or `continuouslyAvailable: false`.",
     ),
   offlineFiles: z
     .enum(["none", "manual", "documents", "programs"])
     .optional()
     .describe(
-      "What Windows may keep as [Offline Files](smb.md#settings): nothing, the files that users choose, all that they open, or also programs. Default: `none`.",
+      "What Windows may keep as [Offline Files](../clients/smb.md#settings): nothing, the files that users choose, all that they open, or also programs. Default: `none`.",
     ),
   streams: z
     .boolean()
     .optional()
     .describe(
-      "Keeps [named streams](streams-and-snapshots.md), and reads the streams and DOS attributes that Samba left. The same on all nodes.",
+      "Keeps [named streams](../clients/streams-and-snapshots.md), and reads the streams and DOS attributes that Samba left. The same on all nodes.",
     ),
   snapshots: z
     .string()
     .min(1)
     .optional()
     .describe(
-      "The directory of the storage's snapshots, for [Previous Versions](streams-and-snapshots.md#previous-versions): `.snap` on CephFS.",
+      "The directory of the storage's snapshots, for [Previous Versions](../clients/streams-and-snapshots.md#previous-versions): `.snap` on CephFS.",
     ),
   followSymlinks: z
     .boolean()
     .optional()
     .describe(
-      "Serves [symbolic links](streams-and-snapshots.md#symbolic-links) that stay inside the share. NFS has its links without this. The same on all nodes.",
+      "Serves [symbolic links](../clients/streams-and-snapshots.md#symbolic-links) that stay inside the share. NFS has its links without this. The same on all nodes.",
     ),
   leases: z
     .enum(["all", "read"])

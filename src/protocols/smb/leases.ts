@@ -1,4 +1,4 @@
-// Leases and oplocks are granted and broken by the replicated state (docs/semantics.md). This file sends the notifications.
+// Leases and oplocks are granted and broken by the replicated state (docs/internals/semantics.md). This file sends the notifications.
 
 import { within } from "../../runtime/wait.js";
 import type { v1 } from "../../wire/index.js";

@@ -8,7 +8,7 @@ interface Epoch {
   lastEndUs: number;
 }
 
-/** One owner an epoch, and no two owners serving at once: as docs/guarantees.md promises. */
+/** One owner an epoch, and no two owners serving at once: as docs/reference/guarantees.md promises. */
 export class Ownership {
   private readonly sessions = new Map<string, Map<number, Epoch>>();
 

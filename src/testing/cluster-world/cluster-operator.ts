@@ -193,7 +193,7 @@ export class ClusterOperator {
 
   /**
    * A member that has lost its disk is removed, and another one is added under a new name and number, as
-   * `docs/operations.md` says. Each step is tried until the leader has it: leaders die, and calls get lost.
+   * `docs/operating/operations.md` says. Each step is tried until the leader has it: leaders die, and calls get lost.
    */
   async replace(lost: ClusterNode): Promise<void> {
     const { world } = this;

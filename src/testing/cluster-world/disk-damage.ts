@@ -24,7 +24,7 @@ type Kind = "record" | "log" | "wipe";
  * empties the data directory and starts the node as if nothing had happened. In a third of the runs, drawn from a stream of
  * its own so that the other seeds go the way they went before.
  *
- * Each time the node has to end with the code that asks for a person, and the operator does what `docs/operations.md` says:
+ * Each time the node has to end with the code that asks for a person, and the operator does what `docs/operating/operations.md` says:
  * removes the member and adds another one under a new name and number. Never a disk that the group cannot lose.
  */
 export class DiskDamage {

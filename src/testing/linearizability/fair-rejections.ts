@@ -5,7 +5,7 @@ type LockOperation = Operation<RangeLockInput, RangeLockOutput>;
 
 /**
  * The history without rejections that fairness explains. A request that does not wait is rejected while an earlier one for a
- * range that meets his is in progress, whatever becomes of that one (docs/semantics.md, F2); no
+ * range that meets his is in progress, whatever becomes of that one (docs/internals/semantics.md, F2); no
  * order of grants alone tells why. A rejection changes nothing, so the rest of the history means the same without it.
  * A rejection beside which no such request ran has to be explained by a lock that was held.
  */

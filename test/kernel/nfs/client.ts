@@ -52,9 +52,9 @@ const ORDINARY = [
 export async function mountedGuest(lab: Lab, kernel: KernelKind = "uml"): Promise<Guest> {
   const guest = await startNfsClient(lab.network, 1, kernel);
   await lab.untilReady();
-  const page = readFileSync(join(CHECKOUT, "docs", "nfs.md"), "utf8");
+  const page = readFileSync(join(CHECKOUT, "docs", "clients", "nfs.md"), "utf8");
   const options =
-    /^mount -t nfs -o (\S+) NAME:/m.exec(page)?.[1] ?? assert.fail("docs/nfs.md has no mount line");
+    /^mount -t nfs -o (\S+) NAME:/m.exec(page)?.[1] ?? assert.fail("docs/clients/nfs.md has no mount line");
   for (const point of POINTS)
     await mountNfs(guest, `${CLUSTER_NAME}:/demo`, point, [options.replace("4.1", point.slice(2))]);
   return guest;

@@ -14,9 +14,9 @@ const FILES = ["100% #1?.txt", "Grüße & more.txt", "plain"];
 
 /** The `location` block that the manual recommends. */
 function manualsLocation(): string {
-  const page = readFileSync(new URL("../../../../docs/webdav.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../../docs/clients/webdav.md", import.meta.url), "utf8");
   return (
-    /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ?? assert.fail("docs/webdav.md has no location block")
+    /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ?? assert.fail("docs/clients/webdav.md has no location block")
   );
 }
 
