@@ -37,8 +37,9 @@ deb: build ## build the Debian package, with the Node.js that runs the build; NO
 lint: build ## run the linter, formatter and house rules, without changing anything
 	npm run --silent lint
 
-format: install ## format the sources
+format: install ## format the sources, and wrap the pages
 	npm run --silent format
+	$(NODE) scripts/wrap-prose.mjs
 
 test: build ## run the fast tier: lint, in-process tests, one real failover; ONLY=area,...
 	@ONLY="$(ONLY)" $(NODE) dist/test/runner/main.js fast

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { cpus } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { readSections, writeSection } from "./markdown.js";
+import { PAGES, readSections, writeSection } from "./markdown.js";
 import { hasUncommittedChanges, machine, machineText } from "./report.js";
 
 interface Benchmark {
@@ -87,12 +87,13 @@ if (hasUncommittedChanges())
   refuse("The product has uncommitted changes. Commit them: the figures name their build.");
 
 const build = machineText(machine());
-if (readSections().get("build") !== build) {
+if (readSections().get("build")?.replaceAll("\n", " ") !== build.replaceAll("\n", " ")) {
   for (const section of all) writeSection(section, NOT_MEASURED);
   writeSection("build", build);
 }
 for (const benchmark of BENCHMARKS)
   if (benchmark.sections.some((section) => asked.includes(section))) await measure(benchmark);
+spawnSync(process.execPath, ["scripts/wrap-prose.mjs", ...PAGES], { stdio: "inherit" });
 
 const missing = all.filter((section) => readSections().get(section) === NOT_MEASURED);
 if (missing.length > 0) {

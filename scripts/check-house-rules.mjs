@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
+import { COLUMNS, longLinesOf, pagesOf } from "./wrap-prose.mjs";
 
 // The argument, for tests: another tree with a `src`.
 const root = process.argv[2] ?? join(dirname(fileURLToPath(import.meta.url)), "..");
@@ -246,9 +247,11 @@ const stringsOf = (line) =>
   /^\s*(\/\/|\/?\*)/.test(line) ? "" : (line.match(/"[^"]* [^"]*"|`[^`]*`/g) ?? []).join("\n");
 for (const path of sources(join(root, "src")))
   if (!KEEPS_WORDS.test(relative(root, path))) checkWords(path, stringsOf);
-const pages = readdirSync(join(root, "docs"), { recursive: true }).filter((name) => name.endsWith(".md"));
-for (const page of ["README.md", "CHANGELOG.md", ...pages.map((name) => join("docs", name))])
+for (const page of pagesOf(root)) {
   checkWords(join(root, page), (line) => line);
+  for (const line of longLinesOf(readFileSync(join(root, page), "utf8")))
+    problems.push(`${page}:${line}: longer than ${COLUMNS} columns; run node scripts/wrap-prose.mjs ${page}`);
+}
 
 /** Words that no identifier and no file name has, and the term to write instead. */
 const INVENTED_WORDS = [

@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildProgram, EXIT_CODES } from "../dist/src/cli/program.js";
 import { CONNECTION, examplesOf, GROUPS, notesOf } from "../dist/src/cli/program/help.js";
+import { wrapProse } from "./wrap-prose.mjs";
 
 const { version } = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8"));
 const program = buildProgram();
@@ -188,7 +189,7 @@ function mainPage() {
 }
 
 const [flag, directory, ...rest] = process.argv.slice(2);
-if (flag === undefined) process.stdout.write(markdown());
+if (flag === undefined) process.stdout.write(wrapProse(markdown()));
 else if (flag === "--man" && directory && rest.length === 0) {
   mkdirSync(directory, { recursive: true });
   for (const [name, page] of [mainPage(), ...[...commands, WATCHDOG].map(commandPage)])

@@ -2,10 +2,11 @@
 // node scripts/configuration-page.mjs > docs/reference/configuration.md, after a build.
 import { z } from "zod";
 import { configSchema } from "../dist/src/node/config-schema.js";
+import { wrapProse } from "./wrap-prose.mjs";
 
 const root = z.toJSONSchema(configSchema, { io: "input", unrepresentable: "any" });
 
-process.stdout.write(`# Configuration of a node
+const page = `# Configuration of a node
 
 A YAML file, given with \`holdfast node --config FILE\`. [deploy/n1.yaml](../../deploy/n1.yaml) is one to begin with. \`--check\` says
 whether a file is right, and starts nothing. A field that is not in this table is rejected.
@@ -20,7 +21,8 @@ is needed only if that section is set. A switch that is unset is off, unless its
 | field | default, and what it may be | |
 | --- | --- | --- |
 ${rows("", root).join("\n")}
-`);
+`;
+process.stdout.write(wrapProse(page));
 
 /** The fields of an object by their whole names, those of objects within it right behind it. */
 function rows(path, schema) {

@@ -87,7 +87,10 @@ function rejectionOf(who: Who, what: string, name: string): HoldfastError {
       `is for the nodes of the cluster, and the certificate is ${name}'s`,
       "holdfast members lists them; docs/coding/file-servers.md has the calls for other file servers",
     );
-  return denied("is not a call for clients or file servers", "docs/reference/access.md says who may use what");
+  return denied(
+    "is not a call for clients or file servers",
+    "docs/reference/access.md says who may use what",
+  );
 }
 
 const NOBODY: Policy = {

@@ -100,7 +100,7 @@ describe("the Debian package and its units under systemd", function () {
     await sh("echo secret | holdfast --timeout 100s users passwd anna");
     await dav("-X PUT -d old");
     const [stop = "", uninstall = "", apt = "", ...rest] = commandsOf(
-      "upgrades",
+      "operating/upgrades",
       "From the tarball",
     )[0].split("\n");
     await rejected(apt, /holdfast: \/usr\/local\/bin\/holdfast was installed by npm\. Next: /);
@@ -195,9 +195,10 @@ describe("the Debian package and its units under systemd", function () {
   });
 
   it("are not removed under a running node, and leave data and shares when they are", async () => {
-    const [dryRun = "", uninstall = "", remove = ""] = commandsOf("operating/setting-up", "Uninstalling")[0].split(
-      "\n",
-    );
+    const [dryRun = "", uninstall = "", remove = ""] = commandsOf(
+      "operating/setting-up",
+      "Uninstalling",
+    )[0].split("\n");
     await rejected(
       `${remove} <<<y`,
       /holdfast: process \d+ runs from this package\. Next: holdfast uninstall/,

@@ -20,7 +20,11 @@ const anchorOf = (title: string) =>
     .replaceAll(/[^\w -]/g, "")
     .replaceAll(" ", "-");
 const anchorsOf = (page: string) =>
-  [...read(page).replaceAll(/^```.*?^```/gms, "").matchAll(/^#+ (.*)/gm)].map(([, title = ""]) => anchorOf(title));
+  [
+    ...read(page)
+      .replaceAll(/^```.*?^```/gms, "")
+      .matchAll(/^#+ (.*)/gm),
+  ].map(([, title = ""]) => anchorOf(title));
 
 describe("the manual", () => {
   it("links only to files and headings that exist", () => {
@@ -64,7 +68,8 @@ describe("the manual", () => {
     assert.ok(named.some(({ anchor }) => anchor !== undefined));
     assert.deepEqual(
       named.filter(
-        ({ page, anchor }) => !existsSync(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor)),
+        ({ page, anchor }) =>
+          !existsSync(page) || (anchor !== undefined && !anchorsOf(page).includes(anchor)),
       ),
       [],
     );
@@ -84,7 +89,8 @@ describe("the manual", () => {
   });
 
   it("lists every method and property of Session and Handle", () => {
-    const [, ofSession = "", ofHandle = ""] = read("docs/coding/library.md").split(/^## (?:Session|Handle)$/m);
+    const [, ofSession = "", ofHandle = ""] =
+      read("docs/coding/library.md").split(/^## (?:Session|Handle)$/m);
     const missing = (prototype: object, section: string) =>
       Object.getOwnPropertyNames(prototype).filter(
         (name) => name !== "constructor" && !new RegExp(`\`${name}[(\`]`).test(section),

@@ -11,7 +11,7 @@ const SCRIPT = fileURLToPath(new URL("../../../scripts/check-house-rules.mjs", i
 function problemsOf(files: Record<string, string>): string[] {
   const root = mkdtempSync(join(tmpdir(), "house-rules-"));
   try {
-    mkdirSync(join(root, "docs"));
+    for (const directory of ["docs", "src"]) mkdirSync(join(root, directory));
     for (const page of ["README.md", "CHANGELOG.md"]) writeFileSync(join(root, page), "");
     for (const [name, text] of Object.entries(files)) {
       const path = join(root, "src", name);
@@ -80,6 +80,26 @@ describe("the house rules", () => {
     assert.deepEqual(
       problems.map((line) => /: (\S+) can block the event loop/.exec(line)?.[1]),
       ["statSync", "*", "spawn", "userInfo", "koffi", "lstatSync"],
+    );
+  });
+
+  it("reject long lines of prose in any page, but not in tables, code or headings", () => {
+    const long = "word ".repeat(24);
+    const lines = [
+      long.trim() + "s",
+      `${long}s`,
+      "",
+      `| ${long} |`,
+      `# ${long}`,
+      "```",
+      `${long}s`,
+      "```",
+      `\`${long}\``,
+    ];
+    const problems = problemsOf({ "../docs/operating/a.md": lines.join("\n") });
+    assert.deepEqual(
+      problems.map((line) => line.split(";")[0]),
+      ["docs/operating/a.md:2: longer than 120 columns"],
     );
   });
 

@@ -32,7 +32,9 @@ const fields = z.strictObject({
     .describe("Evicts a dead host's CephFS mount. See [fencing](../operating/fencing.md#cephfs)."),
   gluster: glusterSchema
     .optional()
-    .describe("Evicts a dead host from a GlusterFS volume. See [fencing](../operating/fencing.md#glusterfs)."),
+    .describe(
+      "Evicts a dead host from a GlusterFS volume. See [fencing](../operating/fencing.md#glusterfs).",
+    ),
   command: command
     .optional()
     .describe(

@@ -200,7 +200,10 @@ class SharesAdmin {
       const directory = await realPathOf(snapshotPattern(path, snapshots).directory);
       const why = snapshotsRejection(share, config.shareRoots) || snapshotsRejection(share, roots, directory);
       if (why !== "")
-        throw invalid(`share ${share.name} at ${config.name}: ${why}`, "see docs/clients/streams-and-snapshots.md");
+        throw invalid(
+          `share ${share.name} at ${config.name}: ${why}`,
+          "see docs/clients/streams-and-snapshots.md",
+        );
     }
     const overlap = overlapOf(share, this.all, await aliasesOf([share, ...this.all]));
     if (overlap !== null) throw notNow(`${where} ${overlap}`, "choose another directory");

@@ -16,7 +16,8 @@ const FILES = ["100% #1?.txt", "Grüße & more.txt", "plain"];
 function manualsLocation(): string {
   const page = readFileSync(new URL("../../../../docs/clients/webdav.md", import.meta.url), "utf8");
   return (
-    /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ?? assert.fail("docs/clients/webdav.md has no location block")
+    /^location \/files\/ \{[^}]+\}/m.exec(page)?.[0] ??
+    assert.fail("docs/clients/webdav.md has no location block")
   );
 }
 
