@@ -326,7 +326,10 @@ const STATUS = new Map<ErrorCode, number>([
 function failed(response: ServerResponse, thrown: unknown): void {
   const error = HoldfastError.from(thrown);
   if (response.headersSent) return void response.destroy();
-  const message = `${rewordError(error.message)}${error.extras.next ? `. Next: ${rewordError(error.extras.next)}` : ""}`;
+  // The library's advice is for programs that hold the session.
+  const isUnknown = error.code === ErrorCode.OUTCOME_UNKNOWN && error.extras.requestId !== undefined;
+  const next = isUnknown ? "reload the page, and look whether it was done" : error.extras.next;
+  const message = `${rewordError(error.message)}${next ? `. Next: ${rewordError(next)}` : ""}`;
   response.writeHead(STATUS.get(error.code) ?? 422, { "content-type": "application/json" });
   response.end(JSON.stringify({ error: message }));
 }
