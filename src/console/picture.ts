@@ -44,10 +44,18 @@ export interface NodeView {
 export interface ShareView {
   readonly name: string;
   readonly mounts: readonly MountView[];
+  /** What `status` says of it besides its mounts. */
+  readonly warnings: readonly ShareWarning[];
   readonly smbAddress: string;
   /** Also empty for a share without exports. */
   readonly nfsAddress: string;
   readonly webdavUrl: string;
+}
+
+export interface ShareWarning {
+  readonly text: string;
+  /** The nodes that give it; none if all do. */
+  readonly nodes: readonly string[];
 }
 
 /** A share's storage as one host has it mounted. */

@@ -9,6 +9,7 @@ import type {
   ShareChanged,
   ShareDefinition,
   ShareView,
+  ShareWarning,
   SpaceView,
 } from "./picture.js";
 
@@ -17,7 +18,10 @@ const SPACE_MS = 3_000;
 /** Well within the silence after which a node ends the browser's connection. */
 const SERVED_WITHIN_MS = 20_000;
 
-type Row = Pick<StatusRow, "node" | "error" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl">;
+type Row = Pick<
+  StatusRow,
+  "node" | "error" | "errors" | "warnings" | "shares" | "smbAddress" | "nfsAddress" | "webdavUrl"
+>;
 
 /** Each share with the state of its mount on every host, and the addresses at which clients mount it. */
 export function shareViews(rows: readonly Row[]): ShareView[] {
@@ -27,8 +31,36 @@ export function shareViews(rows: readonly Row[]): ShareView[] {
     const serving = mounts.find(({ health }) => health === "healthy" || health === "degraded") ?? mounts[0];
     const row = rows.find(({ node }) => node === serving?.node);
     const nfsAddress = row?.shares.some((share) => share.name === name && share.nfs) ? row.nfsAddress : "";
-    return { name, mounts, smbAddress: row?.smbAddress ?? "", nfsAddress, webdavUrl: row?.webdavUrl ?? "" };
+    return {
+      name,
+      mounts,
+      warnings: warningsOf(rows, name),
+      smbAddress: row?.smbAddress ?? "",
+      nfsAddress,
+      webdavUrl: row?.webdavUrl ?? "",
+    };
   });
+}
+
+/** The lines of `status` that begin with the share's name. Those that its mount tells are left out. */
+function warningsOf(rows: readonly Row[], share: string): ShareWarning[] {
+  const prefix = `share ${share}`;
+  const serving = rows.filter(({ shares }) => shares.some(({ name }) => name === share));
+  const nodesByText = new Map<string, Set<string>>();
+  for (const { node, errors, warnings, shares } of serving) {
+    const ofMount = shares.find(({ name }) => name === share)?.problem ?? "";
+    for (const line of [...errors, ...warnings]) {
+      const rest = line.startsWith(prefix) ? line.slice(prefix.length) : "";
+      if (!/^(: | has no )/.test(rest)) continue;
+      const text = rest.startsWith(":") ? rest.slice(2) : `it${rest}`;
+      if (!ofMount.includes(text))
+        nodesByText.set(text, (nodesByText.get(text) ?? new Set<string>()).add(node));
+    }
+  }
+  return [...nodesByText].map(([text, nodes]) => ({
+    text,
+    nodes: nodes.size === serving.length ? [] : [...nodes],
+  }));
 }
 
 /** Nothing for a node that responds and does not have the share, such as one that only votes. */

@@ -21,7 +21,14 @@ import { build, version } from "../runtime/version.js";
 export interface NodeView
   extends Pick<
     Roles,
-    "incarnation" | "leaseLeftMs" | "withheld" | "shareDoubts" | "warnings" | "shareStates" | "needsAddress"
+    | "incarnation"
+    | "leaseLeftMs"
+    | "withheld"
+    | "shareDoubts"
+    | "stuckOperations"
+    | "warnings"
+    | "shareStates"
+    | "needsAddress"
   > {
   readonly config: NodeConfig;
   readonly replica: Replica;
@@ -116,7 +123,7 @@ function ownProblems(view: NodeView): string[] {
   if (certificate !== "") problems.push(certificate);
   const watchdog = view.watchdog.problem();
   if (watchdog !== "") problems.push(watchdog);
-  problems.push(...view.shareDoubts());
+  problems.push(...view.shareDoubts(), ...view.stuckOperations());
   const ofAccess = [view.users.problem, view.rights.problem, ignoredUsers(config, view.replica.state)];
   problems.push(...ofAccess.filter((problem) => problem !== ""), ...(view.domain?.problems ?? []));
   const loopP99Ms = loopDelay.percentileMs(99);

@@ -10,6 +10,7 @@ import {
   witnessHandlers,
 } from "../coordinator/index.js";
 import { DEFER_MS, DELEGATE_AFTER } from "../filenode/options.js";
+import { stuckEffects } from "../filenode/effects/runs.js";
 import { createFileNode } from "../filenode/file-node.js";
 import { GrpcHeartbeats } from "../filenode/lease/grpc-heartbeat.js";
 import type { RejectedOpen } from "../filenode/files/rejected-opens.js";
@@ -75,6 +76,8 @@ export interface Roles {
   withheld(): string;
   /** What is wrong with shares that are served all the same. */
   shareDoubts(): readonly string[];
+  /** Operations that the storage keeps from ending. They name files, so the health checks, which need no login, leave them out. */
+  stuckOperations(): readonly string[];
   /** What needs attention, and leaves the node healthy. */
   warnings(): readonly string[];
   shareStates(): v1.IShareState[];
@@ -145,6 +148,7 @@ export async function startRoles(parts: RoleParts, grpc: GrpcServer): Promise<Ro
       leaseLeftMs: () => undefined,
       withheld: () => "",
       shareDoubts: fenceProblems,
+      stuckOperations: () => [],
       warnings: () => [],
       shareStates: () => [],
       shareSpace: async () => [],
@@ -324,7 +328,13 @@ async function startFileNode(
       ...lease.doubts,
       ...settingDoubts(atStart),
     ],
-    warnings: () => [...(fence?.warnings() ?? []), ...rights.warnings, ...snapshots.warnings(config.shares)],
+    stuckOperations: () => stuckEffects(fileNode.core).problems,
+    warnings: () => [
+      ...(fence?.warnings() ?? []),
+      ...rights.warnings,
+      ...snapshots.warnings(config.shares),
+      ...stuckEffects(fileNode.core).warnings,
+    ],
     shareStates: () => shareStates(served.all, lease.doubts),
     shareSpace: spaceReader(shares, runtime.scheduler),
     needsAddress: () => protocols.some((protocol) => protocol.needsAddress?.()),

@@ -171,6 +171,8 @@ describe("the console's shares", () => {
     const row = (node: string, health: string | null, error: string | null = null) => ({
       node,
       error,
+      errors: node === "n1" ? ["share plans: of one", "share plans 2: of another share"] : [],
+      warnings: ["share plans has no previous versions here", "tls.operators: of no share"],
       shares: health === null ? [] : [{ name: "plans", path: "/srv/plans", health, problem: "", nfs: true }],
       smbAddress: `${node}:445`,
       nfsAddress: `${node}:2049`,
@@ -190,6 +192,10 @@ describe("the console's shares", () => {
       share.mounts.map(({ node, health }) => `${node} ${health}`),
       ["n1 failed", "n2 healthy", "n3 unknown"],
     );
+    assert.deepEqual(share.warnings, [
+      { text: "of one", nodes: ["n1"] },
+      { text: "it has no previous versions here", nodes: [] },
+    ]);
   });
 });
 

@@ -36,6 +36,7 @@ function leaderless(more: Partial<NodeView>): NodeView {
     withheld: () => "",
     watchdog: { problem: () => "" },
     shareDoubts: () => [],
+    stuckOperations: () => [],
     warnings: () => [],
     shareStates: () => [],
     users: { digest: "", problem: "", inFile: new Map() },

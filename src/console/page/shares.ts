@@ -99,9 +99,13 @@ export function sharesPage(): { readonly root: HTMLElement; begin(): void; show(
         { class: "path" },
         el("a", { href: `#files/${encodeURIComponent(`${name}:/`)}`, title: "Browse files" }, visible(name)),
         view?.mounts.every(({ health }) => health === "healthy") &&
+          view.warnings.length === 0 &&
           el("span", { class: "tag good" }, "healthy"),
         el("span", { class: "under" }, visible(path ?? "")),
         ...(view?.mounts ?? []).filter(({ health }) => health !== "healthy").map(mountProblem),
+        ...(view?.warnings ?? []).map(({ nodes, text }) =>
+          problem(nodes.length === 0 ? "warning" : `${nodes.join(", ")}: warning`, "warn", text),
+        ),
         definition?.withheld ? problem("withheld", "bad", definition.withheld) : null,
       ),
       el("td", { class: "number" }, ...spaceCell(space)),

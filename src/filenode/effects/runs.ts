@@ -12,7 +12,7 @@ import { cleanEffect, type EffectOutcome, performEffect, resolveEffect } from ".
 import { effectReply, type EffectRun, outcomeClassOf, outcomeOpen, TakenBack } from "./outcome.js";
 import type { KnownWorkspaces } from "./workspace.js";
 import type { OwnedSession } from "../sessions/sessions.js";
-import type { EffectRuns, Performed } from "./table.js";
+import type { EffectRuns, PendingOperations, Performed } from "./table.js";
 import { interceptVfs } from "../../vfs/intercept.js";
 import { modeOf } from "../commit/policy.js";
 
@@ -100,7 +100,10 @@ export async function resolve(
     const fields = { effect: record.id, path: record.path, error: HoldfastError.from(error).message };
     if (outcomeClassOf(error) === "recorded")
       return log.info(fields, "an effect that was left pending ended with an error");
-    if (core.effects.stuck.failed(record, fields.error, clock.monotonicMs()))
+    // What a caller is told wraps the storage's own error.
+    const { cause } = HoldfastError.from(error);
+    const why = cause instanceof HoldfastError ? cause.message : fields.error;
+    if (core.effects.stuck.failed(record, why, clock.monotonicMs()))
       log.warn(fields, "an operation stays pending, and is tried again");
     throw error;
   }
@@ -121,14 +124,19 @@ export async function endEffect(core: NodeCore, record: v1.IEffectRecord): Promi
 export function endUnfinished(core: NodeCore): void {
   const { unfinished, running, stuck } = core.effects;
   stuck.keep((id) => unfinished.has(id) || running.has(id));
+  for (const { record } of running.values()) stuck.running(record, core.options.runtime.clock.monotonicMs());
   const records = [...unfinished.values()];
   unfinished.clear();
   for (const record of records) void endEffect(core, record);
 }
 
-/** For `holdfast status`: the operations that this node has failed to end for some time. */
-export function stuckEffects(core: NodeCore): string[] {
-  return core.effects.stuck.problems(core.options.runtime.clock.monotonicMs());
+/** The operations that this node has not ended for some time. One that only lacks its commit is no fault of the storage. */
+export function stuckEffects(core: NodeCore): PendingOperations {
+  const { stuck, finished, performed } = core.effects;
+  return stuck.report(
+    core.options.runtime.clock.monotonicMs(),
+    (record) => core.owns(record) && !finished.has(record.id ?? 0) && !performed.has(record.id ?? 0),
+  );
 }
 
 function once(
@@ -147,7 +155,7 @@ function once(
   const end = inParents(core, record, vfs, (open) =>
     run(core, record, session, open, takers, act, acknowledge),
   ).finally(() => running.delete(id));
-  running.set(id, { end, takers });
+  running.set(id, { record, end, takers });
   return end;
 }
 

@@ -26,6 +26,7 @@ export class EffectRuns {
 }
 
 interface Run {
+  readonly record: v1.IEffectRecord;
   readonly end: Promise<v1.ICommandResult>;
   /** Of all calls that wait for its end. */
   readonly takers: Take[];
@@ -47,20 +48,34 @@ export interface Performed {
 export const STUCK_MS = 5_000;
 const SHOWN = 3;
 
-interface Failing {
+interface Pending {
   readonly record: v1.IEffectRecord;
   readonly sinceMs: number;
+  /** The last attempt's error; empty while no attempt has failed. */
   readonly why: string;
 }
 
-/** Effects that stay pending because each attempt fails. They block their paths at all nodes. */
+/** For `holdfast status`. The texts hold no age, since each change of a problem is an event. */
+export interface PendingOperations {
+  /** The storage fails each attempt. */
+  readonly problems: string[];
+  /** They are slow, as on a busy storage, which leaves the node healthy. */
+  readonly warnings: string[];
+}
+
+/** Effects that stay pending, because each attempt fails or one does not end. They block their paths at all nodes. */
 export class StuckEffects {
-  private readonly byId = new Map<number, Failing>();
+  private readonly byId = new Map<number, Pending>();
+
+  /** An attempt is in flight. */
+  running(record: v1.IEffectRecord, nowMs: number): void {
+    if (!this.byId.has(record.id ?? 0)) this.byId.set(record.id ?? 0, { record, why: "", sinceMs: nowMs });
+  }
 
   /** True if that is new, and worth logging. */
   failed(record: v1.IEffectRecord, why: string, nowMs: number): boolean {
     const before = this.byId.get(record.id ?? 0);
-    this.byId.set(record.id ?? 0, { record, why, sinceMs: before?.sinceMs ?? nowMs });
+    this.byId.set(record.id ?? 0, { record, why, sinceMs: before?.why ? before.sinceMs : nowMs });
     return before?.why !== why;
   }
 
@@ -69,15 +84,24 @@ export class StuckEffects {
     for (const id of this.byId.keys()) if (!isPending(id)) this.byId.delete(id);
   }
 
-  /** For `holdfast status`: the oldest few. The text holds no age, since each change of it is an event. */
-  problems(nowMs: number): string[] {
-    const stuck = [...this.byId.values()].filter(({ sinceMs }) => nowMs - sinceMs >= STUCK_MS);
-    const lines = stuck
-      .slice(0, SHOWN)
-      .map(
-        ({ record, why }) =>
-          `share ${record.share}: an operation on ${JSON.stringify(record.path)} stays pending and blocks that path: ${why}`,
-      );
-    return stuck.length > SHOWN ? [...lines, `${stuck.length - SHOWN} more operations stay pending`] : lines;
+  /** The oldest few of those that `counts`. */
+  report(nowMs: number, counts: (record: v1.IEffectRecord) => boolean): PendingOperations {
+    const stuck = [...this.byId.values()].filter(
+      ({ record, sinceMs }) => nowMs - sinceMs >= STUCK_MS && counts(record),
+    );
+    return {
+      problems: linesOf(stuck.filter(({ why }) => why !== "")),
+      warnings: linesOf(stuck.filter(({ why }) => why === "")),
+    };
   }
+}
+
+function linesOf(stuck: readonly Pending[]): string[] {
+  const lines = stuck
+    .slice(0, SHOWN)
+    .map(
+      ({ record, why }) =>
+        `share ${record.share}: an operation on ${JSON.stringify(record.path)} stays pending and blocks that path: ${why || "it is slow, and has not failed"}`,
+    );
+  return stuck.length > SHOWN ? [...lines, `more operations stay pending: ${stuck.length - SHOWN}`] : lines;
 }

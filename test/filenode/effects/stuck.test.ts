@@ -13,7 +13,7 @@ describe("an operation on a mount that fails", () => {
     [ErrorCode.SHARE_UNAVAILABLE, {}],
     [ErrorCode.FILE_NOT_AVAILABLE, { cause: stale }],
   ] as const)
-    it(`with ${ErrorCode[code]} stays pending, shows in the status, and ends when the mount works`, async () => {
+    it(`with ${ErrorCode[code]} stays pending, counts as stuck after 5 s, and ends when the mount works`, async () => {
       const world = new World();
       world.init();
       let fails = true;
@@ -37,15 +37,15 @@ describe("an operation on a mount that fails", () => {
         { request: client.requestId() },
       );
       await pass(STUCK_MS);
-      assert.deepEqual(stuckEffects(node.core), []);
+      assert.deepEqual(stuckEffects(node.core), { problems: [], warnings: [] });
       await pass(1_000);
       assert.match(
-        stuckEffects(node.core).join(),
+        stuckEffects(node.core).problems.join(),
         /^share demo: .* "d" stays pending .*the mount has failed$/,
       );
       fails = false;
       await pass(1_000);
-      assert.deepEqual(stuckEffects(node.core), []);
+      assert.deepEqual(stuckEffects(node.core), { problems: [], warnings: [] });
       assert.equal((await vfs.stat("d"))?.directory, true);
     });
 });
