@@ -1,17 +1,12 @@
 /** From where and how a share may be reached, for every user: its settings `networks`, `encrypt`, `hidden` and `nfs`. */
 import { ipOf, Networks } from "../wire/networks.js";
+import type { NfsExport } from "../wire/typed-values.js";
 
 /** How a request has come from its client. */
 export interface Ingress {
   /** The client's IP address; empty if it is not known. */
   readonly address: string;
   readonly encrypted: boolean;
-}
-
-/** NFS clients in the network `from` act as the account `as`. */
-export interface NfsExport {
-  readonly from: string;
-  readonly as: string;
 }
 
 export interface ExposureSettings {
@@ -32,7 +27,11 @@ export class Exposure {
   readonly encrypt: boolean;
   private readonly networks: Networks | null;
   private readonly verdicts = new Map<string, boolean>();
-  private readonly exports: readonly { readonly from: Networks; readonly as: string | null }[];
+  private readonly exports: readonly {
+    readonly from: Networks;
+    readonly as: string | null;
+    readonly readOnly: boolean;
+  }[];
 
   constructor(
     private readonly settings: ExposureSettings,
@@ -40,9 +39,10 @@ export class Exposure {
   ) {
     this.encrypt = settings.encrypt ?? false;
     this.networks = settings.networks === undefined ? null : new Networks(settings.networks);
-    this.exports = (settings.nfs ?? []).map(({ from, as }) => ({
+    this.exports = (settings.nfs ?? []).map(({ from, as, readOnly = false }) => ({
       from: new Networks([from]),
       as: principalOf(as),
+      readOnly,
     }));
   }
 
@@ -70,6 +70,11 @@ export class Exposure {
   nfsPrincipal(address: string): string | null {
     if (this.rejection({ address, encrypted: false }) !== "") return null;
     return this.exports.find(({ from }) => from.includes(address))?.as ?? null;
+  }
+
+  /** Whether that export is read-only. */
+  isNfsReadOnly(address: string): boolean {
+    return this.exports.find(({ from }) => from.includes(address))?.readOnly ?? false;
   }
 
   private admits(address: string): boolean {

@@ -96,6 +96,8 @@ const FEATURES = {
 
   /** The outcome of a file system operation that failed keeps its errno. */
   errnoOutcomes: 11,
+  /** An NFS export in a share definition may have `readOnly`. */
+  readOnlyExports: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -3,12 +3,23 @@ import { NODE_NAME, NODE_NAME_WORDS, parseAddress } from "../../wire/address.js"
 import { limits } from "../../wire/limits.js";
 import { parseNetwork } from "../../wire/networks.js";
 import { parseSid } from "../../wire/sid.js";
+import { networkProblem } from "../../wire/typed-values.js";
 
 export const name = z.string().regex(NODE_NAME, NODE_NAME_WORDS);
 export const address = z.string().refine((text) => parseAddress(text) !== null, "host:port, port 0 to 65535");
 export const network = z
   .string()
-  .refine((text) => parseNetwork(text) !== null, "an IP address, or a network such as 10.0.0.0/24");
+  .superRefine(unless((text) => (parseNetwork(text) ? "" : networkProblem(text))));
+
+/** A check from a function that says what is wrong with a text, or nothing. */
+export function unless(
+  problemOf: (text: string) => string,
+): (text: string, context: z.RefinementCtx) => void {
+  return (text, context) => {
+    const message = problemOf(text);
+    if (message !== "") context.addIssue({ code: "custom", message, input: text });
+  };
+}
 
 /** A principal, `group:NAME`, `group:SID` or `sid:SID`. The domain's names are not taken: they would need its controller at each start. */
 export const principalEntry = z

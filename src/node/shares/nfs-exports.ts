@@ -1,8 +1,8 @@
 /** What the entries of a share's `nfs` mean, and which of them are likely mistakes. */
-import type { NfsExport } from "../../access/exposure.js";
 import type { Identity } from "../../auth/identity.js";
 import type { User } from "../../auth/users/users-file.js";
 import { Networks, parseNetwork } from "../../wire/networks.js";
+import type { NfsExport } from "../../wire/typed-values.js";
 import { ANONYMOUS } from "../principals.js";
 import type { Share } from "./share-catalog.js";
 import { rightsOf } from "./share-settings.js";

@@ -120,7 +120,7 @@ export function rightsDigest(shares: readonly Share[]): string {
       ...(share.acls ? [aclModeOf(share)] : []),
       ...(hasExposure(share) ? [[sorted(share.networks), !!share.encrypt, !!share.hidden]] : []),
       // In their order: the first that matches counts.
-      ...(share.nfs ?? []).map(({ from, as }) => ({ from, as })),
+      ...(share.nfs ?? []).map(({ from, as, readOnly }) => ({ from, as, readOnly: readOnly || undefined })),
     ]);
   return createHash("sha256").update(JSON.stringify(rules)).digest("hex").slice(0, 16);
 }

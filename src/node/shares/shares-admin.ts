@@ -82,6 +82,11 @@ class SharesAdmin {
     const newer = NEWER_FIELDS.find((field) => share?.[field] !== undefined);
     if (newer !== undefined && !supports(replica.state.cluster(), "shareExposure"))
       throw notNow(`share ${name}: some nodes are too old for the setting ${newer}`, "holdfast upgrade");
+    if (
+      share?.nfs?.some((each) => "readOnly" in each) &&
+      !supports(replica.state.cluster(), "readOnlyExports")
+    )
+      throw notNow(`share ${name}: some nodes are too old for read-only exports`, "holdfast upgrade");
     const warnings =
       share === undefined ? [] : [...this.checkLists(share), ...this.parts.rights.exportWarnings([share])];
     if (isNew && share) await this.checkDirectory(share);

@@ -8,6 +8,7 @@ export interface Export {
   /** Its fsid, and its part of a filehandle. */
   readonly id: bigint;
   readonly principal: string;
+  readonly readOnly: boolean;
 }
 
 /** The shares that are exported to one address, by the settings of this moment. */
@@ -56,7 +57,8 @@ export class Exports {
     const known = byShare.get(share);
     if (known !== undefined) return known;
     const principal = exposure.nfsPrincipal(this.address);
-    const found = principal === null ? null : { share, id: exportIdOf(share), principal };
+    const readOnly = exposure.isNfsReadOnly(this.address);
+    const found = principal === null ? null : { share, id: exportIdOf(share), principal, readOnly };
     this.known.set(exposure, byShare.set(share, found));
     return found;
   }

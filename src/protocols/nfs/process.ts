@@ -94,13 +94,13 @@ function authorize(compound: Compound, name: OpName): void {
   const { file, server, connection } = compound;
   if (file === PSEUDO_ROOT && who === "reader") return;
   if (file === PSEUDO_ROOT) throw new NfsError("ROFS");
-  const { share, principal } = file.export;
+  const { share, principal, readOnly } = file.export;
   const right = server.node.rightOf(principal, share);
-  if ((who === "reader" && right !== "none") || (who === "writer" && right === "write")) return;
+  if ((who === "reader" && right !== "none") || (who === "writer" && right === "write" && !readOnly)) return;
   const action = name.toLowerCase().replace("_", "-");
   const { address } = connection;
   server.runtime.audit?.note({ protocol: "nfs", user: principal, address, action, share, result: "refused" });
-  throw new NfsError("ACCESS");
+  throw new NfsError(readOnly && right !== "none" ? "ROFS" : "ACCESS");
 }
 
 function errorOf({ server, connection }: Compound, name: OpName | undefined, thrown: unknown): NfsError {

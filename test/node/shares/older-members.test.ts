@@ -48,4 +48,11 @@ describe("a change of a share while members of an older release run", () => {
     }
     assert.equal(await set(9, {}, { leases: "read" }), "");
   });
+
+  it("stores no read-only export, which they would not serve", async () => {
+    const settings = { nfs: [{ from: "192.0.2.0/24", as: "anonymous", readOnly: true }] };
+    assert.match(await set(10, {}, settings), /too old for read-only exports/);
+    assert.match(await set(10, settings, { hidden: true }), /too old for read-only exports/);
+    assert.equal(await set(11, {}, settings), "");
+  });
 });

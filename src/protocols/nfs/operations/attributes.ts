@@ -75,7 +75,9 @@ export const accessOf: Operation = async (compound, args, result) => {
   const { file } = compound;
   const granted =
     file === PSEUDO_ROOT ? ACCESS4_READ | ACCESS4_LOOKUP : grantedBy(await accessTo(compound, file));
-  result.u32(asked).u32(asked & granted);
+  const barred =
+    file !== PSEUDO_ROOT && file.export.readOnly ? ACCESS4_MODIFY | ACCESS4_EXTEND | ACCESS4_DELETE : 0;
+  result.u32(asked).u32(asked & granted & ~barred);
 };
 
 async function accessTo(compound: Compound, file: ShareFile): Promise<v1.IStatReply> {

@@ -8,7 +8,7 @@ import type { Compound, Operation, Send } from "../compound.js";
 import type { ShareFile } from "../filehandles.js";
 import { atEntry, atPath, entryOf, infoOf, lookUp, readName } from "../files.js";
 import { digestOf, KEY_BYTES, readStateid, type Stateid, writeStateid } from "../ids.js";
-import { hasCode, NFS4_OK, NfsError, Status } from "../wire/status.js";
+import { hasCode, NFS4_OK, NfsError, nfsErrorOf, Status } from "../wire/status.js";
 import type { XdrReader, XdrWriter } from "../wire/xdr.js";
 import { setAttributes } from "./attributes.js";
 import { afterwards, bitsAtCreate, labelsOf, writeChangeInfo } from "./names.js";
@@ -92,15 +92,20 @@ function readClaim(args: XdrReader): string | null {
 export const open: Operation = async (compound, args, result) => {
   // The seqid of NFS 4.0.
   args.u32();
-  const [sharing, owner, { disposition, settings }] = [
+  const [sharing, owner, { disposition: asked, settings }] = [
     readSharing(args),
     readOwner(args),
     readHow(compound, args),
   ];
   const name = readClaim(args);
+  if (asked !== v1.Disposition.OPEN && name === null) throw new NfsError("INVAL");
+  const current = compound.shareFile(asked === v1.Disposition.OPEN ? "ISDIR" : "ROFS");
+  const { readOnly } = current.export;
+  const writes = sharing.desiredAccess & access.writeData || settings.size !== undefined;
+  if (readOnly && (writes || asked === v1.Disposition.CREATE)) throw new NfsError("ROFS");
+  // O_RDONLY | O_CREAT, as flock(1) has it, opens a file that exists on a read-only file system too.
+  const disposition = readOnly ? v1.Disposition.OPEN : asked;
   const creates = disposition !== v1.Disposition.OPEN;
-  if (creates && name === null) throw new NfsError("INVAL");
-  const current = compound.shareFile(creates ? "ROFS" : "ISDIR");
   const account = await compound.client.account(current.export.principal);
   const request: v1.IOpenRequest = {
     ...sharing,
@@ -113,7 +118,9 @@ export const open: Operation = async (compound, args, result) => {
     posix: creates ? await labelsOf(compound, current, settings) : null,
     unrecorded: true,
   };
-  const { reply, file } = await openOnce(compound, current, name, request);
+  const { reply, file } = await openOnce(compound, current, name, request).catch((thrown: unknown) => {
+    throw disposition !== asked && nfsErrorOf(thrown)?.status === "NOENT" ? new NfsError("ROFS") : thrown;
+  });
   const isNew = creates && reply.createAction === v1.CreateAction.CREATED;
   const bits = isNew ? bitsAtCreate(settings) : [];
   compound.current = { file };
