@@ -1,47 +1,94 @@
 /** How the commands and the console change a share. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
+import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
+import {
+  booleanOf,
+  entriesOf,
+  exportsOf,
+  exportsOfRow,
+  listOf,
+  networksOf,
+  type NfsExport,
+  numberOf,
+} from "../wire/typed-values.js";
 import { type AskedCluster, askAny, askEach, askInTurn } from "./ask.js";
-import { collectStatus } from "./status.js";
+import { collectStatus, type StatusRow } from "./status.js";
 
 /** Their values are text, which YAML would cut at ` #` or take for a number. */
 const TEXT_FIELDS = ["path", "snapshots", "adopt"];
-const LIST_FIELDS = ["users", "writers", "networks"];
+/** What begins a list in YAML, unlike an IPv6 address in brackets. */
+const YAML_LIST = /^\s*(\[(?![\da-f:]+\][/=(])|- |~$)/i;
 const POLL_MS = 250;
 
 interface ShareChange {
-  /** add, set or remove. */
+  /** add, set, reset or remove. */
   readonly action: string;
   readonly name: string;
   /** Only the fields that change; null restores a default. */
   readonly settings: Readonly<Record<string, unknown>>;
+  /** By field: the flag, or the label in a form, that an error is to name. */
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
-export const entriesOf = (text: string): string[] => text.split(",").flatMap((entry) => entry.trim() || []);
-
-/** The field and the value of `FIELD=VALUE`; null for any other text. The nodes check both. */
+/** The field and the value of `FIELD=VALUE`; null for any other text. Throws as `shareValue` does. */
 export function settingOf(word: string): [string, unknown] | null {
-  const [, field, value = ""] = /^(\w+)=(.*)$/s.exec(word) ?? [];
+  const [, field, space, value = ""] = /^\s*(\w[\w-]*(?: \w+)*)(\s*)=(.*)$/s.exec(word) ?? [];
+  return field === undefined ? null : [field, shareValue(field, space ? value.trim() : value)];
+}
+
+/**
+ * What is stored for a value that was typed, as text or as the rows of a form; null restores the default. Throws an error that
+ * begins with `label`. The nodes check the result.
+ */
+export function shareValue(field: string, value: unknown, label = field): unknown {
+  if (Array.isArray(value)) return value.flatMap((item) => itemsOf(field, item, label));
+  if (typeof value !== "string") return value;
+  if (value === "" || value === "null") return null;
+  if (TEXT_FIELDS.includes(field)) return /^(".*"|'.*')$/s.test(value) ? yamlOf(value, label) : value;
+  if (YAML_LIST.test(value)) return shareValue(field, yamlOf(value, label), label);
+  if (field === "users" || field === "writers") return listOf(value, entriesOf) ?? null;
+  if (field === "networks") return listOf(value, (text) => networksOf(text, label)) ?? null;
+  if (field === "nfs") return exportsOf(value, label);
+  const isNumber = /Ms$|Bytes$/.test(field);
+  return (isNumber ? numberOf(field, value) : booleanOf(value)) ?? yamlOf(value, label);
+}
+
+function itemsOf(field: string, item: unknown, label: string): unknown[] {
+  if (field === "nfs" && isExport(item)) return exportsOfRow(item, label);
+  if (typeof item !== "string") return [item];
+  if (field === "nfs") return exportsOf(item, label);
+  return field === "networks" ? networksOf(item, label) : [item];
+}
+
+function isExport(item: unknown): item is NfsExport {
+  const { from, as, readOnly = false } = (item ?? {}) as Record<string, unknown>;
+  return typeof from === "string" && typeof as === "string" && typeof readOnly === "boolean";
+}
+
+function yamlOf(text: string, label: string): unknown {
   try {
-    return field === undefined ? null : [field, valueOf(field, value)];
+    return parse(text, { logLevel: "error" });
   } catch {
-    return null;
+    throw new HoldfastError(ErrorCode.INVALID_ARGUMENT, `${label}: ${JSON.stringify(text)} cannot be read`, {
+      next: "check its brackets and quotes",
+    });
   }
 }
 
-/** Throws for what is not YAML and has to be. */
-function valueOf(field: string, text: string): unknown {
-  if (text === "" || text === "null") return null;
-  if (TEXT_FIELDS.includes(field) && !/^(".*"|'.*')$/s.test(text)) return text;
-  if (LIST_FIELDS.includes(field) && !/^\s*(\[|- |~$)/.test(text)) return entriesOf(text);
-  return parse(text);
+/** The warnings of `status` that are about one share, without its name. */
+export function warningsOfShare(rows: readonly Pick<StatusRow, "warnings">[], share: string): string[] {
+  // A share's name has no colon.
+  const prefix = `share ${share}: `;
+  const all = new Set(rows.flatMap(({ warnings }) => warnings));
+  return [...all].flatMap((text) => (text.startsWith(prefix) ? [text.slice(prefix.length)] : []));
 }
 
 /** Every node that responds must accept the change before it is made. Returns the nodes that have not followed after `waitMs`. */
 export async function applyShareChange(
   given: AskedCluster,
-  { action, name, settings }: ShareChange,
+  { action, name, settings, labels = {} }: ShareChange,
   warn: (warning: string) => void,
   waitMs: number,
 ): Promise<string[]> {
@@ -53,11 +100,19 @@ export async function applyShareChange(
   // A share that one node cannot serve must still be removable.
   if (action !== "remove" && running.length > 0)
     for (const response of await askEach(cluster, "ChangeShare", { ...request, checkOnly: true }))
-      if ("error" in response) throw response.error;
+      if ("error" in response) throw labelled(response.error, labels);
   const { warnings } = await askInTurn(cluster, "ChangeShare", request);
   for (const warning of warnings) warn(warning);
   if (silent.length > 0) warn(`not checked at ${silent.join(", ")}, which will apply the change later`);
   return action === "set" ? [] : untilApplied(cluster, request.name, action === "add", waitMs);
+}
+
+/** A node's error begins `share NAME at NODE: FIELD`. */
+function labelled(error: HoldfastError, labels: Readonly<Record<string, string>>): HoldfastError {
+  const message = error.message.replace(/(?<=^share [^:]*: )\w+/, (field) =>
+    Object.hasOwn(labels, field) ? (labels[field] ?? field) : field,
+  );
+  return message === error.message ? error : new HoldfastError(error.code, message, error.extras);
 }
 
 async function untilApplied(

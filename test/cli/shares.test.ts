@@ -14,7 +14,7 @@ describe("the flags of shares add and shares set", () => {
   it("take a list with or without brackets", () => {
     for (const text of ["192.0.2.0/24,::1", "[192.0.2.0/24, ::1]"])
       assert.deepEqual(set(`networks=${text}`), ["192.0.2.0/24", "::1"]);
-    assert.deepEqual(settingsFrom({ networks: "fd00::/8", users: "" }), {
+    assert.deepEqual(settingsFrom({ networks: ["fd00::/8"], users: [""] }), {
       users: [],
       networks: ["fd00::/8"],
     });

@@ -1,16 +1,17 @@
+import { isDeepStrictEqual } from "node:util";
 import { askAny } from "../../admin/ask.js";
-import { applyShareChange, entriesOf, settingOf } from "../../admin/shares.js";
+import { applyShareChange, settingOf, shareValue } from "../../admin/shares.js";
 import type { NfsExports } from "../../node/schema/nfs.js";
+import { exportText, listText } from "../../wire/typed-values.js";
 import { type CliContext, usageError } from "../context.js";
 import { EXIT } from "../exit-codes.js";
-import { exportsFrom } from "../nfs-flag.js";
 import { type Column, printResponse, printListing } from "../output.js";
 
 /** The flags of `shares add` and `shares set`. */
 export interface SettingFlags {
-  readonly users?: string;
-  readonly writers?: string;
-  readonly networks?: string;
+  readonly users?: readonly string[];
+  readonly writers?: readonly string[];
+  readonly networks?: readonly string[];
   readonly nfs?: readonly string[];
   readonly set?: readonly string[];
 }
@@ -32,24 +33,21 @@ interface Row {
   };
 }
 
-const listed = (names: readonly string[] | undefined) =>
-  names === undefined ? "all" : names.join(" ") || "none";
-
 const COLUMNS: readonly Column<Row>[] = [
   { title: "SHARE", show: ({ name }) => name },
   { title: "PATH", show: ({ settings }) => settings.path },
   { title: "SOURCE", show: ({ source }) => source },
   { title: "NODES", wide: true, show: ({ nodes }) => nodes.join(" ") },
-  { title: "USERS", show: ({ settings }) => listed(settings.users) },
-  { title: "WRITERS", text: true, show: ({ settings }) => listed(settings.writers) },
+  { title: "USERS", show: ({ settings }) => listText(settings.users) },
+  { title: "WRITERS", show: ({ settings }) => listText(settings.writers) },
 ];
 
 /** Each is shown only if a share has something to say there. */
 const RARE_COLUMNS: readonly Column<Row>[] = [
-  { title: "NETWORKS", show: ({ settings }) => listed(settings.networks) },
+  { title: "NETWORKS", show: ({ settings }) => listText(settings.networks) },
   {
     title: "NFS",
-    show: ({ settings }) => settings.nfs?.map(({ from, as }) => `${from}=${as}`).join(" ") || "-",
+    show: ({ settings }) => settings.nfs?.map(exportText).join(" ") || "-",
   },
   {
     title: "OPTIONS",
@@ -84,27 +82,30 @@ export async function listShares(context: CliContext): Promise<number> {
   return EXIT.ok;
 }
 
-/** The settings that flags ask for. The nodes check them, so every field of a share can be set. */
-export function settingsFrom({
-  users,
-  writers,
-  networks,
-  nfs,
-  set = [],
-}: SettingFlags): Record<string, unknown> {
-  const lists = Object.entries({ users, writers, networks }).flatMap(([field, text]): [string, unknown][] =>
-    text === undefined ? [] : [[field, entriesOf(text)]],
-  );
-  const others = set.map((word): [string, unknown] => {
+const LISTS = ["users", "writers", "networks", "nfs"] as const;
+
+/** The settings that flags ask for. Lists that are given twice add up. The nodes check them, so every field of a share can be set. */
+export function settingsFrom(flags: SettingFlags): Record<string, unknown> {
+  const ofSet = (flags.set ?? []).map((word): [string, unknown] => {
     const setting = settingOf(word);
     if (setting !== null) return setting;
     throw usageError(`--set ${word} is not FIELD=VALUE`, "write for example --set leases=read");
   });
-  const exports = nfs && exportsFrom(nfs);
-  return {
-    ...Object.fromEntries([...others, ...lists]),
-    ...(exports && { nfs: exports.length > 0 ? exports : null }),
-  };
+  const ofLists = LISTS.flatMap((field) =>
+    (flags[field] ?? []).map((text): [string, unknown] => [
+      field,
+      text === "" ? [] : shareValue(field, text, `--${field}`),
+    ]),
+  );
+  const settings = new Map<string, unknown>();
+  for (const [field, value] of [...ofSet, ...ofLists]) {
+    const before = settings.get(field);
+    if (Array.isArray(before) && Array.isArray(value)) settings.set(field, [...before, ...value]);
+    else if (before === undefined || before === value) settings.set(field, value);
+    else throw usageError(`${field} is given twice, with values that do not add up`, "give it once");
+  }
+  if (isDeepStrictEqual(settings.get("nfs"), [])) settings.set("nfs", null);
+  return Object.fromEntries(settings);
 }
 
 /** `holdfast shares add`, `set` and `remove`. */

@@ -7,12 +7,12 @@ const commands = () => import("../commands/shares.js");
 
 const withSettings = (command: Command) =>
   command
-    .option("--users <list>", "who may use it, such as user:anna,group:staff (default: all)")
-    .option("--writers <list>", "which of them may write (default: all)")
-    .option("--networks <list>", "from where, such as 192.0.2.0/24,2001:db8::/32 (default: all)")
+    .option("--users <list>", "who may use it, such as user:anna,group:staff (default: all)", collect)
+    .option("--writers <list>", "which of them may write (default: all)", collect)
+    .option("--networks <list>", "from where, such as 192.0.2.0/24,2001:db8::/32 (default: all)", collect)
     .option(
       "--nfs <network=account>",
-      "export it over NFS; repeat for each network, or give '' for none",
+      "export it over NFS, read-only as 'NETWORK(ro)=ACCOUNT'; repeat for each network, or give '' for none",
       collect,
     )
     .option(
