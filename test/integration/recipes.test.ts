@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { connect } from "../../src/client/index.js";
@@ -11,6 +12,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..");
 const WITHIN_MS = 90_000;
 /** Of each program that appends. */
 const LINES = 200;
+/** Debian's own, which has its packages. */
+const PYTHON = "/usr/bin/python3";
 
 /** The programs in examples/ that the manual explains, each as a process of its own, while nodes are killed. */
 describe("the recipes of the manual", function () {
@@ -27,9 +30,13 @@ describe("the recipes of the manual", function () {
   });
 
   function start(recipe: string, ...args: string[]): { child: ChildProcess; end: Promise<Ended> } {
-    const child = spawn(process.execPath, [join(root, "examples", `${recipe}.mjs`), ...args], {
+    return run(process.execPath, [join(root, "examples", `${recipe}.mjs`), ...args]);
+  }
+
+  function run(program: string, args: string[], env = {}): { child: ChildProcess; end: Promise<Ended> } {
+    const child = spawn(program, args, {
       stdio: ["ignore", "pipe", "pipe"],
-      env: { ...process.env, NODES: cluster.endpoints },
+      env: { ...process.env, ...env, NODES: cluster.endpoints },
     });
     running.add(child);
     child.once("exit", () => running.delete(child));
@@ -122,6 +129,32 @@ describe("the recipes of the manual", function () {
       lines("calls.log"),
       Array.from({ length: LINES }, (_, i) => `thin ${i + 1}`),
     );
+  });
+
+  it("calls.py: so does a client in Python, with stubs that Debian's grpc_tools generates", async function () {
+    if (spawnSync(PYTHON, ["-c", "import grpc, grpc_tools"]).status !== 0) this.skip();
+    const stubs = mkdtempSync(join(tmpdir(), "holdfast-stubs-"));
+    try {
+      const contracts = readdirSync(join(root, "proto/holdfast/v1")).map(
+        (name) => `proto/holdfast/v1/${name}`,
+      );
+      const options = ["-I", "proto", `--python_out=${stubs}`, `--grpc_python_out=${stubs}`];
+      execFileSync(PYTHON, ["-m", "grpc_tools.protoc", ...options, ...contracts], { cwd: root });
+      const written = () => lines("calls.log").filter((line) => line.startsWith("python "));
+      const args = [join(root, "examples", "calls.py"), "python", String(LINES)];
+      const program = run(PYTHON, args, { PYTHONPATH: stubs, no_proxy: "127.0.0.1" });
+      await until("it writes", WITHIN_MS, () => written().length > 10 || program.child.exitCode !== null);
+      if (program.child.exitCode !== null) assert.fail(`it ended early: ${(await program.end).stderr}`);
+      await killOwnerOf("python", program.child);
+      const end = await program.end;
+      assert.equal(end.code, 0, end.stderr);
+      assert.deepEqual(
+        written(),
+        Array.from({ length: LINES }, (_, i) => `python ${i + 1}`),
+      );
+    } finally {
+      rmSync(stubs, { recursive: true });
+    }
   });
 
   it("alone: a program that crashed gets its file back at once, and others take turns", async () => {
