@@ -1,5 +1,5 @@
 // What no linter rule covers: which folder imports which, and what keeps time, chance and generated code in their places.
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { COLUMNS, longLinesOf, pagesOf } from "./wrap-prose.mjs";
@@ -200,6 +200,13 @@ for (const path of sources(join(root, "src"))) {
     if (hit)
       problems.push(`${name}:${i + 1}: ${hit[1]} outside src/runtime; take a Clock, Scheduler or Random`);
   });
+}
+
+const contracts = join(root, "proto", "holdfast", "v1");
+for (const file of existsSync(contracts) ? readdirSync(contracts) : []) {
+  const code = readFileSync(join(contracts, file), "utf8").replace(/\/\/.*/g, "");
+  for (const [, field, name] of code.matchAll(/\boptional\s+([\w.]+\s+(\w+)\s*=[^;]*;)/g))
+    problems.push(`${file}: Debian 12's grpc_tools rejects "optional"; write: oneof _${name} { ${field} }`);
 }
 
 const checked = new Set();

@@ -103,6 +103,17 @@ describe("the house rules", () => {
     );
   });
 
+  it("keep the keyword `optional` out of the contracts", () => {
+    const problems = problemsOf({
+      "a.ts": "",
+      "../proto/holdfast/v1/a.proto": "message A { bool a = 1; optional uint32 mode = 2; }",
+      "../proto/holdfast/v1/good.proto": "message B { oneof _b { bool b = 1; } } // optional bool c = 2;",
+    });
+    assert.deepEqual(problems, [
+      `a.proto: Debian 12's grpc_tools rejects "optional"; write: oneof _mode { uint32 mode = 2; }`,
+    ]);
+  });
+
   it("find an import cycle that closes through a type", () => {
     const problems = problemsOf({
       "vfs/a.ts": 'import { b } from "./b.js";\nimport { c } from "./c.js";',
