@@ -210,6 +210,35 @@ describe("a close on a continuously available share (C12)", () => {
   });
 });
 
+describe("a flush is for the file", () => {
+  const other = (kind: v1.HandleKind) => ({ ...leased("other", kind), lease: null });
+
+  for (const kind of [v1.HandleKind.PERSISTENT, v1.HandleKind.RESILIENT])
+    it(`syncs what another handle has written, and the new name: ${v1.HandleKind[kind]}`, async () => {
+      const at = await started();
+      await written(at);
+      await at.alice.must(flushing(await at.alice.openFile(PATH, other(kind))));
+      assert.equal(await syncedContent(at.world, PATH), "text");
+    });
+
+  it("syncs what a handle has left that was closed without an fsync", async () => {
+    const at = await started(false);
+    await close(at.alice, await written(at));
+    await at.alice.must(flushing(await at.alice.openFile(PATH, other(v1.HandleKind.RESILIENT))));
+    assert.equal(await syncedContent(at.world, PATH), "text");
+  });
+
+  it("fails the close of the handle that wrote, if the storage has told the other of the loss", async () => {
+    const at = await started();
+    const writer = await written(at);
+    const flusher = await at.alice.openFile(PATH, other(v1.HandleKind.PERSISTENT));
+    at.failOnce("sync", ErrorCode.DISK_FULL);
+    await at.alice.refused(ErrorCode.DISK_FULL, flushing(flusher));
+    await at.alice.refused(ErrorCode.DISK_FULL, closing(writer), { request: at.alice.requestId() });
+    await close(at.alice, flusher);
+  });
+});
+
 describe("a close on another share", () => {
   it("makes no fsync", async () => {
     for (const request of [PLAIN, durable(PATH)]) {

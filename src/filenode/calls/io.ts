@@ -238,11 +238,15 @@ async function appendEffect(
   };
 }
 
-/** Everything written through this handle is on stable storage when it resolves. */
+/**
+ * A flush is for the file (MS-FSA 2.1.5.7), as an fsync is: it also covers what other handles at this node have written, open or
+ * closed. So it is made even if this handle has nothing to sync.
+ */
 export function flushCall(core: NodeCore, call: Call, request: v1.IFlushRequest): Promise<Reply> {
   const handle = handleOf(call.session, request.handle);
   return onHandle(core, call, handle, "flush", async () => {
-    await flush(core, handle);
+    if (handle.record.directory) await atPath(core, handle, (path) => handle.vfs.syncDirectory(path));
+    else await flush(core, handle);
     return { done: {} };
   });
 }
@@ -252,7 +256,15 @@ export async function flush(core: NodeCore, handle: OpenHandle): Promise<void> {
   const file = await descriptor(core, handle);
   await core.writeGateOf(handle.share).run(
     () => core.admit(handle.session),
-    () => file.sync(),
+    () => file.sync().catch((error: unknown) => failWriters(handle.openFile, error)),
   );
   if (handle.unsynced.failure !== null) throw handle.unsynced.failure;
+}
+
+/** What the storage could not write may be any handle's, and it need not report that a second time. */
+function failWriters({ writers }: OpenFile<OpenHandle>, error: unknown): never {
+  const { code } = HoldfastError.from(error);
+  if (code === ErrorCode.STORAGE_FAILED || code === ErrorCode.DISK_FULL)
+    for (const { unsynced } of writers) unsynced.mayBeLost(error);
+  throw error;
 }

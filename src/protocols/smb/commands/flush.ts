@@ -1,4 +1,3 @@
-import { v1 } from "../../../wire/index.js";
 import type { Body, Request } from "../request.js";
 import { FILE_APPEND_DATA, FILE_WRITE_DATA } from "../wire/create.js";
 import { SmbError } from "../wire/errors.js";
@@ -11,8 +10,8 @@ export async function flush(request: Request): Promise<Body> {
   if (open.pipe === null) {
     if ((open.grantedAccess & (FILE_WRITE_DATA | FILE_APPEND_DATA)) === 0)
       throw new SmbError(STATUS_ACCESS_DENIED);
-    // Each write through a persistent handle is fsynced before its response.
-    if (open.kind !== v1.HandleKind.PERSISTENT) await request.call({ flush: { handle: open.handle } });
+    // Also through a persistent handle: other handles may have written to the file without an fsync.
+    await request.call({ flush: { handle: open.handle } });
   }
   return EmptyResponse.write({});
 }
