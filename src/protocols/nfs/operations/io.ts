@@ -36,6 +36,7 @@ async function withoutOpen(
   file: ShareFile,
   use: number,
   io: Io,
+  ifRemoved?: Io,
 ): Promise<v1.IFileResponse> {
   const request = {
     ...sharingOf(use, 0),
@@ -44,10 +45,11 @@ async function withoutOpen(
     wantFile: true,
     ...(use === OPEN4_SHARE_READ ? { inPassing: true } : { mode: FILE_WRITE_THROUGH }),
   };
-  const { open } = await atPath(compound, file, (path) =>
-    compound.call(file, { open: { ...request, path }, expected: { fileId: file.fileId } }),
-  );
-  const handle = open?.handle ?? {};
+  const opening = (path: string) =>
+    compound.call(file, { open: { ...request, path }, expected: { fileId: file.fileId } });
+  const response = await atPath(compound, file, opening, ifRemoved);
+  if (!response.open) return response;
+  const handle = response.open.handle ?? {};
   try {
     return await io(handle);
   } finally {
@@ -81,8 +83,13 @@ export const write: Operation = async (compound, args, result) => {
   result.u32(data.length).u32(FILE_SYNC4).u64(WRITE_VERIFIER);
 };
 
-export const commit: Operation = (_, args, result) => {
+/** NFS's own writes are stable. This syncs the whole file, for what other protocols have written at this node. */
+export const commit: Operation = async (compound, args, result) => {
+  const file = compound.shareFile("ISDIR");
   args.u64();
   args.u32();
+  const flush: Io = (handle) => compound.call(file, { flush: { handle } });
+  // An open without access to the data meets no share mode and breaks no lease.
+  await withoutOpen(compound, file, 0, flush, flush);
   result.u64(WRITE_VERIFIER);
 };
