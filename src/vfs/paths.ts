@@ -1,4 +1,4 @@
-import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { ErrorCode, type ErrorExtras, HoldfastError } from "../wire/errors.js";
 import { limits } from "../wire/limits.js";
 import type { Vfs } from "./api.js";
 import { shorten, utf8Bytes } from "../wire/text.js";
@@ -21,14 +21,22 @@ export function isNodeDirectory(path: string): boolean {
 const LOOKS_RESERVED = /^\.h.{7}(?:$|-)/iu;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-function invalid(path: string, why: string): HoldfastError {
+function invalid(path: string, why: string, extras?: ErrorExtras): HoldfastError {
   return new HoldfastError(
     ErrorCode.OBJECT_NAME_INVALID,
     `path ${JSON.stringify(shorten(path, 120))} ${why}`,
     {
       next: 'name it relative to the share, parts separated by "/"',
+      ...extras,
     },
   );
+}
+
+function tooLong(path: string, why: string): HoldfastError {
+  return invalid(path, why, {
+    errno: "ENAMETOOLONG",
+    next: "use shorter names, or move a directory above it up",
+  });
 }
 
 /**
@@ -37,13 +45,13 @@ function invalid(path: string, why: string): HoldfastError {
  * no UTF-8 form, parts or paths beyond the limits, names that Holdfast keeps for itself.
  */
 export function clientPath(path: string): readonly string[] {
-  if (path.length > limits.pathBytesMax) throw invalid(path, `is longer than ${limits.pathBytesMax} bytes`);
+  if (path.length > limits.pathBytesMax) throw tooLong(path, `is longer than ${limits.pathBytesMax} bytes`);
   if (path === "") return [];
   if (path.startsWith("/")) throw invalid(path, "is absolute");
   checkText(path);
   const components = path.split("/", limits.pathDepthMax + 1);
   if (components.length > limits.pathDepthMax)
-    throw invalid(path, `has more than ${limits.pathDepthMax} parts`);
+    throw tooLong(path, `has more than ${limits.pathDepthMax} parts`);
   for (const component of components) checkComponent(path, component);
   return components;
 }
@@ -68,14 +76,14 @@ function checkText(path: string): void {
   if (path.includes("\0")) throw invalid(path, "contains a NUL character");
   if (LONE_SURROGATE.test(path)) throw invalid(path, "is not valid UTF-8");
   if (utf8Bytes(path) > limits.pathBytesMax)
-    throw invalid(path, `is longer than ${limits.pathBytesMax} bytes`);
+    throw tooLong(path, `is longer than ${limits.pathBytesMax} bytes`);
 }
 
 function checkComponent(path: string, component: string): void {
   if (component === "") throw invalid(path, "has an empty part");
   if (component === "." || component === "..") throw invalid(path, `has a part "${component}"`);
   if (component.length > limits.nameBytesMax || utf8Bytes(component) > limits.nameBytesMax)
-    throw invalid(path, `has a part longer than ${limits.nameBytesMax} bytes`);
+    throw tooLong(path, `has a part longer than ${limits.nameBytesMax} bytes`);
   if (component.startsWith(RESERVED_PREFIX))
     throw invalid(path, `has a part that begins with "${RESERVED_PREFIX}", which Holdfast keeps for itself`);
 }

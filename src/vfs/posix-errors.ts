@@ -27,6 +27,9 @@ const CODES: Record<string, ErrorCode> = {
   EINVAL: ErrorCode.INVALID_PARAMETER,
 };
 
+/** They share their file status with other causes, which programs tell apart. */
+const NAMED: ReadonlySet<string> = new Set(["EDQUOT", "EFBIG", "EMLINK", "ENAMETOOLONG"]);
+
 /** The file status for each errno that a wrong name causes. */
 const WORDS: Record<string, string> = {
   ENOENT: "no such file or directory",
@@ -60,6 +63,8 @@ const OF_THE_FILE: ReadonlySet<string> = new Set([
   "ENAMETOOLONG",
   "ENOSPC",
   "EDQUOT",
+  "EFBIG",
+  "EMLINK",
   "EXDEV",
   "EOPNOTSUPP",
   "EMFILE",
@@ -89,7 +94,10 @@ export function fileError(thrown: unknown, what: string): HoldfastError {
   const errno = errnoOf(thrown);
   const code = CODES[errno] ?? (isStale(thrown) ? ErrorCode.LEASE_LOST : ErrorCode.STORAGE_FAILED);
   const reason = WORDS[errno] ?? (errno === "" ? String(thrown) : errno);
-  return new HoldfastError(code, `${what}: ${reason}`, { cause: thrown });
+  return new HoldfastError(code, `${what}: ${reason}`, {
+    cause: thrown,
+    ...(NAMED.has(errno) ? { errno } : {}),
+  });
 }
 
 /** A path as people read it in a rejection. */

@@ -17,6 +17,8 @@ export interface ErrorExtras {
   readonly requestId?: string;
   /** With NOT_OWNER about a handle that moved alone: the session in which it is now. */
   readonly sessionId?: number;
+  /** Where the code has several causes: EDQUOT, EFBIG, EMLINK or ENAMETOOLONG. */
+  readonly errno?: string;
   readonly cause?: unknown;
 }
 
@@ -56,6 +58,7 @@ export class HoldfastError extends Error {
       ...(detail.node ? { node: detail.node } : {}),
       ...(detail.requestId ? { requestId: detail.requestId } : {}),
       ...(detail.sessionId ? { sessionId: detail.sessionId } : {}),
+      ...(detail.errno ? { errno: detail.errno } : {}),
     });
   }
 
@@ -78,5 +81,11 @@ export function errorDetail(code: ErrorCode, message: string, extras: ErrorExtra
   if (extras.node !== undefined) detail.node = extras.node;
   if (extras.requestId !== undefined) detail.requestId = extras.requestId;
   if (extras.sessionId !== undefined) detail.sessionId = extras.sessionId;
+  if (extras.errno !== undefined) detail.errno = extras.errno;
   return detail;
+}
+
+/** A name, or a path from the share's root, is beyond a limit. */
+export function isTooLong(thrown: unknown): boolean {
+  return thrown instanceof HoldfastError && thrown.extras.errno === "ENAMETOOLONG";
 }

@@ -2,7 +2,7 @@
 import { asPosix } from "../../vfs/as-posix.js";
 import { collision } from "../../vfs/names.js";
 import { access } from "../../wire/access.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError, isTooLong } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import { baseName, isRemoved } from "../../wire/paths.js";
@@ -24,6 +24,7 @@ export function symlinkCall(core: NodeCore, call: Call, request: v1.ISymlinkRequ
     throw new HoldfastError(
       ErrorCode.OBJECT_NAME_INVALID,
       `the target of the link is longer than ${limits.pathBytesMax - 1} bytes`,
+      { errno: "ENAMETOOLONG" },
     );
   return byPath(
     core,
@@ -47,7 +48,7 @@ export async function locateCall(core: NodeCore, call: Call, request: v1.ILocate
   return { locate: found };
 }
 
-/** Null: the file is not found, or the caller may not stat it. */
+/** Null: the file is not found, or the caller may not stat it. Throws if a rename has taken it beyond the limits of a path. */
 export async function findById(
   core: NodeCore,
   call: Call,
@@ -123,7 +124,7 @@ async function reaches(
     await resolve(core, caller, named, { use: "read", access: access.readAttributes, allowsRoot: true });
     return true;
   } catch (error) {
-    if (error instanceof HoldfastError && NOT_REACHED.has(error.code)) return false;
+    if (error instanceof HoldfastError && NOT_REACHED.has(error.code) && !isTooLong(error)) return false;
     throw error;
   } finally {
     closeDirectories(caller);

@@ -250,11 +250,9 @@ async function performNow(
       throw TOLD_AS_THEY_ARE.has(failure.code) ? failure : outcomeOpen(record.path ?? "", failure);
     }
     const takenBack = failure instanceof TakenBack;
-    return {
-      incarnation,
-      finish: { effectId: record.id ?? 0, error: failure.toDetail(), takenBack },
-      failure,
-    };
+    const error = failure.toDetail();
+    if (!core.has("errnoOutcomes")) delete error.errno;
+    return { incarnation, finish: { effectId: record.id ?? 0, error, takenBack }, failure };
   }
 }
 

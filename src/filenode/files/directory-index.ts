@@ -142,13 +142,15 @@ function orIfRejected<T>(error: unknown, instead: T): T {
   throw error;
 }
 
-/** The path that the index has for a directory; null: none. */
+/** The path that the index has for a directory; null: none. Of one that is too deep it is the end, which is too deep itself. */
 export async function indexedPath(vfs: Vfs, fileId: string): Promise<string | null> {
   const rootId = (await vfs.stat("", BARE))?.fileId;
   const names: string[] = [];
-  for (let id = fileId; id !== rootId; ) {
+  const passed = new Set<string>();
+  for (let id = fileId; id !== rootId && names.length <= limits.pathDepthMax; ) {
     const [parentId = "", name] = (await readEntry(vfs, id)).split("/");
-    if (name === undefined || names.length === limits.pathDepthMax) return null;
+    if (name === undefined || passed.has(id)) return null;
+    passed.add(id);
     names.unshift(name);
     id = parentId;
   }

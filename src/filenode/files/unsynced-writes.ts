@@ -31,11 +31,11 @@ export class UnsyncedWrites {
   /** An fsync has failed, or the descriptor has gone stale. The failure is final: no client retries it. */
   mayBeLost(cause: unknown): void {
     if (!this.exist) return;
-    const { code, message } = HoldfastError.from(cause);
+    const { code, message, extras } = HoldfastError.from(cause);
     this.failure ??= new HoldfastError(
       code === ErrorCode.DISK_FULL ? code : ErrorCode.STORAGE_FAILED,
       `written data may not be on the storage: ${message}`,
-      { next: "write the file again", cause },
+      { next: "write the file again", cause, ...(extras.errno ? { errno: extras.errno } : {}) },
     );
   }
 }

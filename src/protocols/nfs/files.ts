@@ -1,6 +1,6 @@
 /** From filehandles to the paths that the file node works with. */
 import type { Entry } from "../../filenode/api.js";
-import { ErrorCode, HoldfastError } from "../../wire/errors.js";
+import { ErrorCode, HoldfastError, isTooLong } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
 import type { Compound } from "./compound.js";
@@ -30,7 +30,8 @@ export async function atPath<T>(
   if (file.fileId === "") return use("");
   const { paths } = compound.server;
   const hinted = paths.of(file)?.path;
-  const first = hinted === undefined ? undefined : await unlessStale(use(hinted));
+  // A path that is too long is rejected before it shows whether the file is still there.
+  const first = hinted === undefined ? undefined : await unlessStale(use(hinted), isTooLong);
   if (first !== undefined) return first.value;
   for await (const place of placesOf(compound, file)) {
     if (typeof place !== "string") {
@@ -78,11 +79,14 @@ async function* entriesOf({ server }: Compound, file: ShareFile): AsyncGenerator
     }
 }
 
-function unlessStale<T>(call: Promise<T>): Promise<{ value: T } | undefined> {
+function unlessStale<T>(
+  call: Promise<T>,
+  mayBeStale?: (thrown: unknown) => boolean,
+): Promise<{ value: T } | undefined> {
   return call.then(
     (value) => ({ value }),
     (thrown: unknown) => {
-      if (!hasCode(thrown, ErrorCode.STALE_FILE_ID)) throw thrown;
+      if (!hasCode(thrown, ErrorCode.STALE_FILE_ID) && !mayBeStale?.(thrown)) throw thrown;
       return undefined;
     },
   );

@@ -84,5 +84,6 @@ export function statusOf(error: HoldfastError): number {
   // The rules tell a file that is in use from one that may not be touched by their words alone.
   if (error.code === ErrorCode.ACCESS_DENIED)
     return / (is open|are open|is marked for deletion)$/.test(error.message) ? 423 : 403;
+  if (error.extras.errno === "EFBIG") return 413;
   return NOTHING_THERE.has(error.code) ? 404 : (STATUS.get(error.code) ?? 500);
 }

@@ -3,8 +3,9 @@ import { copyOf } from "../../wire/copy.js";
 import { type Decoded, orEmpty } from "../../wire/decoded.js";
 import { ErrorCode } from "../../wire/errors.js";
 import { v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
 import { parentOf } from "../../wire/paths.js";
-import { bytesOf, type Id, idOf } from "../ids.js";
+import { bytesOf, type Id, idOf, utf8Length } from "../ids.js";
 import { Access } from "../rules/access.js";
 import type { BreakOperation } from "../rules/lease-break.js";
 import { LeaseBit } from "../../wire/lease-state.js";
@@ -236,10 +237,23 @@ function mayRename(tx: Tx, attempt: EffectAttempt): Step | "done" {
     if (source !== null) return source;
   }
   if (effect.directory || openStreams(tx, share, effect.path ?? "").length > 0) {
-    const below = noneBelow(tx, attempt);
+    const below = noneBelow(tx, attempt) ?? pathsBelowFit(tx, attempt);
     if (below !== null) return below;
   }
   return targetDirectoryFree(tx, attempt) ?? targetFree(tx, attempt) ?? breaks(tx, attempt, "rename");
+}
+
+/** The POSIX handles that follow a directory keep a path by which calls can reach their files. */
+function pathsBelowFit(tx: Tx, { effect }: EffectAttempt): Step {
+  if (!tx.has("openPathLimits")) return null;
+  const [from, to] = [effect.path ?? "", effect.targetPath ?? ""];
+  const exceeds = (path: string) =>
+    utf8Length(path) > limits.pathBytesMax || path.split("/").length > limits.pathDepthMax;
+  const losesPath = ({ holds, path }: HandleRow) =>
+    holds && exceeds(to + path.slice(from.length)) && !exceeds(path);
+  if (!tx.store.handles.paths.below(effect.share ?? "", from).some(losesPath)) return null;
+  const message = `${where(effect)}: the path of an open file below it would be too long`;
+  return { refuse: fail(ErrorCode.OBJECT_NAME_INVALID, message, { errno: "ENAMETOOLONG" }) };
 }
 
 /**

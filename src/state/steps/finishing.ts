@@ -85,7 +85,9 @@ function undo(
     closed(tx, handle);
     return { close: {} };
   }
-  return failed({ ...error });
+  const stored = { ...error };
+  if (!tx.has("errnoOutcomes")) delete stored.errno;
+  return failed(stored);
 }
 
 function closed(tx: Tx, handle: HandleRow): void {

@@ -125,11 +125,11 @@ export class MemoryShare {
   }
 
   write(inode: MemoryInode, change: MemoryWrite): void {
-    // As EFBIG.
     if (change.offset + (change.data?.length ?? 0) > FILE_BYTES_MAX)
       throw new HoldfastError(
         ErrorCode.LIMIT_EXCEEDED,
         `a file in memory has at most ${FILE_BYTES_MAX} bytes`,
+        { errno: "EFBIG" },
       );
     inode.data = applied(inode.data, change);
     inode.unsynced.push(change);

@@ -9,7 +9,7 @@ import type { SmbServer } from "../../../src/protocols/smb/model.js";
 import type { AuditEntry } from "../../../src/runtime/audit.js";
 import { memoryLog } from "../../../src/testing/memory-runtime.js";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
-import { MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
+import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { quiet, type TestNode, World } from "../../filenode/world.js";
 import { smbServer } from "../smb/world.js";
 import { Calls, NfsTalker, type Wire } from "./client.js";
@@ -26,14 +26,16 @@ export class NfsWorld extends World {
   serving = "n1";
   clusterUid = "0".repeat(32);
   rights: (principal: string, share: string) => ShareRight = () => "write";
+  /** Of the share `demo`, at all nodes. */
+  storageFaults: MemoryFaults = () => {};
   private readonly other = new MemoryShare(() => 1_700_000_000_000);
   private readonly exposures = new Map<string, Exposure>();
   private readonly servers = new Map<string, NfsServer>();
   private readonly connections = new Map<string, ServerConnection[]>();
 
-  static async start(): Promise<NfsWorld> {
+  static async start(version?: number): Promise<NfsWorld> {
     const world = new NfsWorld();
-    world.init();
+    world.init(version);
     world.coordinator.apply({
       defineShare: { share: { name: "other", continuouslyAvailable: true, leaseMask: 7 } },
     });
@@ -48,7 +50,11 @@ export class NfsWorld extends World {
 
   async boot(name: string): Promise<void> {
     const otherShares = { other: new MemoryVfs(this.other, name) };
-    await this.start(name, { otherShares, rights: (...asked) => this.rights(...asked) });
+    await this.start(name, {
+      otherShares,
+      faults: (...call) => this.storageFaults(...call),
+      rights: (...asked) => this.rights(...asked),
+    });
     this.servers.set(name, nfsServer(this.partsOf(name)));
     this.connections.set(name, []);
   }

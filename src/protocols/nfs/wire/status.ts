@@ -17,8 +17,10 @@ export const Status = {
   FBIG: 27,
   NOSPC: 28,
   ROFS: 30,
+  MLINK: 31,
   NAMETOOLONG: 63,
   NOTEMPTY: 66,
+  DQUOT: 69,
   STALE: 70,
   BADHANDLE: 10001,
   BAD_COOKIE: 10003,
@@ -109,6 +111,13 @@ const STATUSES: Statuses = {
   MEDIA_WRITE_PROTECTED: "ROFS",
 };
 
+const BY_ERRNO: ReadonlyMap<string | undefined, StatusName> = new Map([
+  ["EDQUOT", "DQUOT"],
+  ["EFBIG", "FBIG"],
+  ["EMLINK", "MLINK"],
+  ["ENAMETOOLONG", "NAMETOOLONG"],
+]);
+
 export function hasCode(thrown: unknown, code: ErrorCode): boolean {
   return thrown instanceof HoldfastError && thrown.code === code;
 }
@@ -119,6 +128,6 @@ export function nfsErrorOf(thrown: unknown, own?: Statuses): NfsError | null {
   if (thrown instanceof BadXdr) return new NfsError("BADXDR");
   if (!(thrown instanceof HoldfastError)) return null;
   const name = ErrorCode[thrown.code] as keyof typeof ErrorCode;
-  const status = own?.[name] ?? STATUSES[name];
+  const status = BY_ERRNO.get(thrown.extras.errno) ?? own?.[name] ?? STATUSES[name];
   return status === undefined ? null : new NfsError(status);
 }

@@ -3,10 +3,12 @@ import {
   STATUS_ACCESS_DENIED,
   STATUS_BAD_NETWORK_NAME,
   STATUS_FILE_CLOSED,
+  STATUS_FILE_TOO_LARGE,
   STATUS_INSUFFICIENT_RESOURCES,
   STATUS_INTERNAL_ERROR,
   STATUS_INVALID_PARAMETER,
   STATUS_IO_DEVICE_ERROR,
+  STATUS_TOO_MANY_LINKS,
 } from "./status.js";
 import * as statuses from "./status.js";
 /** Fails a request. `data` is the ErrorData of the response. */
@@ -43,9 +45,20 @@ const BY_ERROR_CODE = new Map<ErrorCode, number>([
   [ErrorCode.STORAGE_FAILED, STATUS_IO_DEVICE_ERROR],
 ]);
 
+/** A quota stays STATUS_DISK_FULL, which is what programs on Windows expect of one. */
+const BY_ERRNO = new Map<string | undefined, number>([
+  ["EFBIG", STATUS_FILE_TOO_LARGE],
+  ["EMLINK", STATUS_TOO_MANY_LINKS],
+]);
+
 /** The NTSTATUS for what a handler has thrown. */
 export function statusOf(thrown: unknown): number {
   if (thrown instanceof SmbError) return thrown.status;
-  const { code, codeName } = HoldfastError.from(thrown);
-  return BY_ERROR_CODE.get(code) ?? BY_NAME.get(`STATUS_${codeName}`) ?? STATUS_INTERNAL_ERROR;
+  const { code, codeName, extras } = HoldfastError.from(thrown);
+  return (
+    BY_ERRNO.get(extras.errno) ??
+    BY_ERROR_CODE.get(code) ??
+    BY_NAME.get(`STATUS_${codeName}`) ??
+    STATUS_INTERNAL_ERROR
+  );
 }
