@@ -12,6 +12,7 @@ import type { AclMode, NodeLease, PeerInfo, ShareRight } from "./api.js";
 import type { ReportedSize } from "../vfs/reported-size.js";
 import type { ShareFeatures, Vfs } from "../vfs/api.js";
 import { CaseIndex } from "./files/case-index.js";
+import { ChangeAttributes } from "./files/change-attribute.js";
 import { DirectoryIndex } from "./files/directory-index.js";
 import { EffectRuns } from "./effects/table.js";
 import type { KnownWorkspaces } from "./effects/workspace.js";
@@ -93,6 +94,7 @@ export class NodeCore {
   readonly listings: Listings;
   readonly caseIndex: CaseIndex;
   readonly changes: ShareChanges;
+  readonly changeAttributes: ChangeAttributes;
   readonly delegations = new Delegations(this);
   readonly staging = new Staging(this);
   readonly pageCache = new PageCache(this);
@@ -135,6 +137,7 @@ export class NodeCore {
     this.accounts = options.accounts ?? new ClusterAccounts({ clusterId: "" });
     this.rejectedOpens = new RejectedOpens(runtime.clock);
     this.pauses = new Pauses({ runtime, coordinator, node, incarnation: () => lease.incarnation });
+    this.changeAttributes = new ChangeAttributes(runtime.clock, node);
     this.listings = new Listings(runtime);
     this.caseIndex = new CaseIndex(runtime, coordinator);
   }

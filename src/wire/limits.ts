@@ -90,6 +90,10 @@ export const limits = {
   leaseMsDefault: 1_000,
   leaseHeartbeatMsDefault: 200,
   leaseMarginMsDefault: 100,
+  /** How far the clocks of two hosts may be apart. NFS clients cache no file that was changed within this and a tick. */
+  clockOffsetMsMax: 200,
+  /** How far the time that the storage gives a change may lag behind its clock. Linux's lags by up to 10 ms. */
+  storageTickMsMax: 50,
   /** From the word that a session moves soon to its freeze: clients use it to connect to where it is going. */
   moveSoonMs: 40,
   /** A lease holder's time to acknowledge a break (semantics.md A7). */

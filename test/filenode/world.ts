@@ -80,6 +80,8 @@ export class World {
   readonly share = new MemoryShare(() => 1_700_000_000_000);
   readonly coordinator: LocalCoordinator;
   readonly nodes = new Map<string, TestNode>();
+  /** By node: how far its host's clock is ahead. */
+  readonly aheadMs = new Map<string, number>();
   readonly lateMembers = new Map<string, LateMember>();
   private incarnations = new Map<string, number>();
   private seed = 1;
@@ -144,7 +146,7 @@ export class World {
     const member = late ?? this.coordinator;
     const node = createFileNode({
       node: name,
-      runtime: this.time.runtime(this.seed++),
+      runtime: { ...this.time.runtime(this.seed++), clock: this.clockOf(name) },
       coordinator: options.coordinator ?? member.client(),
       lockAgainst: (io) => member.state.lockAgainst(io),
       isUntouched: (handle, revision) => member.state.isUntouched(handle, revision),
@@ -162,6 +164,11 @@ export class World {
     this.nodes.set(name, made);
     await node.start();
     return made;
+  }
+
+  clockOf(name: string): Runtime["clock"] {
+    const { clock } = this.time.runtime(0);
+    return { ...clock, wallMs: () => clock.wallMs() + (this.aheadMs.get(name) ?? 0) };
   }
 
   /** A node's process is gone: it does nothing any more, and the cluster learns of it. */

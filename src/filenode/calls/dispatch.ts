@@ -14,7 +14,7 @@ import { ackLeaseCall, lockCall, posixLockCall, testLockCall } from "./lock.js";
 import { downgradeCall } from "./downgrade.js";
 import { linkCall, makeDirectoryCall, removeCall, renameCall } from "./names.js";
 import { setAttributesCall } from "./posix-attributes.js";
-import { locateCall, symlinkCall, withoutHiddenNames } from "./posix-names.js";
+import { discountHiddenNames, locateCall, symlinkCall } from "./posix-names.js";
 import { targetOf } from "./target.js";
 import { removeTreeCall } from "./remove-tree.js";
 import { closeCall, syncForClose } from "./close.js";
@@ -45,7 +45,13 @@ export async function dispatch(core: NodeCore, call: Call, request: v1.IFileRequ
 async function runPosix(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> {
   if (request.write || request.read) return run(core, call, request);
   const share = targetOf(call.session, call.channel, request)?.share ?? "";
-  return withoutHiddenNames(core, share, await run(core, call, request));
+  const addChangeAttribute = core.changeAttributes.begin();
+  const reply = await run(core, call, request);
+  const one = (reply.stat ?? reply.open ?? reply.close)?.info;
+  const infos = one ? [one] : (reply.list?.entries ?? []);
+  addChangeAttribute(infos);
+  await discountHiddenNames(core, share, infos);
+  return reply;
 }
 
 function run(core: NodeCore, call: Call, request: v1.IFileRequest): Promise<Reply> | Reply {

@@ -132,8 +132,7 @@ async function reaches(
 }
 
 /** The hidden names that files have for their handles count as no links, and are no paths. */
-export async function withoutHiddenNames(core: NodeCore, share: string, reply: Reply): Promise<Reply> {
-  const one = (reply.stat ?? reply.open ?? reply.close)?.info;
+export async function discountHiddenNames(core: NodeCore, share: string, infos: readonly v1.IFileInfo[]): Promise<void> {
   const correct = async (info: v1.IFileInfo) => {
     const hidden = new Set([info.name ?? ""].filter(isRemoved));
     if (hidden.size > 0) Object.assign(info, { name: "", path: "" });
@@ -146,6 +145,5 @@ export async function withoutHiddenNames(core: NodeCore, share: string, reply: R
   };
   const mayHaveOne = ({ directory, linkCount, name }: v1.IFileInfo) =>
     !directory && ((linkCount ?? 0) > 1 || isRemoved(name ?? ""));
-  await Promise.all((one ? [one] : (reply.list?.entries ?? [])).filter(mayHaveOne).map(correct));
-  return reply;
+  await Promise.all(infos.filter(mayHaveOne).map(correct));
 }

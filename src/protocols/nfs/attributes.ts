@@ -101,7 +101,7 @@ export function typeOf({ directory, posix }: v1.IFileInfo): number {
 }
 
 export function changeOf({ posix }: v1.IFileInfo): bigint {
-  return toBigInt(posix?.changedNs);
+  return toBigInt(posix?.change || posix?.changedNs);
 }
 
 const constant = (value: number) => (to: XdrWriter) => to.u32(value);
@@ -151,7 +151,7 @@ const WRITERS: Readonly<Record<Exclude<Name, WriteOnly>, (to: XdrWriter, of: Des
       nsOf({ ms: info.createdMs, beforeEpochMs: info.createdBeforeEpochMs, ticks: info.createdTicks }),
     ),
   time_delta: (to) => writeTime(to, NS_PER_TICK),
-  time_metadata: (to, { info }) => writeTime(to, changeOf(info)),
+  time_metadata: (to, { info }) => writeTime(to, toBigInt(info.posix?.changedNs)),
   time_modify: (to, { info }) =>
     writeTime(
       to,

@@ -27,7 +27,7 @@ export class NfsWorld extends World {
   clusterUid = "0".repeat(32);
   rights: (principal: string, share: string) => ShareRight = () => "write";
   /** Of the share `demo`, at all nodes. */
-  storageFaults: MemoryFaults = () => {};
+  storageFaults: (...call: [...Parameters<MemoryFaults>, node: string]) => ReturnType<MemoryFaults> = () => {};
   private readonly other = new MemoryShare(() => 1_700_000_000_000);
   private readonly exposures = new Map<string, Exposure>();
   private readonly servers = new Map<string, NfsServer>();
@@ -52,7 +52,7 @@ export class NfsWorld extends World {
     const otherShares = { other: new MemoryVfs(this.other, name) };
     await this.start(name, {
       otherShares,
-      faults: (...call) => this.storageFaults(...call),
+      faults: (...call) => this.storageFaults(...call, name),
       rights: (...asked) => this.rights(...asked),
     });
     this.servers.set(name, nfsServer(this.partsOf(name)));

@@ -1,0 +1,51 @@
+/**
+ * The value by which a POSIX client knows that a file has changed. The ctime alone misses changes: it moves in ticks, and on CephFS
+ * and GlusterFS it comes from the clock of the host that writes, and never goes back.
+ *
+ * So a ctime counts only once it has settled: when every host's clock is a tick past it, and any further change has to raise it.
+ * Until then each response has a value of its own. That costs a change nothing, whichever node, protocol or program makes it.
+ */
+import { createHash } from "node:crypto";
+import type { Clock } from "../../runtime/api.js";
+import { fromBigInt, toBigInt, type v1 } from "../../wire/index.js";
+import { limits } from "../../wire/limits.js";
+
+const NS_PER_MS = 1_000_000n;
+const NS_PER_S = 1_000_000_000n;
+const SETTLES_AFTER_NS = BigInt(limits.clockOffsetMsMax + limits.storageTickMsMax) * NS_PER_MS;
+
+export class ChangeAttributes {
+  /** Below a millisecond. It keeps the values of two nodes apart whose clocks show the same. */
+  private readonly ownNs: bigint;
+  private last = 0n;
+
+  constructor(
+    private readonly clock: Clock,
+    node: string,
+  ) {
+    this.ownNs = BigInt(createHash("sha256").update(node).digest().readUInt32BE()) % NS_PER_MS;
+  }
+
+  /** Call it before the stats, which may take long. Returns what gives their results the attribute. */
+  begin(): (infos: readonly v1.IFileInfo[]) => void {
+    const beganNs = this.nowNs();
+    return (infos) => {
+      const nowNs = this.nowNs() + this.ownNs;
+      this.last = nowNs > this.last ? nowNs : this.last + 1n;
+      for (const { posix } of infos) {
+        if (!posix) continue;
+        const settledNs = settlesAt(toBigInt(posix.changedNs));
+        posix.change = fromBigInt(settledNs <= beganNs ? settledNs : this.last);
+      }
+    };
+  }
+
+  private nowNs(): bigint {
+    return BigInt(Math.floor(this.clock.wallMs())) * NS_PER_MS;
+  }
+}
+
+/** Some file systems keep whole seconds. */
+function settlesAt(changedNs: bigint): bigint {
+  return changedNs + SETTLES_AFTER_NS + (changedNs % NS_PER_S === 0n ? NS_PER_S : 0n);
+}
