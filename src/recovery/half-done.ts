@@ -1,4 +1,4 @@
-import { open } from "node:fs/promises";
+import { open, realpath } from "node:fs/promises";
 import { join } from "node:path";
 import { digestOf } from "../filenode/effects/append.js";
 import { closing } from "../runtime/closing.js";
@@ -61,7 +61,10 @@ async function mayDestroy(effect: EffectRecord, shares: Shares): Promise<boolean
 async function holdsOtherData(append: EffectRecord, shares: Shares): Promise<boolean> {
   const share = shares.find(({ name }) => name === append.share);
   if (share === undefined) return true;
-  return closing(await open(join(share.path, append.path)), async (file) => {
+  const path = join(await realpath(share.path), append.path);
+  // A client's symbolic link has taken the name.
+  if ((await realpath(path)) !== path) return true;
+  return closing(await open(path), async (file) => {
     const { buffer, bytesRead } = await file.read(
       Buffer.alloc(append.length),
       0,

@@ -250,10 +250,10 @@ export const vfsConformance: readonly EitherCase[] = [
     run: async (vfs) => {
       await put(vfs, "f", "content");
       if (!isPresent(vfs) || !(await vfs.stat("f", { posix: true }))?.posix) return;
-      await vfs.setAttributes("f", { labels: { mode: 0o4440, uid: 12, gid: 34 } });
+      await vfs.setAttributes("f", { labels: { mode: 0o1440, uid: 12, gid: 34 } });
       await vfs.setAttributes("f", { labels: { gid: 56 } });
       const { posix, mode, readOnly } = (await vfs.stat("f", { posix: true })) ?? {};
-      assert.deepEqual([posix?.mode, posix?.uid, posix?.gid, mode, readOnly], [0o4440, 12, 56, 0o640, true]);
+      assert.deepEqual([posix?.mode, posix?.uid, posix?.gid, mode, readOnly], [0o1440, 12, 56, 0o640, true]);
     },
   },
   {

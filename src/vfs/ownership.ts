@@ -8,6 +8,7 @@ import { closeFd, O_PATH, openFd } from "./posix-calls.js";
 
 const OWNER_WRITES = 0o200;
 const WRITE_BITS = 0o222;
+const SET_ID_BITS = 0o6000;
 /** CAP_DAC_OVERRIDE and CAP_FOWNER. */
 const OVERRIDES = 0b1010n;
 
@@ -27,6 +28,16 @@ export function isForeign(stats: Pick<BigIntStats, "uid">): boolean {
   return !overrides && Number(stats.uid) !== uid;
 }
 
+/** Any writer may choose a file's content and owner, so no file is setuid or setgid: not for clients, and not on the storage. */
+export function withoutSetId(mode: number, directory: boolean): number {
+  return directory ? mode : mode & ~SET_ID_BITS;
+}
+
+/** The mode that a node gives back to a file, or to its successor. */
+function modeToKeep(stats: BigIntStats): number {
+  return withoutSetId(Number(stats.mode & 0o7777n), stats.isDirectory());
+}
+
 /** Throws EACCES unless the directory may be listed, and with `write` also changed. */
 export async function checkDirectory(name: string, stats: BigIntStats, write: boolean): Promise<void> {
   if (processUser().overrides) return;
@@ -42,7 +53,7 @@ export async function openWritable(name: string, flags: number, before: BigIntSt
   try {
     return await openFd(name, flags);
   } catch (error) {
-    const mode = Number(before.mode & 0o7777n);
+    const mode = modeToKeep(before);
     if (errnoOf(error) !== "EACCES" || (mode & OWNER_WRITES) !== 0) throw error;
     const pinned = await openFd(name, O_PATH | constants.O_NOFOLLOW);
     const inode = `/proc/self/fd/${pinned}`;
@@ -78,7 +89,7 @@ export async function setAttribute(
     await system.set(name, attribute, value, onlyNew);
   } catch (error) {
     if (errnoOf(error) !== "EACCES") throw error;
-    const mode = (await stat(name)).mode & 0o7777;
+    const mode = modeToKeep(await stat(name, { bigint: true }));
     if ((mode & OWNER_WRITES) !== 0) throw error;
     await whileWritable(name, mode, () => system.set(name, attribute, value, onlyNew));
   }
@@ -118,15 +129,15 @@ export async function adopt(
   stats: BigIntStats,
   old: { readonly name: string; readonly stats: BigIntStats },
 ): Promise<boolean> {
-  const { uid, gid, mode } = old.stats;
+  const { uid, gid } = old.stats;
   const owned = (stats.uid === uid && stats.gid === gid) || (await tryChown(name, Number(uid), Number(gid)));
   if (!owned && stats.gid !== gid) await tryChown(name, -1, Number(gid));
   const attributes = system === null ? [] : await orNotSupported("them", () => system.list(old.name));
   // It may have got one from its directory.
   if (system !== null && !attributes.includes(POSIX_ACL))
     await orNotSupported(POSIX_ACL, () => system.remove(name, POSIX_ACL));
-  // Before the ACLs: chmod rewrites them. Set-user-ID must not pass to another user.
-  await chmod(name, Number(mode & (owned ? 0o7777n : 0o777n)));
+  // Before the ACLs: chmod rewrites them.
+  await chmod(name, modeToKeep(old.stats));
   if (system !== null)
     for (const attribute of attributes.filter((each) => isCopied(each) && !isSuperseded(each, attributes)))
       await orNotSupported(attribute, () => copyAttribute(system, old.name, name, attribute));

@@ -1,7 +1,7 @@
 /**
  * Mode, uid and gid as POSIX sessions see them. A file belongs to the node's user, who has to be able to open it again at any node.
  * So what the storage cannot be told is a label in the extended attribute `user.holdfast.posix`: three numbers of 32 bits,
- * little-endian. Labels are shown, and never enforced.
+ * little-endian. The server never enforces them, but a client's kernel does.
  */
 import type { BigIntStats } from "node:fs";
 import { chmod } from "node:fs/promises";
@@ -10,6 +10,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import type { PosixLabels, VfsAttributes, VfsStat } from "./api.js";
 import { type ExtendedAttributes, isUnsupported } from "./extended-attributes.js";
 import { storeAttribute, UNREADABLE } from "./metadata.js";
+import { withoutSetId } from "./ownership.js";
 import { allocatedBytes, floorOf, ticksOf } from "./posix-stat.js";
 
 const NAME = "user.holdfast.posix";
@@ -33,22 +34,27 @@ export function isReadOnlyMode(mode: number): boolean {
   return (mode & OWNER_WRITES) === 0;
 }
 
-/** A label counts only while it fits: another protocol or a local program may have changed the file since. */
+/**
+ * A mode that was set counts only while it fits: another protocol or a local program may have changed the file since. That of a
+ * share's root always counts, since the storage never gets it.
+ */
 export function shownMode(
   { mode, directory, readOnly }: Pick<VfsStat, "mode" | "directory" | "readOnly">,
   label?: number,
+  isRoot = false,
 ): number {
+  if (isRoot) return label ?? mode;
   const fits =
     label !== undefined &&
     storedMode(label, directory) === (mode & PERMISSIONS) &&
     (directory || isReadOnlyMode(label) === readOnly);
-  return fits ? label : readOnly ? mode & ~WRITE_BITS : mode;
+  return withoutSetId(fits ? label : readOnly ? mode & ~WRITE_BITS : mode, directory);
 }
 
 /** `stat` is of `stats`, with its DOS attributes. */
-export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels): VfsStat {
+export function withPosix(stat: VfsStat, stats: BigIntStats, labels: PosixLabels, isRoot = false): VfsStat {
   const posix = {
-    mode: shownMode(stat, labels.mode),
+    mode: shownMode(stat, labels.mode, isRoot),
     uid: labels.uid ?? Number(stats.uid),
     gid: labels.gid ?? Number(stats.gid),
     inode: BigInt.asUintN(64, stats.ino),
@@ -75,17 +81,23 @@ export function readLabelsSync(system: ExtendedAttributes | null, name: string):
   }
 }
 
-/** Changes labels and mode of the file or directory that is open under this name. The caller sets the read-only attribute. */
+/**
+ * Changes the POSIX attributes of the file or directory that is open under this name. The caller sets the read-only attribute. A
+ * share's root keeps its mode on the storage: that decides which of the hosts' local users reach the share.
+ */
 export async function setLabels(
   system: ExtendedAttributes | null,
   name: string,
   stats: BigIntStats,
-  { labels: wanted = {}, needsOwner }: VfsAttributes,
+  { labels: asked = {}, needsOwner }: VfsAttributes,
+  isRoot = false,
 ): Promise<void> {
   const directory = stats.isDirectory();
+  // Not stored either: a node of an earlier release would show the bits.
+  const wanted = { ...asked, mode: asked.mode && withoutSetId(asked.mode, directory) };
   // A directory goes on handing down its group.
   const kept = directory ? Number(stats.mode) & SET_GROUP_ID : 0;
-  const mode = wanted.mode === undefined ? undefined : storedMode(wanted.mode, directory) | kept;
+  const mode = wanted.mode === undefined || isRoot ? undefined : storedMode(wanted.mode, directory) | kept;
   const readOnly = !directory && isReadOnlyMode(wanted.mode ?? OWNER_WRITES);
   const unlabelled = {
     mode: mode === undefined ? undefined : shownMode({ mode, directory, readOnly }),

@@ -105,7 +105,7 @@ export class PosixVfs implements Vfs {
         const stats = await lstat(name, { bigint: true });
         checkKind(stats, this.walk.device, what, options?.posix);
         const [marked, descriptor] = await Promise.all([
-          this.withMetadata(name, stats, options),
+          this.withMetadata(name, stats, options, path === ""),
           // After a failure the caller asks again, and gets the error.
           options?.withDescriptor ? this.extended?.readDescriptor(name).catch(() => undefined) : undefined,
         ]);
@@ -160,7 +160,11 @@ export class PosixVfs implements Vfs {
   }
 
   link(from: string, to: string): Promise<void> {
-    return this.between(from, to, `link ${from} to ${to}`, link);
+    const what = `link ${from} to ${to}`;
+    return this.between(from, to, what, async (source, target) => {
+      this.snapshots.checkNotAbove(to, what);
+      await link(source, target);
+    });
   }
 
   rename(from: string, to: string): Promise<void> {
@@ -188,7 +192,11 @@ export class PosixVfs implements Vfs {
 
   symlink(path: string, target: string): Promise<void> {
     this.guard.check();
-    return this.at(path, `symlink ${path}`, (name) => symlink(target, name));
+    const what = `symlink ${path}`;
+    return this.at(path, what, async (name) => {
+      this.snapshots.checkNotAbove(path, what);
+      await symlink(target, name);
+    });
   }
 
   readLink(path: string): Promise<string> {
@@ -222,7 +230,8 @@ export class PosixVfs implements Vfs {
       if (Object.keys(change).length > 0) await this.extended?.change(name, change);
       if (attributes.readOnly !== undefined) await setReadOnly(name, stats, attributes.readOnly);
       if (attributes.mode !== undefined) await chmod(name, attributes.mode);
-      if (labels !== undefined) await setLabels(await extendedAttributes(), name, stats, attributes);
+      if (labels !== undefined)
+        await setLabels(await extendedAttributes(), name, stats, attributes, path === "");
       if (labels?.mode !== undefined && stats.isFile())
         await this.extended?.markReadOnly(name, isReadOnlyMode(labels.mode));
       if (setsTimes) await setTimesIfOwner(name, () => this.setTimes(name, attributes));
@@ -398,13 +407,18 @@ export class PosixVfs implements Vfs {
     });
   }
 
-  private withMetadata(name: string, stats: BigIntStats, options?: StatOptions): VfsStat | Promise<VfsStat> {
+  private withMetadata(
+    name: string,
+    stats: BigIntStats,
+    options?: StatOptions,
+    isRoot = false,
+  ): VfsStat | Promise<VfsStat> {
     const plain = toVfsStat(stats);
     if (options?.bare || this.extended === null) return options?.posix ? withPosix(plain, stats, {}) : plain;
     const marked = this.extended.readLater(name).then((info) => withDosInfo(plain, info));
     if (!options?.posix) return marked;
     const labels = extendedAttributes().then((system) => readLabels(system, name));
-    return Promise.all([marked, labels]).then(([stat, read]) => withPosix(stat, stats, read));
+    return Promise.all([marked, labels]).then(([stat, read]) => withPosix(stat, stats, read, isRoot));
   }
 
   private async inDirectory<T>(path: string, what: string, use: (name: string) => Promise<T>): Promise<T> {

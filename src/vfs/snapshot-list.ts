@@ -1,7 +1,10 @@
+import { constants } from "node:fs";
 import { lstat, readdir, readFile } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { isWithin } from "../runtime/is-within.js";
+import { realPathOf } from "../runtime/real-path.js";
 import { errnoOf } from "../wire/errno.js";
+import { HoldfastError } from "../wire/errors.js";
 import { snapshotToken } from "../wire/paths.js";
 import { extendedAttributes } from "./extended-attributes.js";
 import { fileError } from "./posix-errors.js";
@@ -14,6 +17,7 @@ import {
   snapshotPattern,
   timeInName,
 } from "./snapshot-pattern.js";
+import { trustedPath } from "./trusted-path.js";
 
 /** The snapshots of one share. */
 export class Snapshots {
@@ -35,7 +39,9 @@ export class Snapshots {
     const { pattern } = this;
     const { directory, prefix, suffix, below } = pattern;
     if (leavesSnapshot(pattern)) return this.none(`${below} leads out of each snapshot`);
-    const entries = await readdir(directory, { withFileTypes: true }).catch((error: unknown) => {
+    const real = await this.realDirectory().catch((error: unknown) => HoldfastError.from(error));
+    if (real instanceof HoldfastError) return this.none(real.message);
+    const entries = await readdir(real, { withFileTypes: true }).catch((error: unknown) => {
       if (errnoOf(error) === "ENOENT") return null;
       this.problem = `${directory} cannot be read (${errnoOf(error)})`;
       throw fileError(error, "the directory of snapshots");
@@ -46,7 +52,7 @@ export class Snapshots {
     const own = await this.withoutForeign(matching);
     const roots = new Map<string, string>();
     for (const name of own) {
-      const path = join(directory, name);
+      const path = join(real, name);
       const ms =
         timeInName(name.slice(prefix.length)) ||
         timeInName(name) ||
@@ -63,11 +69,19 @@ export class Snapshots {
     return [...roots.keys()];
   }
 
-  /** Null: there is no such snapshot, or the share did not exist then. */
+  /** A path without symbolic links. Null: there is no such snapshot, or the share did not exist then. */
   async rootOf(token: string): Promise<string | null> {
     if (!this.roots.has(token)) await this.list();
     const root = this.roots.get(token);
-    return root !== undefined && (await isDirectory(root)) ? root : null;
+    return root !== undefined && (await isDirectory(root)) ? trustedPath(root).catch(() => null) : null;
+  }
+
+  /** A directory that has only snapshots may itself be a link: the share's clients cannot use its name. */
+  async realDirectory(): Promise<string> {
+    const { root, pattern } = this;
+    const own = await realPathOf(root);
+    const guarded = hasBareName(pattern) ? join(own, relative(root, pattern.directory)) : null;
+    return trustedPath(pattern.directory, (share, link) => share === own && link === guarded);
   }
 
   private none(problem: string): string[] {
@@ -97,7 +111,8 @@ async function isDirectory(path: string): Promise<boolean> {
 /** Snapper numbers its snapshots, and notes the time beside each, in UTC. */
 async function snapperTime(path: string): Promise<number> {
   if (!/^\d+$/.test(basename(path))) return Number.NaN;
-  const info = await readFile(join(path, "info.xml"), "utf8").catch(() => "");
+  const flag = constants.O_RDONLY | constants.O_NOFOLLOW;
+  const info = await readFile(join(path, "info.xml"), { encoding: "utf8", flag }).catch(() => "");
   return timeInName(/<date>([^<]*)</.exec(info)?.[1] ?? "");
 }
 

@@ -16,8 +16,12 @@ export function snapshotName(mount: Mount | null): string | null {
 }
 
 /** Where a share's snapshots are inside it, by the path as configured and by its real path. Each `directory` is relative. */
-export async function snapshotsInside(root: string, pattern: SnapshotPattern): Promise<SnapshotPattern[]> {
-  const real = [await realPathOf(root), await realPathOf(pattern.directory)] as const;
+export async function snapshotsInside(
+  root: string,
+  pattern: SnapshotPattern,
+  realDirectory: string,
+): Promise<SnapshotPattern[]> {
+  const real = [await realPathOf(root), realDirectory] as const;
   const inside = [[root, pattern.directory] as const, real].filter(([outer, inner]) =>
     isWithin(outer, inner),
   );
@@ -51,11 +55,16 @@ export class SnapshotGuard {
     if (this.isInside(path)) throw denied(`${what}: snapshots are served only as previous versions`);
   }
 
-  /** The same for either name of a rename: it must not carry the snapshots away, or put others in their place. */
-  checkRename(from: string, to: string, what: string): void {
+  /** The same for a directory above them. A link there would lead the node, and the job that takes them, elsewhere. */
+  checkNotAbove(path: string, what: string): void {
     for (const { directory } of this.inside)
-      if ([from, to].some((path) => `${directory}/`.startsWith(`${folded(path)}/`)))
+      if (`${directory}/`.startsWith(`${folded(path)}/`))
         throw denied(`${what}: the share's snapshots are below it`);
+  }
+
+  /** A rename must not carry the snapshots away, or put others in their place. */
+  checkRename(from: string, to: string, what: string): void {
+    for (const path of [from, to]) this.checkNotAbove(path, what);
   }
 
   /** Those names of a directory that are listed. */

@@ -183,10 +183,10 @@ describe("POSIX sessions and the features of others", () => {
   it("a put reaches their handles, keeps the labels, and yields to their locks", async () => {
     const { n1, bob } = await start();
     const client = await new PosixClient(4).open(n1);
-    await client.must({ setAttributes: { ...at("d/f"), posix: { uid: 7, mode: 0o4750 } } });
+    await client.must({ setAttributes: { ...at("d/f"), posix: { uid: 7, mode: 0o1750 } } });
     await bob.must(put("d/f", "first"));
     const open = await client.openFile("d/f");
-    assert.deepEqual([open.info?.posix?.uid, open.info?.posix?.mode], [7, 0o4750]);
+    assert.deepEqual([open.info?.posix?.uid, open.info?.posix?.mode], [7, 0o1750]);
     await bob.must(put("d/f", "second"));
     assert.equal(await client.read(open), "second");
     await client.must(lockOf(open, "owner", 0, 1));

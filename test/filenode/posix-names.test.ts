@@ -139,7 +139,7 @@ for (const features of [{}, { streams: true, followSymlinks: true }])
         unrecorded: true,
       });
       const labels = ({ posix }: v1.IFileInfo) => [posix?.mode, posix?.uid, posix?.gid];
-      assert.deepEqual(labels(open.info ?? {}), [0o4400, 1234, 77]);
+      assert.deepEqual(labels(open.info ?? {}), [0o400, 1234, 77]);
       assert.equal(lstatSync(disk.at("made")).mode & 0o7777, 0o600);
       await one.write(open, 0, "content");
       await bob.refused(ErrorCode.ACCESS_DENIED, bob.openRequest("made"));

@@ -1,5 +1,13 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realRandom } from "../../../src/runtime/index.js";
@@ -60,6 +68,55 @@ describe("the directory of a share's snapshots", () => {
     await assert.rejects(vfs.rename("a", "c"), DENIED);
     await assert.rejects((await open("d/past")).rename("b", "d"), DENIED);
     await vfs.rename("b", "a/b");
+  });
+
+  it("gets no link above it, by any call", async () => {
+    make("photos/c");
+    const vfs = await open("a/b/past_*");
+    await vfs.symlink?.("c/link", "../../payroll");
+    for (const directory of ["a", "a/b"]) {
+      await assert.rejects(async () => vfs.symlink?.(directory, "../payroll"), DENIED);
+      await assert.rejects(vfs.link("c/link", directory), DENIED);
+      await assert.rejects(vfs.rename("c/link", directory), DENIED);
+      await vfs.makeDirectory(directory);
+    }
+  });
+
+  it("is not sought through a link that a client may have made", async () => {
+    make("photos/.holdfast", "photos/docs/past", `payroll/past/${TIME}`);
+    symlinkSync("../payroll", at("photos/a"));
+    const { tokens, problem } = await listing("a/past");
+    assert.deepEqual(tokens, []);
+    assert.match(problem, /photos\/a is a symbolic link that a client may have made/);
+    assert.equal(await (await open("a/past")).stat(`.holdfast-snapshots/${TOKEN}`), null);
+    // Nor does such a link hide files.
+    symlinkSync("docs", at("photos/b"));
+    assert.deepEqual(await names(await open("b/past"), "docs"), ["past"]);
+  });
+
+  it("is sought through a link that no client can have made", async () => {
+    make("photos/.holdfast", `backup/past/${TIME}`);
+    symlinkSync("../backup/past", at("photos/past"));
+    symlinkSync("backup", at("outside"));
+    for (const setting of ["past", "../outside/past"])
+      assert.deepEqual(await listing(setting), { tokens: [TOKEN], problem: "" });
+  });
+
+  it("and its share are not reached through a link in a share above them", async () => {
+    make(".holdfast", `photos/past/${TIME}`, `payroll/past/${TIME}`);
+    writeFileSync(at(`payroll/past/${TIME}/pay`), "");
+    const vfs = await open("past");
+    assert.deepEqual(await names(vfs, ".holdfast-snapshots"), [TOKEN]);
+    renameSync(at("photos"), at("moved"));
+    symlinkSync("payroll", at("photos"));
+    await assert.rejects(vfs.stat(`.holdfast-snapshots/${TOKEN}/pay`), /there is no such snapshot/);
+    await assert.rejects(open("past"), /photos is a symbolic link that a client may have made/);
+  });
+
+  it("shows no snapshot in which such a link has the share's place", async () => {
+    make(`past/${TIME}/.holdfast`, "payroll/b");
+    symlinkSync(at("payroll"), at(`past/${TIME}/a`));
+    assert.equal(await (await open("../past/*/a/b")).stat(`.holdfast-snapshots/${TOKEN}`), null);
   });
 
   it("may have other files, if the setting says which names are snapshots", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { digestOf } from "../../../src/filenode/effects/append.js";
@@ -15,13 +15,14 @@ describe("an append that a survivor takes for half done", () => {
   });
   after(() => rmSync(share, { recursive: true, force: true }));
 
-  for (const [content, pending] of [
-    ["", 1],
-    ["first", 1],
-    ["first, and more", 1],
-    ["written since", 0],
+  for (const [content, pending, isLink] of [
+    ["", 1, false],
+    ["first", 1, false],
+    ["first, and more", 1, false],
+    ["written since", 0, false],
+    ["first", 0, true],
   ] as const)
-    it(`is ${pending ? "left to the node" : "given up"} where the file holds "${content}"`, async () => {
+    it(`is ${pending ? "left to the node" : "given up"} where ${isLink ? "the target of a link" : "the file"} holds "${content}"`, async () => {
       const world = new World();
       const alice = world.client("alice");
       world.connect(alice);
@@ -31,6 +32,8 @@ describe("an append that a survivor takes for half done", () => {
       world.ok({ beginEffect: { fence: world.fence(alice), effect } });
       const file = join(share, handle.path ?? "");
       mkdirSync(dirname(file), { recursive: true });
+      rmSync(file, { force: true });
+      if (isLink) symlinkSync(join(share, "target"), file);
       writeFileSync(file, content);
       const { machine, index } = world;
       const position = { index, term: 1, confState: conf(1), confIndex: 1 };
