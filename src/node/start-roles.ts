@@ -334,6 +334,7 @@ async function startFileNode(
       ...rights.warnings,
       ...snapshots.warnings(config.shares),
       ...stuckEffects(fileNode.core).warnings,
+      ...served.all.flatMap(({ warning }) => warning ?? []),
     ],
     shareStates: () => shareStates(served.all, lease.doubts),
     shareSpace: spaceReader(shares, runtime.scheduler),

@@ -3,6 +3,7 @@ import { chownSync, chmodSync, mkdirSync, rmdirSync } from "node:fs";
 import { dirname } from "node:path";
 import type { NodeConfig } from "../../node/config.js";
 import { LOCAL_TYPES } from "../../vfs/local-storage.js";
+import { openRootWarning } from "../../vfs/shares/open-root.js";
 import { quoted } from "../../wire/shell.js";
 import { type Account, asUser, type Change } from "./changes.js";
 import type { Site } from "./plan.js";
@@ -30,8 +31,8 @@ export function shareDirectories({ shares }: NodeConfig, site: Site, account: Ac
 export function openShares({ shares }: NodeConfig, account: Account): string[] {
   return shares.flatMap(({ name, path, acls }) => {
     const mode = acls ? tryAs(account, "stat", "--format=%a", `${path}/.`).stdout.trim() : "";
-    if (mode === "" || (Number.parseInt(mode, 8) & 0o011) === 0) return [];
-    return `warning: share ${name} has ACLs, but its directory has mode ${mode}: local users reach its files past them. Next: chmod 700 ${quoted(path)}`;
+    const warning = mode === "" ? null : openRootWarning(name, path, Number.parseInt(mode, 8));
+    return warning === null ? [] : `warning: ${warning}`;
   });
 }
 

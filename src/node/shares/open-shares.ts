@@ -82,6 +82,9 @@ export function monitorFactory(parts: ShareParts): (share: Share) => ShareMonito
       get acceptIncoherent() {
         return current().acceptIncoherent ?? false;
       },
+      get hasAcls() {
+        return current().acls ?? false;
+      },
       contentRejection: async () => (await parts.located?.(share)) || sambaAclRejection(path, current()),
     });
   };

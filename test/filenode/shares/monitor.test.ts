@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ShareOwnership, type ShareRegister } from "../../../src/vfs/shares/share-ownership.js";
@@ -53,6 +53,7 @@ describe("the keeper of a share", () => {
       fileIds: { fileIds: () => null, choose: async () => {} },
       budget: new ThreadBudget(8),
       acceptIncoherent,
+      hasAcls: node === "with-acls",
     });
     monitors.push(monitor);
     await monitor.start();
@@ -82,6 +83,20 @@ describe("the keeper of a share", () => {
     await writeFile(join(path, "file"), "1");
     await until("the share is served", 20_000, () => monitor.unserved === "");
     assert.equal((await monitor.vfs.stat("file"))?.size, 1);
+  });
+
+  it("warns while a share with ACLs lets other local users in, and serves it", async () => {
+    await mkdir(path);
+    await chmod(path, 0o750);
+    const [monitor, plain] = [await keep("with-acls"), await keep("n2")];
+    await until("it warns", 20_000, () => monitor.warning !== null && plain.unserved === "");
+    assert.match(
+      monitor.warning ?? "",
+      /^share demo has ACLs, but its directory has mode 750: .* chmod 700 /,
+    );
+    assert.deepEqual([monitor.unserved, monitor.doubts, plain.warning], ["", [], null]);
+    await chmod(path, 0o700);
+    await until("it warns no more", 20_000, () => monitor.warning === null);
   });
 
   it("does not take the bare mount point for the share, and goes on once it is mounted again", async () => {
