@@ -20,9 +20,12 @@ export const SEGMENT_BYTES = 1024 * 1024;
 /** Of one node: some 200,000 names, or those of as many starts. */
 export const KEPT_BYTES = 8 * SEGMENT_BYTES;
 export const KEPT_SEGMENTS = 32;
+/** Of one file, in one search. A client adds one with each rename. */
+export const RECORDS_SEARCHED_MAX = 256;
 /** An open file would keep the share from being unmounted. */
 const IDLE_MS = 2_000;
 const NEWLINE = 0x0a;
+const COMMA = 0x2c;
 
 /** The segment that this process appends to. */
 interface Segment {
@@ -37,7 +40,7 @@ export class NameLog {
   private segment: Segment | null = null;
   private idle: Timer | null = null;
   /** By name, the newest first. They are read at the first search, and from then on only where they grow. */
-  private read = new Map<string, Buffer>();
+  private read = new Map<string, Records>();
 
   constructor(
     private readonly vfs: () => Vfs,
@@ -54,14 +57,12 @@ export class NameLog {
   /** The names of a file that any node has recorded, the newest first. */
   async *entriesOf(fileId: string): AsyncGenerator<Entry> {
     await this.runs.run("read", () => this.catchUp());
-    const start = `[${JSON.stringify(fileId)},`;
-    for (const bytes of this.read.values())
-      for (
-        let at = bytes.lastIndexOf(start);
-        at >= 0;
-        at = at === 0 ? -1 : bytes.lastIndexOf(start, at - 1)
-      ) {
-        const entry = entryAt(bytes, at);
+    const start = Buffer.from(`[${JSON.stringify(fileId)},`);
+    let left = RECORDS_SEARCHED_MAX;
+    for (const records of this.read.values())
+      for (const line of records.mayBeginWith(start)) {
+        if (left-- === 0) return;
+        const entry = entryOf(line, fileId);
         if (entry !== null) yield entry;
       }
   }
@@ -120,14 +121,14 @@ export class NameLog {
   }
 
   private async catchUp(): Promise<void> {
-    const read = new Map<string, Buffer>();
+    const read = new Map<string, Records>();
     for (const { name, size } of await this.segments().catch(() => [])) {
-      const known = this.read.get(name) ?? Buffer.alloc(0);
+      const known = this.read.get(name) ?? new Records();
       const length = Math.min(size, 2 * SEGMENT_BYTES) - known.length;
+      // Each read gives the event loop a turn, so one turn indexes one segment at most.
       const more = length > 0 ? await this.readAt(name, known.length, length).catch(() => null) : null;
-      // A record that is being written is read again.
-      const whole = more?.subarray(0, more.lastIndexOf(NEWLINE) + 1);
-      read.set(name, whole?.length ? Buffer.concat([known, whole]) : known);
+      if (more !== null) known.add(more);
+      read.set(name, known);
     }
     this.read = read;
   }
@@ -142,13 +143,53 @@ export class NameLog {
   }
 }
 
-/** Null: it is no record. */
-function entryAt(bytes: Buffer, at: number): Entry | null {
+/** What has been read of a segment, with an index by file id: any client can ask for ids that do not exist. */
+class Records {
+  private bytes = Buffer.alloc(0);
+  /** By a hash of the file id: the number of its newest record. */
+  private readonly newest = new Map<number, number>();
+  /** By the number of a record: its offset, and the record before it with the same hash. */
+  private readonly offsets: number[] = [];
+  private readonly previous: number[] = [];
+
+  get length(): number {
+    return this.bytes.length;
+  }
+
+  /** A record that is being written is left out, and read again. */
+  add(more: Uint8Array): void {
+    const from = this.length;
+    const bytes = (this.bytes = Buffer.concat([this.bytes, more.subarray(0, more.lastIndexOf(NEWLINE) + 1)]));
+    for (let at = from; at < bytes.length; at = bytes.indexOf(NEWLINE, at) + 1) {
+      const hash = hashOfId(bytes, at);
+      this.previous.push(this.newest.get(hash) ?? -1);
+      this.newest.set(hash, this.offsets.push(at) - 1);
+    }
+  }
+
+  /** The newest first. */
+  *mayBeginWith(start: Buffer): Generator<string> {
+    for (let i = this.newest.get(hashOfId(start, 0)) ?? -1; i >= 0; i = this.previous[i] ?? -1) {
+      const at = this.offsets[i];
+      yield this.bytes.toString("utf8", at, this.bytes.indexOf(NEWLINE, at));
+    }
+  }
+}
+
+/** Of a record up to its first comma. It has 30 bits, which V8 keeps without an allocation. */
+function hashOfId(bytes: Buffer, from: number): number {
+  let hash = 0;
+  for (let at = from; at < bytes.length && bytes[at] !== COMMA && bytes[at] !== NEWLINE; at++)
+    hash = (Math.imul(hash, 131) + (bytes[at] ?? 0)) & 0x3fff_ffff;
+  return hash;
+}
+
+/** Null: it is no record of this file. */
+function entryOf(line: string, fileId: string): Entry | null {
   try {
-    const [, directoryId, name] = JSON.parse(
-      bytes.toString("utf8", at, bytes.indexOf(NEWLINE, at)),
-    ) as unknown[];
-    return typeof directoryId === "string" && typeof name === "string" ? { directoryId, name } : null;
+    const [id, directoryId, name] = JSON.parse(line) as unknown[];
+    const isRecord = id === fileId && typeof directoryId === "string" && typeof name === "string";
+    return isRecord ? { directoryId, name } : null;
   } catch {
     return null;
   }

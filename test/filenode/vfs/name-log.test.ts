@@ -2,7 +2,13 @@ import assert from "node:assert/strict";
 import { MemoryShare } from "../../../src/testing/memory/memory-share.js";
 import { type MemoryFaults, MemoryVfs } from "../../../src/testing/memory/memory-vfs.js";
 import { Prng } from "../../../src/testing/sim/prng.js";
-import { KEPT_BYTES, KEPT_SEGMENTS, NameLog, SEGMENT_BYTES } from "../../../src/vfs/name-log.js";
+import {
+  KEPT_BYTES,
+  KEPT_SEGMENTS,
+  NameLog,
+  RECORDS_SEARCHED_MAX,
+  SEGMENT_BYTES,
+} from "../../../src/vfs/name-log.js";
 import { ErrorCode, HoldfastError } from "../../../src/wire/errors.js";
 import { TestTime } from "../world.js";
 
@@ -54,6 +60,34 @@ describe("the log of names", () => {
     isFull = false;
     await log.append("a", { directoryId: "", name: "f" });
     assert.deepEqual(await namesOf(log, "a"), ["f"]);
+  });
+
+  it("gives only the newest names of a file that was renamed without end", async () => {
+    const log = logAt("n1");
+    const names = Array.from({ length: RECORDS_SEARCHED_MAX + 1 }, (_, i) => `${i}`);
+    await log.append("b", { directoryId: "", name: "f" });
+    await Promise.all(names.map((name) => log.append("a", { directoryId: "", name })));
+    assert.deepEqual([await namesOf(log, "a"), await namesOf(log, "b")], [names.slice(1).reverse(), ["f"]]);
+  });
+
+  it("searches a full segment for an unknown id about as fast as an empty one", async () => {
+    const log = logAt("n1");
+    const idOf = (i: number) => `${i.toString(36)}-dfe3k2m9x0a1`;
+    const cpuOfMisses = async () => {
+      await namesOf(log, "first");
+      const before = process.cpuUsage();
+      for (let i = 0; i < 200; i++) assert.deepEqual(await namesOf(log, idOf(1e6 + i)), []);
+      return process.cpuUsage(before).user;
+    };
+    const best = async () => Math.min(await cpuOfMisses(), await cpuOfMisses(), await cpuOfMisses());
+    await log.append(idOf(0), { directoryId: "", name: "f" });
+    const small = await best();
+    await Promise.all(
+      Array.from({ length: 60_000 }, (_, i) => log.append(idOf(i), { directoryId: "", name: "f" })),
+    );
+    const large = await best();
+    assert.ok(large < 3 * small + 10_000, `${large} us, against ${small} us`);
+    assert.deepEqual(await namesOf(log, idOf(59_999)), ["f"]);
   });
 
   it("skips damaged records", async () => {
