@@ -12,9 +12,9 @@ import { parentOf } from "../vfs/paths.js";
 import { access } from "../wire/access.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { readDescriptor } from "../vfs/directory.js";
-import { fileOfStream } from "../wire/paths.js";
+import { fileOfStream, isRemoved } from "../wire/paths.js";
 
-/** Substitute for a descriptor that cannot be read. */
+/** Substitute for a descriptor that cannot be read, or told. */
 const NOBODY: Descriptor = { control: 0, owner: null, group: null, dacl: [] };
 
 /** By their bytes, so an entry is never stale. Most files of a share have one of a few. */
@@ -70,6 +70,8 @@ export class Permissions {
       const value = stored === undefined ? await readDescriptor(this.vfs, path) : stored;
       if (value !== null) return storedDescriptor(value);
       if (path === "") return OPEN_TO_ALL;
+      // The directory that it inherited from is not known any more. Its handles keep their access.
+      if (isRemoved(path)) return NOBODY;
       const parent = await this.descriptorOf(parentEntry(path));
       return inherit(parent, parent, directory);
     };
@@ -107,26 +109,32 @@ export class Permissions {
     throw this.denied(parent.path, `may not add a ${directory ? "directory" : "file"}`);
   }
 
-  /** For access-based enumeration: the stats of a directory's entries, with null for those that the user may not read. */
+  /**
+   * The stats of a directory's entries, with null for those that the user may not see. A link shows its target's size and times, so
+   * it takes the right to a stat of that. With access-based enumeration each entry takes the right to read it.
+   */
   async visible(
     path: string,
     names: readonly string[],
     stats: readonly (VfsStat | null)[],
+    isAccessBased: boolean,
   ): Promise<(VfsStat | null)[]> {
     const shown: (VfsStat | null)[] = [];
     // One at a time: a listing must not take all threads of the share.
     for (const [i, stat] of stats.entries()) {
       const inside = stat?.link?.target ?? `${path === "" ? "" : `${path}/`}${names[i]}`;
-      shown.push(
-        stat !== null && (await this.maySee({ path: inside, directory: stat.directory })) ? stat : null,
-      );
+      const needed = isAccessBased ? VISIBLE : stat?.link ? access.readAttributes : 0;
+      const isChecked = stat !== null && needed !== 0;
+      const isHidden =
+        isChecked && !(await this.has({ path: inside, directory: stat.directory }, needed, isAccessBased));
+      shown.push(isHidden ? null : stat);
     }
     return shown;
   }
 
-  private async maySee(entry: Entry): Promise<boolean> {
+  private async has(entry: Entry, needed: number, ownOnly: boolean): Promise<boolean> {
     try {
-      return ((await this.rightsTo(entry)) & VISIBLE) === VISIBLE;
+      return ((await this.rightsTo(entry, ownOnly ? 0 : needed)) & needed) === needed;
     } catch (error) {
       if (
         error instanceof HoldfastError &&

@@ -13,6 +13,8 @@ import { routedVfs } from "./routed-vfs.js";
 
 /** As Linux's MAXSYMLINKS. */
 export const LINKS_MAX = 40;
+/** Of all links on one way. Each costs a trip to the storage, and a client chooses them. */
+export const LINK_COMPONENTS_MAX = 512;
 
 const UNREACHABLE: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.ACCESS_DENIED,
@@ -36,11 +38,12 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
       })
       .catch(orNull);
 
-  /** The path without links that a link leads to; null if the way leaves the share, or is a loop. */
+  /** The path without links that a link leads to; null if the way leaves the share, is a loop, or is too long. */
   async function targetOf(link: string): Promise<string | null> {
     let at = parentOf(link);
     const rest = [link.slice(at === "" ? 0 : at.length + 1)];
-    for (let links = 0; rest.length > 0; ) {
+    for (let links = 0, components = 0; rest.length > 0; components++) {
+      if (components > LINK_COMPONENTS_MAX) return null;
       const name = rest.shift() ?? "";
       if (name === "" || name === ".") continue;
       if (name === ".." ? at === "" : !isClientName(name)) return null;
@@ -58,14 +61,16 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     return at;
   }
 
-  async function statLink(path: string): Promise<VfsStat | null> {
+  /** A listing shows the target's size and times. The link itself has its own: it is opened without any right to the target. */
+  async function statLink(path: string, shows: "link" | "target"): Promise<VfsStat | null> {
     const link = await linkAt(path);
     if (link === null) return null;
     const target = await targetOf(path);
     const statOf = (path: string) => rejectReservedAlias(posix, path).then(() => posix.stat(path));
     const stat = target === null ? null : await statOf(target).catch(orNull);
     if (target === null || stat === null) return { ...link.own, link: null };
-    return { ...stat, fileId: link.own.fileId, readOnly: false, link: { target, fileId: stat.fileId } };
+    const shown = shows === "target" ? stat : { ...link.own, directory: stat.directory };
+    return { ...shown, readOnly: false, link: { target, fileId: stat.fileId } };
   }
 
   const plain = routedVfs(
@@ -82,14 +87,14 @@ export function withSymlinks(posix: PosixVfs, root: string, vfs: Vfs = posix): V
     stat: (path, options) =>
       options?.posix
         ? plain.stat(path, options)
-        : orLink(path, plain.stat(path, options), () => statLink(path)),
+        : orLink(path, plain.stat(path, options), () => statLink(path, "link")),
     async statAll(path, names, options) {
       if (options?.posix) return plain.statAll(path, names, options);
       const stats = [...(await plain.statAll(path, names))];
       for (const [i, name] of names.entries()) {
         if (stats[i] !== null) continue;
-        const stat = await statLink(path === "" ? name : `${path}/${name}`);
-        stats[i] = stat?.link ? { ...stat, fileId: stat.link.fileId } : null;
+        const stat = await statLink(path === "" ? name : `${path}/${name}`, "target");
+        stats[i] = stat?.link ? stat : null;
       }
       return stats;
     },

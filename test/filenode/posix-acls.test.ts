@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { linkSync, writeFileSync } from "node:fs";
 import type { Ace } from "../../src/acl/descriptor.js";
 import { INHERITABLE } from "../../src/acl/inheritance.js";
 import { encodeNtacl } from "../../src/acl/ntacl.js";
@@ -29,9 +30,9 @@ describe("POSIX sessions on a share with ACLs and access-based enumeration", () 
   const disk = useDiskShare({});
 
   /** Only anna may use the directory `private`. She has its file `f` open. */
-  async function start() {
-    const { n1, alice } = await disk.start();
-    Object.assign(n1.node.core.options, { aclMode: () => "access-based" });
+  async function start(aclMode = "access-based", features = {}) {
+    const { n1, alice } = await disk.start(features);
+    Object.assign(n1.node.core.options, { aclMode: () => aclMode });
     const [anna, ben] = [await new PosixClient(3, "anna").open(n1), await new PosixClient(4, "ben").open(n1)];
     const setAcl = (path: string, ...dacl: Ace[]) =>
       n1.vfs.setAttributes(path, { descriptor: encodeNtacl({ control: 0, owner: ANNA, group: null, dacl }) });
@@ -99,6 +100,34 @@ describe("POSIX sessions on a share with ACLs and access-based enumeration", () 
       lockOf(open, "owner", 0, 1),
     ])
       await ben.refused(ACCESS_DENIED, request);
+  });
+
+  it("a removed file without a descriptor does not get the permissions of the share's root", async () => {
+    const { anna, ben, setAcl } = await start();
+    await setAcl("private", allow(ANNA), allow(BEN, READS));
+    writeFileSync(disk.at("private/a"), "text");
+    linkSync(disk.at("private/a"), disk.at("private/b"));
+    const open = await ben.openFile("private/a", { desiredAccess: access.readData });
+    const writing = await anna.openFile("private/a");
+    await anna.must({ remove: at("private/a") });
+    for (const change of [{ posix: { mode: 0o400 } }, { size: 0 }, { modified: { ms: 1 } }])
+      await ben.refused(ACCESS_DENIED, { setAttributes: { handle: open.handle ?? null, ...change } });
+    await anna.must({ setAttributes: { handle: writing.handle ?? null, size: 2 } });
+    assert.equal(await ben.read(open), "te");
+  });
+
+  it("their links show other sessions nothing of a file that those may not stat", async () => {
+    const { alice, ben, setAcl } = await start("on", { followSymlinks: true });
+    await ben.must({ symlink: { ...at("peek"), target: "private/f" } });
+    const listed = async (more = {}) =>
+      (await alice.must({ list: { ...at(""), ...more } })).list?.entries?.find(({ name }) => name === "peek")
+        ?.size;
+    assert.deepEqual([await listed(), await listed({ names: ["peek"] })], [undefined, undefined]);
+    const desiredAccess = access.delete | access.readAttributes;
+    const { info } = await alice.openFile("peek", { desiredAccess });
+    assert.equal(info?.size, "private/f".length);
+    await setAcl("private", allow(ANNA), allow(localSid("", "alice"), access.readData));
+    assert.equal(await listed(), "text".length);
   });
 
   it("a size takes a time along only with the right to write attributes", async () => {

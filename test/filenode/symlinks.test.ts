@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, symlinkSync, writeFileSync } from "node:fs";
+import { LINK_COMPONENTS_MAX } from "../../src/vfs/symlinks.js";
 import { access } from "../../src/wire/access.js";
 import { ErrorCode } from "../../src/wire/errors.js";
 import { v1 } from "../../src/wire/index.js";
@@ -35,6 +36,15 @@ describe("symbolic links", () => {
       await bob.refused(ErrorCode.SHARING_VIOLATION, bob.openRequest(path, plain));
     await bob.openFile("links/current/new");
     assert.deepEqual(readdirSync(share.at("2026")), ["new", "plan"]);
+  });
+
+  it("are followed through a limited number of components", async () => {
+    const { alice } = await share.start();
+    const padded = (components: number) => `${"./".repeat(components - 2)}2026/plan`;
+    symlinkSync(padded(LINK_COMPONENTS_MAX), share.at("longest"));
+    symlinkSync(padded(LINK_COMPONENTS_MAX + 1), share.at("longer"));
+    assert.equal(await alice.read(await alice.openFile("longest", plain)), "plan");
+    await alice.refused(ErrorCode.ACCESS_DENIED, alice.openRequest("longer", plain));
   });
 
   it("lead nowhere else", async () => {

@@ -80,13 +80,13 @@ async function listDirectory(
   { vfs, share, path }: Place,
   request: v1.IListRequest,
 ): Promise<Reply> {
-  const hiding =
-    core.aclMode(share) === "access-based" ? await permissionsOn(core, call, { share, vfs }) : null;
+  const aclMode = core.aclMode(share);
+  const permissions = aclMode === "off" ? null : await permissionsOn(core, call, { share, vfs });
+  const isHiding = aclMode === "access-based";
   const entriesOf = async (names: readonly string[]): Promise<v1.IFileInfo[]> => {
-    if (request.namesOnly && hiding === null && !request.names?.length)
-      return names.map((name) => ({ name }));
+    if (request.namesOnly && !isHiding && !request.names?.length) return names.map((name) => ({ name }));
     const all = await vfs.statAll(path, names);
-    const stats = hiding === null ? all : await hiding.visible(path, names, all);
+    const stats = (await permissions?.visible(path, names, all, isHiding)) ?? all;
     const isIndexed = call.session.record.posix && !request.namesOnly;
     const shown = isIndexed ? await indexed(core, { vfs, share, path }, names, stats) : stats;
     return shown.flatMap((stat, i) => {
@@ -99,7 +99,7 @@ async function listDirectory(
     core.admitReply(call.session);
     return { list: { entries } };
   }
-  const limitMax = request.namesOnly && hiding === null ? limits.namesPageMax : limits.pageMax;
+  const limitMax = request.namesOnly && !isHiding ? limits.namesPageMax : limits.pageMax;
   const limit = Math.min(request.limit || limitMax, limitMax);
   // A client that does not use cached listings continues after its last entry: it needs one on each page but
   // the last.
@@ -113,9 +113,9 @@ async function listDirectory(
     const entries = await entriesOf(names);
     after = read.at(-1) ?? after;
     core.admitReply(call.session);
-    if (more && (kept === null || hiding !== null) && entries.length === 0) continue;
+    if (more && (kept === null || isHiding) && entries.length === 0) continue;
     // The last name that was read may be a hidden one.
-    if (hiding !== null) after = entries.at(-1)?.name ?? request.after ?? "";
+    if (isHiding) after = entries.at(-1)?.name ?? request.after ?? "";
     if (!more && kept !== null) core.listings.close(kept.id);
     return { list: { entries, more, after, listing: kept?.id ?? 0 } };
   }
