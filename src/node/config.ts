@@ -2,11 +2,14 @@ import { dirname, resolve } from "node:path";
 import type { z } from "zod";
 import { isLoopback, isUnspecified, parseAddress } from "../wire/address.js";
 import { HoldfastError } from "../wire/errors.js";
+import { nearest } from "../wire/nearest.js";
 import { configSchema } from "./config-schema.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 import { crossCheckOptions, defaultLeaseMarginMs, optionsSchema } from "./options.js";
 import { findPath } from "./paths.js";
 import { principalOf, withPrincipals } from "./principals.js";
+import { problemOf } from "./schema/problems.js";
+import { respelled } from "./schema/spellings.js";
 import { readYamlFile } from "./yaml-file.js";
 
 type ParsedConfig = z.infer<typeof configSchema>;
@@ -39,14 +42,25 @@ function reject(what: string, next = NEXT): never {
  */
 export function loadConfig(sources: ConfigSources, content?: Buffer): NodeConfig {
   const raw = sources.file === undefined ? {} : readYaml(sources.file, content);
-  for (const [key, value] of Object.entries(sources.env)) applyEnvironment(raw, key, value);
-  for (const setting of sources.settings) applySetting(raw, setting);
+  const labels = new Map<string, string>();
+  const overrides = [
+    ...Object.entries(sources.env).flatMap(([key, value]) => overrideOfVariable(key, value) ?? []),
+    ...overridesOfFlags(sources.settings),
+  ];
+  for (const { path, text, label } of overrides) {
+    setPath(raw, path, text);
+    labels.set(path, label);
+  }
   if (sources.file === undefined && Object.keys(raw).length === 0)
     reject(
       "a node requires a configuration",
       "holdfast node --config FILE, with deploy/n1.yaml as an example",
     );
-  return checkConfig(raw, sources.file === undefined ? process.cwd() : dirname(resolve(sources.file)));
+  return checkConfig(
+    raw,
+    sources.file === undefined ? process.cwd() : dirname(resolve(sources.file)),
+    labels,
+  );
 }
 
 function readYaml(file: string, content?: Buffer): Record<string, unknown> {
@@ -58,15 +72,25 @@ function readYaml(file: string, content?: Buffer): Record<string, unknown> {
   }
 }
 
+/** A field that the environment or a flag sets. */
+interface Override {
+  readonly path: string;
+  readonly text: string;
+  /** What an error calls it. */
+  readonly label: string;
+}
+
 /** HOLDFAST_NODE_DATA=/x sets `data`, HOLDFAST_NODE_OPTIONS_LEASEMS sets `options.leaseMs`: any leaf of the schema. */
-function applyEnvironment(raw: Record<string, unknown>, key: string, value: string | undefined): void {
+function overrideOfVariable(key: string, value: string | undefined): Override | null {
   const prefix = "HOLDFAST_NODE_";
-  if (!key.startsWith(prefix) || value === undefined || isOfService(key, value)) return;
-  const path = settablePaths().find(
-    (each) => each.replaceAll(".", "_").toUpperCase() === key.slice(prefix.length),
-  );
+  if (!key.startsWith(prefix) || value === undefined || isOfService(key, value)) return null;
+  const variableOf = (path: string) => prefix + path.replaceAll(".", "_").toUpperCase();
+  const path = settablePaths().find((each) => variableOf(each) === key);
   if (path === undefined) {
-    reject(`environment variable ${key} names no setting`, settingsLike(key.slice(prefix.length)));
+    reject(
+      `environment variable ${key} names no setting`,
+      settingsLike(key.slice(prefix.length), variableOf),
+    );
   }
   const unquoted = /^(["'])(.*)\1$/s.exec(value)?.[2];
   if (unquoted !== undefined)
@@ -74,7 +98,7 @@ function applyEnvironment(raw: Record<string, unknown>, key: string, value: stri
       `environment variable ${key} is ${value}: the quotes are part of the value`,
       `write ${key}=${unquoted}`,
     );
-  setPath(raw, path, value);
+  return { path, text: value, label: `environment variable ${key}` };
 }
 
 /**
@@ -89,18 +113,34 @@ function isOfService(key: string, value: string): boolean {
   );
 }
 
-function applySetting(raw: Record<string, unknown>, setting: string): void {
-  const equals = setting.indexOf("=");
-  if (equals < 1) reject(`--set ${setting}: expected path=value`, "for example --set options.leaseMs=2000");
-  const path = setting.slice(0, equals);
-  if (!settablePaths().includes(path)) {
-    reject(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
+/** Lists that are given twice add up. */
+function overridesOfFlags(settings: readonly string[]): Override[] {
+  const texts = new Map<string, string>();
+  for (const setting of settings) {
+    const [, path, space, given = ""] = /^\s*([^=]*[^=\s])(\s*)=(.*)$/s.exec(setting) ?? [];
+    if (path === undefined)
+      reject(`--set ${setting}: expected path=value`, "for example --set options.leaseMs=2s");
+    if (!settablePaths().includes(path))
+      reject(`--set ${setting}: there is no setting ${path}`, settingsLike(path));
+    const [text, before] = [space ? given.trim() : given, texts.get(path)];
+    const isList = path === "dav.trustedProxies" || path === "dav.corsOrigins";
+    if (before !== undefined && before !== text && !isList)
+      reject(`--set ${path} is given twice`, "give it once");
+    texts.set(path, before !== undefined && isList ? `${before},${text}` : text);
   }
-  setPath(raw, path, setting.slice(equals + 1));
+  return [...texts].map(([path, text]) => ({ path, text, label: `--set ${path}` }));
 }
 
-/** The next step after an unknown setting: those of its section. */
-function settingsLike(unknown: string): string {
+/** The next step after an unknown setting: the one that was meant, or those of its section. */
+function settingsLike(unknown: string, spelled = (path: string) => path): string {
+  const last = (path: string) => path.replace(/.*\./, "");
+  const meant =
+    nearest(
+      unknown,
+      settablePaths().filter((path) => path.includes(".") || !/[._[]/.test(unknown)),
+    ) ??
+    settablePaths().find((path) => last(path).toLowerCase() === unknown.toLowerCase().replaceAll("_", ""));
+  if (meant !== undefined) return `write ${spelled(meant)}, if that was meant`;
   const [section = ""] = unknown.toLowerCase().split(/[._[]/);
   const like = settablePaths().filter((path) => path.startsWith(`${section}.`));
   if (section === "options") return "docs/reference/configuration.md lists the options";
@@ -108,7 +148,8 @@ function settingsLike(unknown: string): string {
   return "set it in the configuration file; docs/reference/configuration.md lists the fields";
 }
 
-function settablePaths(): string[] {
+/** The fields that the environment and `--set` can give. */
+export function settablePaths(): string[] {
   return [
     "name",
     "data",
@@ -147,20 +188,30 @@ function setPath(raw: Record<string, unknown>, path: string, text: string): void
     if (typeof next !== "object" || next === null) directory[part] = {};
     directory = directory[part] as Record<string, unknown>;
   }
-  directory[last] = /^-?\d+$/.test(text) && parts[0] === "options" ? Number(text) : scalar(text, last);
+  directory[last] = text;
 }
 
-function scalar(text: string, field: string): unknown {
-  if (field === "trustedProxies" || field === "corsOrigins")
-    return text.split(/[\s,]+/).filter((each) => each !== "");
-  if (field !== "insecure" && field !== "deferCommits") return text;
-  return text === "true" ? true : text === "false" ? false : text;
+function respelledConfig(given: unknown): unknown {
+  try {
+    return respelled(configSchema, given);
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error;
+    return reject(`configuration: shares: ${error.message}`, error.extras.next);
+  }
 }
 
-/** Checks a configuration that was read; relative paths count from `directory`. */
-export function checkConfig(raw: unknown, directory: string): NodeConfig {
+/** Checks a configuration that was read; relative paths count from `directory`. `labels` name the flags and variables behind fields. */
+export function checkConfig(
+  given: unknown,
+  directory: string,
+  labels: ReadonlyMap<string, string> = new Map(),
+): NodeConfig {
+  const raw = respelledConfig(given);
   const parsed = configSchema.safeParse(raw);
-  if (!parsed.success) return reject(describe(parsed.error.issues, raw));
+  if (!parsed.success)
+    return reject(
+      `configuration: ${problemOf(configSchema, raw, parsed.error.issues, { examples: EXAMPLES, labels })}`,
+    );
   const config = parsed.data;
   if ((raw as { options?: { leaseMarginMs?: number } }).options?.leaseMarginMs === undefined)
     config.options.leaseMarginMs = defaultLeaseMarginMs(config.options.leaseMs);
@@ -341,33 +392,6 @@ export function checkShares(config: Pick<ParsedConfig, "shares">, hasDomain = fa
       );
   }
 }
-
-/** The first problem in words; a person mends one at a time. */
-function describe(issues: readonly z.core.$ZodIssue[], raw: unknown): string {
-  const [issue] = issues;
-  if (issue === undefined) return "configuration: not valid";
-  const more = issues.length > 1 ? ` (and ${issues.length - 1} more)` : "";
-  const path = issue.path.map(String).join(".");
-  if (issue.code === "unrecognized_keys") {
-    return `configuration: ${path === "" ? "" : `${path}: `}there is no field ${issue.keys.join(", ")}${more}`;
-  }
-  let value: unknown = raw;
-  for (const part of issue.path) value = (value as Record<PropertyKey, unknown> | undefined)?.[part];
-  const example = EXAMPLES.get(path.replaceAll(/\.\d+/g, ""));
-  const like = example === undefined || issue.code !== "invalid_type" ? "" : `, such as ${example}`;
-  if (value === undefined) return `configuration: ${path} is missing: it is required${like}${more}`;
-  const kind = issue.code === "invalid_type" ? KINDS[issue.expected] : undefined;
-  const why = kind === undefined ? issue.message : `it must be ${kind}${like}`;
-  const isLong = issue.code === "too_big" && Array.isArray(value) && path.endsWith(".nfs");
-  return `configuration: ${path} is ${isLong ? "too long" : JSON.stringify(value)}: ${why}${more}`;
-}
-
-/** Zod's types in YAML's words. */
-const KINDS: Readonly<Record<string, string>> = {
-  array: "a list",
-  object: "a mapping",
-  boolean: "true or false",
-};
 
 const MEMBER = '{ name: n1, raftId: 1, grpc: "10.77.0.1:7401", http: "10.77.0.1:7501" }';
 const EXAMPLES = new Map([

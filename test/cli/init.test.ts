@@ -81,12 +81,37 @@ describe("holdfast init", () => {
     assert.deepEqual(modes(), [0o600, 0o600, 0o600]);
   });
 
+  it("turns a section off only for a written null, and says so once", async () => {
+    await run();
+    edit("  smb:\n    # encrypt: true\n  dav: null\n  options: { leaseMs: 2s }\n");
+    await refresh();
+    await refresh();
+    const { smb, dav, options } = configOf("n1");
+    assert.deepEqual([smb?.listen, dav, options.leaseMs], ["0.0.0.0:445", undefined, 2_000]);
+    assert.deepEqual(said.match(/turns \w+ off/g), ["turns dav off"]);
+    assert.match(read("cluster.yaml"), /# encrypt: true/);
+  });
+
+  it("says where a key of cluster.yaml belongs", async () => {
+    await run();
+    const plan = read("cluster.yaml");
+    for (const [line, meant] of [
+      ["nfs: 2049", "ports.nfs or settings.nfs"],
+      ["vip: 192.0.2.9", "virtualIp"],
+      ["shares: []", "settings.shares"],
+      ["dnsName: [a.test]", "dnsNames"],
+    ]) {
+      writeFileSync(at("cluster", "cluster.yaml"), `${plan}${line}\n`);
+      await assert.rejects(refresh(), (error: Error) => error.message.endsWith(`(did you mean ${meant}?)`));
+    }
+  });
+
   it("sets up NFS, with its rule, only when asked", async () => {
     await assert.rejects(run({ nfs: ["192.0.2.0/24=group:staff"] }), {
-      message: /^the account in --nfs is "group:staff"/,
+      message: /^--nfs: "group:staff" cannot be an export's account/,
     });
     await assert.rejects(run({ nfs: ["office=user:anna"] }), {
-      message: /^the network in --nfs is "office"/,
+      message: /^--nfs: "office" is not a network/,
     });
     await run({ nfs: ["192.0.2.0/24=user:anna"] });
     const { nfs, shares } = configOf("n2");

@@ -28,4 +28,31 @@ describe("the flags of shares add and shares set", () => {
       null,
     ]);
   });
+
+  it("take values as people type them, and as shares list prints them", () => {
+    assert.deepEqual(
+      [
+        "hidden=yes",
+        "sizeBytes = 500G",
+        "handleTimeoutMs=2s",
+        "users=user:anna user:ben",
+        "users=all",
+        "writers=none",
+      ].map(set),
+      [true, 500 * 2 ** 30, 2_000, ["user:anna", "user:ben"], null, []],
+    );
+    for (const text of ["::1(ro)=anna", "[{ from: '::1', as: anna, readOnly: true }]", "[::1](ro)=user:anna"])
+      assert.deepEqual(set(`nfs=${text}`), [{ from: "::1", as: "user:anna", readOnly: true }]);
+    assert.throws(() => settingsFrom({ networks: ["nas"] }), {
+      message: '--networks: "nas" is not a network',
+    });
+  });
+
+  it("add up lists, and reject other values that are given twice", () => {
+    assert.deepEqual(settingsFrom({ users: ["user:b", "user:c"], set: ["users=user:a"] }), {
+      users: ["user:a", "user:b", "user:c"],
+    });
+    for (const flags of [{ set: ["hidden=yes", "hidden=no"] }, { users: ["all", "user:a"] }])
+      assert.throws(() => settingsFrom(flags), /is given twice/);
+  });
 });

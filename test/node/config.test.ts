@@ -161,10 +161,13 @@ describe("node configuration", () => {
     for (const proxy of ["proxy.example", "10.0.0.0/33", "::/129", "10.0.0.1:80", "10.0.0.0/"])
       assert.match(
         rejection(withDav({ trustedProxies: [proxy] })).message,
-        /dav\.trustedProxies\.0 .* an IP address/,
+        /dav\.trustedProxies has .* an IP address/,
       );
     for (const origin of ["*", "null", "a.example", "https://a.example/"])
-      assert.match(rejection(withDav({ corsOrigins: [origin] })).message, /dav\.corsOrigins\.0 .* an origin/);
+      assert.match(
+        rejection(withDav({ corsOrigins: [origin] })).message,
+        /dav\.corsOrigins has .* an origin/,
+      );
     const file = fileURLToPath(new URL("../../../deploy/n1.yaml", import.meta.url));
     const env = { HOLDFAST_NODE_DAV_TRUSTEDPROXIES: "10.0.0.1, ::1" };
     const { dav } = loadConfig({ file, env, settings: ["users=users", "dav.listen=127.0.0.1:7701"] });

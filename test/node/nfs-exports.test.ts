@@ -49,16 +49,19 @@ describe("NFS exports", () => {
     const as = (account: string) => ({ nfs: [{ ...ANNA, as: account }] });
     const many = (length: number) => ({ nfs: Array.from({ length }, () => ANNA) });
     const rejected: [share: object, RegExp, more?: object][] = [
-      [as("group:staff"), /nfs.0.as is "group:staff": one account, not a group: write user:NAME$/],
+      [
+        as("group:staff"),
+        /demo: nfs: entry 1: as is "group:staff": one account, not a group: write user:NAME$/,
+      ],
       [as("sid:S-1-5-21-1-2-3-1104"), /a local user, as user:NAME/],
       [as("user:OFFICE\\anna"), /a local user, as user:NAME/],
-      [as("anna"), /user:NAME, or anonymous$/],
+      [as("cert:anna"), /user:NAME, or anonymous$/],
       [as("user:"), /user:NAME, or anonymous$/],
       [{ nfs: [ANNA], encrypt: true }, /demo: nfs cannot be used with encrypt/],
       [{ nfs: [ANNA], continuouslyAvailable: false }, /demo: nfs cannot be used with continuouslyAvailable/],
       [{}, /fence.copyOnTakeover/, { fence: { copyOnTakeover: true } }],
       [{ nfs: [ANNA] }, /fence.copyOnTakeover/, { fence: { copyOnTakeover: true }, nfs: undefined }],
-      [many(limits.nfsExportsMax + 1), /shares.0.nfs is too long: at most 256 entries/],
+      [many(limits.nfsExportsMax + 1), /demo: nfs is too long: at most 256 entries/],
     ];
     for (const [share, message, more] of rejected) assert.throws(() => configOf(share, more), { message });
     for (const share of [many(limits.nfsExportsMax), as("anonymous"), { nfs: [], encrypt: true }])

@@ -69,7 +69,7 @@ export async function addHost(given: CliContext, word: string, options: AddHostO
     address: parseAddress(grpcAddress)?.host,
   }));
   const raw = { ...before, hosts: [...others, host], lastRaftId: Math.max(lastRaftId, host.raftId) };
-  const plan = await withFlags([[/^hosts\.\d+\.(\w+)/, "the host's $1"]], () =>
+  const plan = await withFlags([[/^hosts: [^:]*: (\w+)/, "the host's $1"]], () =>
     checkPlan(raw, "holdfast add-host --help"),
   );
   await directory.check(plan, host);

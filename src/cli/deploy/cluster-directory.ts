@@ -10,9 +10,10 @@ import {
 } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { stringify } from "yaml";
+import { isMap, isScalar, stringify } from "yaml";
 import { useTls } from "../../admin/endpoint.js";
 import { checkConfig, type NodeConfig } from "../../node/config.js";
+import { isMapping } from "../../node/schema/structure.js";
 import { readYamlDocument, readYamlFile } from "../../node/yaml-file.js";
 import { isWithin } from "../../runtime/is-within.js";
 import { Authority } from "../certs/authority.js";
@@ -54,8 +55,28 @@ export class ClusterDirectory {
   }
 
   read(): Plan {
-    const raw = readYamlFile(this.planFile, NAME_IT);
-    return checkPlan(raw, `correct ${this.planFile}`);
+    const document = readYamlDocument(this.planFile, NAME_IT);
+    // YAML reads a key whose lines are all commented out as null too. Only a written null turns a section off.
+    const isBlank = (node: unknown) => isScalar(node) && node.value === null && node.source === "";
+    const settings = document.get("settings", true);
+    if (isBlank(settings)) document.set("settings", document.createNode({}));
+    else if (isMap(settings)) settings.items = settings.items.filter(({ value }) => !isBlank(value));
+    return checkPlan(document.toJS(), `correct ${this.planFile}`);
+  }
+
+  /** The sections that a host's bundle has now, and that the plan would leave out. */
+  sectionsLostBy(plan: Plan): string[] {
+    const lost = plan.hosts.flatMap((host) => {
+      const after = configOf(plan, host);
+      try {
+        const before = readYamlFile(join(this.bundleOf(host), "node.yaml"), NAME_IT);
+        return Object.keys(before).filter((key) => isMapping(before[key]) && !(key in after));
+      } catch {
+        // There is no bundle yet, or none that a node could have read.
+        return [];
+      }
+    });
+    return [...new Set(lost)].filter((key) => key !== "options" && key !== "labels");
   }
 
   /** The configuration that a host would get. Throws what its node would reject. */

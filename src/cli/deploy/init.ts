@@ -54,17 +54,17 @@ export interface InitOptions {
 const HELP = "holdfast init --help";
 /** The flags behind the fields of the plan and of the configuration. */
 const FLAGS = [
-  [/^hosts\.\d+\.(\w+)/, "the $1 in --host"],
-  [/^cluster\.members is .*: Too big.*/, "--host is given more than 9 times"],
+  [/^hosts: [^:]*: (\w+)/, "the $1 in --host"],
+  [/^cluster\.members is too long.*/, "--host is given more than 9 times"],
   [/^(storage|mount|uid)\b/, "--$1"],
   [/^virtualIp/, "--vip"],
   [/^vrrp\.id/, "--vrrp-id"],
-  [/^dnsNames\.\d+/, "--dns-name"],
+  [/^dnsNames has/, "--dns-name is"],
   [/^cluster\.id/, "--name"],
   ...NFS_FLAGS,
-  [/^shares\.\d+\.(\w+)/, "the $1 in --share"],
+  [/^shares: [^:]*: (name|path)(?= is)/, "the $1 in --share"],
   [/^fence\.gluster\.volume/, "--gluster-volume"],
-  [/^fence\.command(\.\d+)?/, "--fence-command"],
+  [/^fence\.command/, "--fence-command"],
 ] as const;
 /** Those without a default that describe a new cluster. */
 const OF_PLAN = [
@@ -114,6 +114,10 @@ export async function init(
   const carried = directory.carriedFiles(plan);
   if (!options.refresh) directory.create("--dir");
   const changesVrrp = plan.hosts.length > 1 && directory.changesVrrp(plan);
+  for (const section of directory.sectionsLostBy(plan))
+    context.say(
+      `warning: this refresh turns ${section} off: the bundles had it, and cluster.yaml no longer gives it`,
+    );
   directory.save(plan);
   for (const warning of plan.hosts.flatMap((host) => directory.writeBundle(plan, host))) context.say(warning);
 

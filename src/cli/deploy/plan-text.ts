@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Document, isMap, isScalar, isSeq } from "yaml";
+import { isMapping } from "../../node/schema/structure.js";
 
 /** Makes `document` say `after` where it said `before`. What has not changed keeps its comments, anchors and layout. */
 export function updateDocument(
@@ -21,8 +22,4 @@ export function updateDocument(
     );
   } else if (isScalar(node) && typeof after !== "object") node.value = after;
   else document.setIn(path, document.createNode(after));
-}
-
-function isMapping(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -1,6 +1,10 @@
 import { isIP, isIPv6 } from "node:net";
 import { z } from "zod";
+import { configSchema } from "../../node/config-schema.js";
 import { name } from "../../node/schema/fields.js";
+import { problemOf, type Wording } from "../../node/schema/problems.js";
+import { respelled } from "../../node/schema/spellings.js";
+import { fieldsOf } from "../../node/schema/structure.js";
 import { isUnspecified } from "../../wire/address.js";
 import { HoldfastError } from "../../wire/errors.js";
 import { usageError } from "../usage-error.js";
@@ -20,51 +24,94 @@ const dnsName = z.string().refine(isDnsName, "a DNS name, such as files.example.
 
 const hostSchema = z.strictObject({
   // Certificates and bundles are named after hosts, beside these.
-  name: name.refine(
-    (text) => !["ca", ADMIN, "certs", "data"].includes(text) && !text.endsWith(".yaml"),
-    "a reserved name",
-  ),
-  address: z.string().refine(isAddress, "an IP address, without a port"),
-  /** For its certificate. */
-  dnsName: dnsName.optional(),
-  raftId: z.number().int().min(1),
-  /** Added to the running cluster. */
-  join: z.boolean().optional(),
+  name: name
+    .refine(
+      (text) => !["ca", ADMIN, "certs", "data"].includes(text) && !text.endsWith(".yaml"),
+      "a reserved name",
+    )
+    .describe("The name of the host's node, and of its bundle."),
+  address: z
+    .string()
+    .refine(isAddress, "an IP address, without a port")
+    .describe("The IP address at which the other hosts reach it."),
+  dnsName: dnsName.optional().describe("A DNS name for its certificate."),
+  raftId: z.number().int().min(1).describe("Its Raft id, which is never used twice."),
+  join: z
+    .boolean()
+    .optional()
+    .describe("The host was added to the running cluster. `holdfast add-host` sets it."),
 });
 
 /** What `install` needs to know besides the node's configuration. */
 export const siteSchema = z.strictObject({
-  storage: z.enum(["ceph", "gluster", "nfs", "other", "local"], "ceph, gluster, nfs, other or local"),
-  mount: z.string().regex(/^\/\P{Cc}+$/u, "an absolute path other than /"),
-  uid: z.number().int().min(0).max(0xffff_fffe, "a uid below 4294967295"),
-  virtualIp: z.union([z.ipv4(), z.cidrv4()], "an IPv4 address, with or without a prefix length").optional(),
+  storage: z
+    .enum(["ceph", "gluster", "nfs", "other", "local"], "ceph, gluster, nfs, other or local")
+    .describe("The kind of storage, which `install` checks the mount against. `local` is for one host."),
+  mount: z
+    .string()
+    .regex(/^\/\P{Cc}+$/u, "an absolute path other than /")
+    .describe("Where every host mounts the storage. Shares are below it."),
+  uid: z
+    .number()
+    .int()
+    .min(0)
+    .max(0xffff_fffe, "a uid below 4294967295")
+    .describe("The uid of the service user on all hosts, which owns new files."),
+  virtualIp: z
+    .union([z.ipv4(), z.cidrv4()], "an IPv4 address, with or without a prefix length")
+    .optional()
+    .describe(
+      "The IPv4 address for clients that keepalived moves between the hosts, with or without a prefix length.",
+    ),
 });
 
-const planSchema = siteSchema.extend({
-  name: z.string(),
-  hosts: z.array(hostSchema).min(1),
-  /** Without it, hosts use multicast and the default id: those that run must not be cut off by a refresh. */
+/** Every field of cluster.yaml. docs/reference/cluster-yaml.md is made from it. */
+export const planSchema = siteSchema.extend({
+  name: z.string().describe("The cluster's name, which becomes `cluster.id` of its nodes."),
+  hosts: z
+    .array(hostSchema)
+    .min(1)
+    .describe("The hosts. Add one to a running cluster with `holdfast add-host`."),
+  // No default: hosts that run must not be cut off by a refresh.
   vrrp: z
     .strictObject({
-      id: z.int(VRRP_IDS).min(1, VRRP_IDS).max(255, VRRP_IDS).optional(),
-      unicast: z.boolean().default(true),
+      id: z
+        .int(VRRP_IDS)
+        .min(1, VRRP_IDS)
+        .max(255, VRRP_IDS)
+        .optional()
+        .describe(
+          "The VRRP router id, unique in the network. Default: from the last byte of the virtual IP.",
+        ),
+      unicast: z
+        .boolean()
+        .default(true)
+        .describe("Hosts send VRRP to each other's addresses, not by multicast."),
     })
-    .optional(),
-  /** By which clients reach the cluster; in every host's certificate. */
-  dnsNames: z.array(dnsName).optional(),
-  /** A Raft id is never used twice, so this outlives its host. */
-  lastRaftId: z.number().int(),
-  /** Without `nfs`, NFS is off. */
+    .optional()
+    .describe("How keepalived's hosts find each other. If unset, by multicast and with the default id."),
+  dnsNames: z
+    .array(dnsName)
+    .optional()
+    .describe("Names by which clients reach the cluster. They are in every host's certificate."),
+  lastRaftId: z
+    .number()
+    .int()
+    .describe("The highest Raft id that a host ever had. `holdfast add-host` raises it."),
   ports: z.strictObject({
-    grpc: port,
-    http: port,
-    smb: port,
-    dav: port,
-    console: port,
-    nfs: port.optional(),
+    grpc: port.describe("The port of gRPC, for commands, programs and the other nodes."),
+    http: port.describe("The port of health checks and metrics."),
+    smb: port.describe("The port of SMB."),
+    dav: port.describe("The port of WebDAV."),
+    console: port.describe("The port of the web console."),
+    nfs: port.optional().describe("The port of NFS, usually 2049. If unset, NFS is off."),
   }),
-  /** Part of every node's configuration, where it is checked. */
-  settings: z.record(z.string(), z.unknown()),
+  settings: z
+    .record(z.string(), z.unknown())
+    .describe(
+      "Fields of [every node's configuration](configuration.md), such as `shares` and `fence`. The fields of `cluster`, `tls`, `smb`, `nfs`, `dav` and `console` " +
+        "are added to those that `init` writes; any other field replaces what it writes. A written `null`, as in `smb: null`, turns a section off. A key with nothing after it changes nothing.",
+    ),
 });
 
 /** A cluster as its operator described it. All bundles are made from it. */
@@ -73,12 +120,11 @@ export type PlannedHost = Plan["hosts"][number];
 export type Site = z.infer<typeof siteSchema>;
 
 /** Throws one line about the first thing that is wrong. */
-export function checked<T>(schema: z.ZodType<T>, raw: unknown, next: string): T {
-  const { data, error } = schema.safeParse(raw, { reportInput: true });
+export function checked<T>(schema: z.ZodType<T>, given: unknown, next: string, wording?: Wording): T {
+  const raw = respelled(schema, given);
+  const { data, error } = schema.safeParse(raw);
   if (error === undefined) return data;
-  const { path = [], input, message } = error.issues[0] ?? {};
-  const value = typeof input === "object" || input === undefined ? "" : ` is ${JSON.stringify(input)}`;
-  throw usageError(`${path.join(".") || "the file"}${value}: ${message}`, next);
+  throw usageError(problemOf(schema, raw, error.issues, wording), next);
 }
 
 /** Runs a check of fields that were typed as flags, and names those in its error. */
@@ -97,14 +143,12 @@ export async function withFlags<T>(
 }
 
 /** For `withFlags`. */
-export const NFS_FLAGS = [
-  [/^shares\.\d+\.nfs\.\d+\.from/, "the network in --nfs"],
-  [/^shares\.\d+\.nfs\.\d+\.as/, "the account in --nfs"],
-  [/^shares\.\d+\.nfs/, "--nfs"],
-] as const;
+export const NFS_FLAGS = [[/^shares: [^:]*: nfs/, "--nfs"]] as const;
 
 export function checkPlan(raw: unknown, next: string): Plan {
-  const plan = checked(planSchema, raw, next);
+  const plan = checked(planSchema, raw, next, {
+    elsewhere: [...fieldsOf(configSchema).keys()].map((key) => `settings.${key}`),
+  });
   if (plan.storage === "local" && plan.hosts.length > 1)
     throw usageError(
       "several hosts cannot share local storage",

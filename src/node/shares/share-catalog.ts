@@ -4,6 +4,7 @@ import { isWithin } from "../../runtime/is-within.js";
 import { leavesSnapshot, snapshotPattern, subjectOf } from "../../vfs/snapshot-pattern.js";
 import type { v1 } from "../../wire/index.js";
 import { checkShares, type NodeConfig } from "../config.js";
+import { problemOf } from "../schema/problems.js";
 import { shareSchema } from "../schema/share.js";
 import { type Aliases, type Withheld, withoutOverlaps } from "./overlap.js";
 
@@ -92,13 +93,14 @@ export function definedShare(
   const fields = JSON.parse(definition) as Partial<Share>;
   if (fields.path === undefined && inFile === undefined)
     throw new Error("it is not in this node's configuration file");
-  const { data: share, error } = shareSchema.safeParse({
+  const raw = {
     path: inFile?.path,
     ...(inFile?.adopt === undefined ? {} : { adopt: inFile.adopt }),
     ...fields,
     name,
-  });
-  if (error) throw new Error(error.issues.map(({ path, message }) => [...path, message].join(": "))[0]);
+  };
+  const { data: share, error } = shareSchema.safeParse(raw);
+  if (error) throw new Error(problemOf(shareSchema, raw, error.issues));
   if (
     fields.path !== undefined &&
     !(isAbsolute(share.path) && roots.some((root) => isWithin(root, share.path)))
