@@ -8,9 +8,13 @@ const WORD_BYTES_MAX = 64 * 1024;
 
 /**
  * Waits beside a node for the end of its process, and tells the coordinators: they need not wait for the node's lease then. A watchdog that is not there, or
- * hangs, costs no more than that time.
+ * hangs, costs no more than that time. `reports` holds the reports in flight.
  */
-export async function startWatchdog(directory: string, say: (line: string) => void): Promise<Server> {
+export async function startWatchdog(
+  directory: string,
+  say: (line: string) => void,
+  reports = new Set<Promise<void>>(),
+): Promise<Server> {
   const path = watchdogSocket(directory);
   if (process.platform !== "win32") rmSync(path, { force: true });
   const server = createServer((socket) => {
@@ -28,10 +32,12 @@ export async function startWatchdog(directory: string, say: (line: string) => vo
       }
       // It has given its sessions away in order: there is no end to report.
       if (word === null) return;
-      reportEnd(word).then(
+      const report = reportEnd(word).then(
         (told) => say(`${word.node} ended: ${told} of ${word.coordinators.length} coordinators know`),
         (error: unknown) => say(`${word.node} ended, and its end was not reported: ${String(error)}`),
       );
+      reports.add(report);
+      void report.then(() => reports.delete(report));
     });
   });
   await new Promise<void>((resolve, reject) => {

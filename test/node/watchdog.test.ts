@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import {
   closeSync,
   existsSync,
@@ -243,6 +244,25 @@ describe("the companion of a node", function () {
         reported,
       );
     });
+
+  it("ends on SIGTERM, and reports nothing of a node that lives", async () => {
+    const { heard, word } = await cluster();
+    const child = await deployed();
+    await node(word);
+    child.kill("SIGTERM");
+    assert.deepEqual(await once(child, "exit"), [0, null]);
+    assert.deepEqual([heard, existsSync(endedFile(directory))], [[], false]);
+  });
+
+  it("completes a report in flight before it ends on SIGTERM", async () => {
+    const { heard, word } = await cluster();
+    // The signal comes while the share is synced.
+    writeFileSync(join(directory, "sync"), "#!/bin/sh\nkill -TERM $PPID\n", { mode: 0o755 });
+    const exited = once(await deployed(), "exit");
+    (await node({ ...word, writesBack: ["/the/share"] })).kill("SIGKILL");
+    assert.deepEqual(await exited, [0, null]);
+    assert.deepEqual(heard, [{ node: "n1", secret: "00" }]);
+  });
 
   it("takes at most 50 MB, and does no work while nothing happens", async () => {
     const { word } = await cluster();
