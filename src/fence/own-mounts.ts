@@ -29,6 +29,15 @@ const RETRY_MS = 200;
 const AFTER_FAILURE_MS = 10_000;
 const AFTER_WARNING_MS = 60_000;
 
+/** A container cannot mount. Kubernetes, podman and deploy/Dockerfile set these variables; a service of systemd has neither. */
+function containerCure(node: string, env: NodeJS.ProcessEnv): string | null {
+  if (env["KUBERNETES_SERVICE_HOST"])
+    return `delete the pod of ${node}, and every other pod on its host that uses the volume: a restarted container gets the same mount`;
+  if (env["container"])
+    return `stop the containers of ${node} and its watchdog, mount the storage again on their host, and start them`;
+  return null;
+}
+
 /** A node's side of a built-in fence: nothing is served from a mount before the log knows how to evict it. */
 export class OwnMounts {
   private readonly current = new Map<string, { readonly identity: string; readonly point: string }>();
@@ -96,10 +105,8 @@ export class OwnMounts {
     if (Number(eviction?.revision ?? 0) <= this.workedRevision) return problems;
     const points = new Set([...this.current.values()].map(({ point }) => quoted(point)));
     const commands = [...points].map((point) => `umount -l ${point}; mount ${point}`).join("; ");
-    return [
-      `its mount was evicted (failover ${eviction?.id}); on ${node}: ${commands || "mount -a"}`,
-      ...problems,
-    ];
+    const cure = containerCure(node, process.env) ?? `on ${node}: ${commands || "mount -a"}`;
+    return [`its mount was evicted (failover ${eviction?.id}); ${cure}`, ...problems];
   }
 
   private isCurrent(identity: string): boolean {
