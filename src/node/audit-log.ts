@@ -3,8 +3,9 @@ import { stat } from "node:fs/promises";
 import { text } from "node:stream/consumers";
 import { type Audit, type AuditEntry, entryBelow } from "../runtime/audit.js";
 import type { Clock, Log, PromMeter } from "../runtime/index.js";
-import { LogSink } from "../runtime/log-sink.js";
+import { LogSink, STDOUT } from "../runtime/log-sink.js";
 import { ErrorCode, HoldfastError } from "../wire/errors.js";
+import { printableJson } from "../wire/format.js";
 import { shorten } from "../wire/text.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
@@ -27,6 +28,8 @@ interface AuditParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Pick<PromMeter, "count" | "describe">;
+  /** The sink of the node's log, if that goes to standard output. */
+  readonly stdout?: LogSink | undefined;
 }
 
 /** The audit log of a node, one JSON line for each entry; undefined where the configuration asks for none. */
@@ -49,6 +52,7 @@ export function openAuditLog(
 export class AuditLog implements Audit {
   private readonly sink: LogSink;
   private readonly trees = new Set<Promise<void>>();
+  private readonly dropped = (lines: number) => this.parts.meter.count(DROPPED, lines);
 
   constructor(
     private readonly node: string,
@@ -58,9 +62,10 @@ export class AuditLog implements Audit {
     const { meter } = parts;
     meter.describe(DROPPED, "Audit log lines dropped because the disk could not keep up");
     meter.count(DROPPED, 0);
-    this.sink = new LogSink({ file, mode: 0o640 }, AUDIT_BUFFER_BYTES_MAX, (lines) =>
-      meter.count(DROPPED, lines),
-    );
+    this.sink =
+      file === STDOUT
+        ? (parts.stdout ?? new LogSink(1, AUDIT_BUFFER_BYTES_MAX, this.dropped))
+        : new LogSink({ file, mode: 0o640 }, AUDIT_BUFFER_BYTES_MAX, this.dropped);
   }
 
   note(entry: AuditEntry): void {
@@ -83,11 +88,19 @@ export class AuditLog implements Audit {
   private write(entry: AuditEntry, wallMs: number): void {
     const time = new Date(wallMs).toISOString();
     const address = entry.address.replace(/^::ffff:(?=.*\.)/i, "");
-    this.sink.write(`${JSON.stringify({ time, node: this.node, ...entry, address }, shortened)}\n`);
+    const line = `${JSON.stringify({ time, node: this.node, ...entry, address }, shortened)}\n`;
+    // Standard output may be a terminal.
+    this.sink.write(this.file === STDOUT ? printableJson(line) : line, AUDIT_BUFFER_BYTES_MAX, this.dropped);
   }
 
   /** The last whole lines of the file, oldest first. */
   async recent(): Promise<string[]> {
+    if (this.file === STDOUT)
+      throw new HoldfastError(
+        ErrorCode.PRECONDITION_FAILED,
+        `the audit log of ${this.node} goes to standard output`,
+        { next: "read it in the logs of its container or service" },
+      );
     try {
       const found = await stat(this.file);
       // Reading a pipe would take the lines from its collector.
@@ -121,7 +134,7 @@ export class AuditLog implements Audit {
   async close(): Promise<void> {
     await Promise.all(this.trees);
     await this.sink.flush();
-    this.sink.close();
+    if (this.sink !== this.parts.stdout) this.sink.close();
   }
 }
 

@@ -15,6 +15,7 @@ import { dataDirectoryProblem, storeProblem } from "./data-directory.js";
 import { AccountCheck, ANONYMOUS } from "./principals.js";
 import { type ExportUsers, exportWarnings } from "./shares/nfs-exports.js";
 import { withoutOverlaps } from "./shares/overlap.js";
+import { STDOUT } from "../runtime/log-sink.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
 
 /**
@@ -96,7 +97,7 @@ function namedAlike({ shares }: NodeConfig): string[] {
 
 /** Whether this user could append to the audit log, as far as that shows without making it. */
 function auditProblem({ audit, data }: NodeConfig): string[] {
-  if (audit === undefined) return [];
+  if (audit === undefined || audit.file === STDOUT) return [];
   const { file } = audit;
   // A start makes the data directory first.
   if (dirname(file) === data && !existsSync(data)) return [];

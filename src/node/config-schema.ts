@@ -160,8 +160,14 @@ export const configSchema = z.strictObject({
     .default({})
     .describe("Free-form labels for this node, shown by `holdfast nodes -o wide`."),
   logLevel: z.enum(["debug", "info", "warn", "error"]).default("info").describe("The log level."),
+  logTo: z
+    .enum(["file", "stdout"])
+    .default("file")
+    .describe("Where the log goes: to the file `log` in the data directory, or to standard output."),
   audit: z
-    .strictObject({ file: z.string().min(1).describe("The audit log file, on a local disk.") })
+    .strictObject({
+      file: z.string().min(1).describe("The audit log file, on a local disk, or `/dev/stdout`."),
+    })
     .optional()
     .describe("Writes an audit log: one JSON line for each open, change, denial and operator action."),
   fence: fenceSchema

@@ -158,6 +158,7 @@ export function settablePaths(): string[] {
     "deferCommits",
     "insecure",
     "logLevel",
+    "logTo",
     "users",
     "smb.listen",
     "nfs.listen",

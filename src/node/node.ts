@@ -99,7 +99,7 @@ export async function startNode(
   prepareDataDirectory(config.data);
   const log = openLog({
     level: config.logLevel,
-    target: { file: join(config.data, "log") },
+    target: config.logTo === "stdout" ? 1 : { file: join(config.data, "log") },
     base: { node: config.name, cluster: config.cluster.id, pid: process.pid },
     bytesMax: config.options.logBufferBytesMax,
   });
@@ -135,7 +135,8 @@ async function assemble(
   if (certificates !== null) undo.add("watching certificates", certificates.watch(realScheduler));
   const meter = new PromMeter();
   describeMetrics(meter);
-  const audit = openAuditLog(config, { clock: realClock, log, meter });
+  const stdout = config.logTo === "stdout" ? log.sink : undefined;
+  const audit = openAuditLog(config, { clock: realClock, log, meter, stdout });
   undo.add("audit log", () => audit?.close());
   const runtime: Runtime = {
     clock: realClock,

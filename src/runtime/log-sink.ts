@@ -5,6 +5,9 @@ import { promisify } from "node:util";
 /** Where lines go: 1 (stdout), 2 (stderr), or a file that is appended to. */
 export type LogTarget = 1 | 2 | { readonly file: string; readonly mode?: number };
 
+/** As a file in the configuration. It is not opened by that name, which fails for a socket and for another user's pipe. */
+export const STDOUT = "/dev/stdout";
+
 const NEWLINE = 0x0a;
 const RETRY_MS = 50;
 /** An unread pipe must not hold up an exit for longer. */
@@ -55,11 +58,14 @@ export class LogSink {
     return this.#dropped;
   }
 
-  /** Takes one line with its newline. Never throws, never blocks. */
-  write(line: string): void {
+  /**
+   * Takes one line with its newline. Never throws, never blocks. A second writer names its own limit, and counts the lines
+   * that it loses to it.
+   */
+  write(line: string, bytesMax = this.#bytesMax, onDropped = (lines: number) => this.#drop(lines)): void {
     const bytes = Buffer.from(line);
     const queued = this.#socket === null ? this.#waitingBytes : this.#socket.writableLength;
-    if (this.#closed || queued + bytes.length > this.#bytesMax) return this.#drop(1);
+    if (this.#closed || queued + bytes.length > bytesMax) return onDropped(1);
     if (this.#socket !== null) {
       this.#socket.write(bytes);
       return;
@@ -73,13 +79,15 @@ export class LogSink {
 
   /** Resolves when what was written is out, or after a moment. */
   async flush(): Promise<void> {
-    if (this.#socket !== null || (this.#waiting.length === 0 && !this.#writing)) return;
+    if (!this.#socket?.writableLength && this.#waiting.length === 0 && !this.#writing) return;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, FLUSH_WITHIN_MS);
-      this.#idle.push(() => {
+      const wake = (): void => {
         clearTimeout(timer);
         resolve();
-      });
+      };
+      if (this.#socket === null) this.#idle.push(wake);
+      else this.#socket.write("", wake);
     });
   }
 

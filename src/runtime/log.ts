@@ -18,6 +18,8 @@ export interface LogOptions {
 
 /** The process's log: JSON lines `{level, time, ...fields, msg}`. */
 export interface ProcessLog extends Log {
+  /** For other lines to the same target: two sinks would write into each other's lines. */
+  readonly sink: LogSink;
   /** Lines that were dropped because they were not read. */
   droppedLines(): number;
   /** Resolves when everything is out or after a short wait. */
@@ -41,6 +43,7 @@ export function openLog(options: LogOptions): ProcessLog {
     { write: (line) => sink.write(printableJson(line)) },
   );
   return Object.assign(new PinoLog(logger), {
+    sink,
     droppedLines: () => sink.droppedLines,
     flush: () => sink.flush(),
     reopen: () => sink.reopen(),

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -36,6 +37,31 @@ describe("the audit log", function () {
       /audit\.file is .*, which cannot be opened/,
     );
   });
+
+  for (const [kind, rest] of [
+    ["socket", ""],
+    ["pipe", "| cat"],
+  ])
+    it(`shares standard output with the log, a ${kind}, and neither writes into a line of the other`, () => {
+      const from = (path: string) => JSON.stringify(new URL(`../../src/${path}.js`, import.meta.url).href);
+      const script = `import { openLog } from ${from("runtime/log")};
+        import { AuditLog } from ${from("node/audit-log")};
+        const log = openLog({ level: "info", target: 1 });
+        const meter = { describe() {}, count() {} };
+        const audit = new AuditLog("n1", "/dev/stdout", { clock: { wallMs: Date.now }, log, meter, stdout: log.sink });
+        for (let i = 0; i < 60; i++) {
+          audit.note({ ...${JSON.stringify(entry)}, path: "x".repeat(4000) });
+          log.info({ text: "y".repeat(4000) }, "line");
+        }
+        await audit.close();
+        log.info({ error: await audit.recent().catch(String) }, "last");
+        for (let i = 0; i < 300; i++) await log.flush();`;
+      const shell = ["-c", `"$0" --input-type=module -e "$1" ${rest}`, process.execPath, script];
+      const lines = execFileSync("sh", shell, { encoding: "utf8" }).trimEnd().split("\n");
+      const parsed = lines.map((line) => JSON.parse(line) as { action?: string; error?: string });
+      assert.deepEqual([parsed.length, parsed.filter(({ action }) => action).length], [121, 60]);
+      assert.match(parsed.at(-1)?.error ?? "", /audit log of n1 goes to standard output/);
+    });
 
   it("keeps a field up to its limit, and shortens a longer one", async () => {
     const file = join(directory, "audit");
