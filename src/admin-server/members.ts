@@ -3,6 +3,7 @@ import { ErrorCode, HoldfastError } from "../wire/errors.js";
 import { v1 } from "../wire/index.js";
 import { quoted } from "../wire/shell.js";
 import { memberOf, movedMember } from "./member-request.js";
+import { replaceMember } from "./replace-member.js";
 
 /** The Raft group as this node sees it; only the leader knows each member's progress. */
 export function listMembers(replica: Replica): v1.IListMembersReply {
@@ -133,6 +134,8 @@ const ACTIONS: readonly string[] = [
 
 /** Changes a member's addresses, not the Raft configuration. */
 const UPDATE = "update";
+/** Several changes of it. */
+const REPLACE = "replace";
 
 async function moveMember(replica: Replica, asked: v1.IMemberRecord): Promise<v1.IListMembersReply> {
   const member = movedMember(asked, [...replica.state.members()]);
@@ -149,12 +152,16 @@ export async function changeMembers(
 ): Promise<v1.IListMembersReply> {
   const action = request.action ?? "";
   if (action === UPDATE) return moveMember(replica, request.member ?? {});
+  if (action === REPLACE) {
+    await replaceMember(replica, request.member?.name ?? "", used);
+    return listMembers(replica);
+  }
   if (!ACTIONS.includes(action)) {
     throw new HoldfastError(
       ErrorCode.INVALID_ARGUMENT,
       `there is no member action ${JSON.stringify(action)}`,
       {
-        next: `use one of ${[...ACTIONS, UPDATE].join(", ")}`,
+        next: `use one of ${[...ACTIONS, UPDATE, REPLACE].join(", ")}`,
       },
     );
   }

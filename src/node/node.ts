@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { useSecurity } from "../admin/endpoint.js";
 import { LeaderLog } from "../admin-server/explain/leader-log.js";
 import { NodeNotes } from "../admin-server/node-notes.js";
 import { adminHandlers } from "../admin-server/service.js";
@@ -24,6 +25,7 @@ import { openNodeStorage } from "./open-storage.js";
 import { closeStoreToOthers, followUsers, openDomain, openUsers } from "./open-users.js";
 import { tellOwnAddress } from "./own-address.js";
 import { startRoles } from "./start-roles.js";
+import { followReplacements } from "./replacement.js";
 import { Rights } from "./rights.js";
 import { shareHandlers } from "./shares/shares-admin.js";
 import { startReplica } from "./start-replica.js";
@@ -173,8 +175,13 @@ async function assemble(
   // Before the database: on a full disk even opening it needs the room that the reserve gives back.
   await space.start();
 
-  const storage = await openNodeStorage(config, runtime, () => space.ranOut());
+  const security = dialSecurity(config, certificates);
+  useSecurity(security);
+  const { storage, membership } = await openNodeStorage(config, runtime, () => space.ranOut());
   undo.add("database", () => storage.close());
+  const [configured, { raftId }] = [config.member.raftId, membership.member];
+  if (raftId !== configured) log.info({ raftId, configured }, "this member has replaced the configured one");
+  Object.assign(config, membership);
   storage.onFailure((error) => fatal(diskFailure(config, error)));
   closeStoreToOthers(config, log);
   undo.add("pid file", writePidFile(config.data));
@@ -183,7 +190,6 @@ async function assemble(
   const grpc = new GrpcServer(config, certificates?.server());
   // After the replica: it hands leadership over, and answers what it has taken, while others can reach it.
   undo.add("gRPC", () => grpc.close(CALLS_GRACE_MS));
-  const security = dialSecurity(config, certificates);
   const part = await startReplica(
     config,
     runtime,
@@ -280,6 +286,7 @@ async function assemble(
     }),
   );
   undo.add("telling its address", tellOwnAddress(config, replica, realScheduler, log));
+  undo.add("replacements", followReplacements(config, replica, realScheduler, fatal));
   roles.begin();
   started = true;
   log.info({ grpcPort, httpPort: http.port }, "listening");
@@ -348,7 +355,12 @@ function noteChanges(view: NodeView, ring: EventRing, diskFull: () => boolean): 
 
 function diskFailure(config: NodeConfig, error: Error): NodeExitError {
   if (isDamage(error))
-    return new NodeExitError(NODE_EXIT.dataDamaged, error.message, REBUILD_FROM_PEERS, error);
+    return new NodeExitError(
+      NODE_EXIT.dataDamaged,
+      error.message,
+      REBUILD_FROM_PEERS.replace("NAME", config.name),
+      error,
+    );
   return new NodeExitError(
     NODE_EXIT.diskFailed,
     `the disk of data directory ${config.data} failed: ${error.message}`,

@@ -1,10 +1,12 @@
 import { existsSync } from "node:fs";
+import { rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Runtime } from "../runtime/index.js";
 import type { KvStore } from "../runtime/api.js";
 import { type ExpectedIdentity, BOOTSTRAP_INDEX, NodeStorage, openStore, storeOf } from "../storage/index.js";
 import type { NodeConfig } from "./config.js";
 import { NODE_EXIT, NodeExitError } from "../runtime/exit-codes.js";
+import { askMembers, correctedMembership, type Membership, withOwnId } from "./replacement.js";
 import { storageExit } from "./storage-exits.js";
 
 /** The incarnation of every new disk. */
@@ -22,7 +24,8 @@ export async function claimStorage(
 ): Promise<NodeStorage> {
   const storage = await NodeStorage.open(kv, runtime);
   if (storage.identity !== null) {
-    storage.checkIdentity(expected);
+    // A replacement has a higher id than the member that the configuration may still name.
+    storage.checkIdentity({ ...expected, raftId: Math.max(expected.raftId, storage.identity.raftId) });
     return storage;
   }
   const who = { ...expected, incarnation: FIRST_INCARNATION };
@@ -36,16 +39,15 @@ export async function claimStorage(
 /**
  * Opens the database of a node, and with it takes the lock on the data directory. An empty disk becomes this node's; a
  * disk of another node, of another cluster or of a newer version, and a damaged one, are rejected. `makeRoom` is called
- * when a write finds no space.
+ * when a write finds no space. Also returns the members with the ids that count, which are not the configuration's after a
+ * replacement.
  */
 export async function openNodeStorage(
   config: NodeConfig,
   runtime: Runtime,
   makeRoom: () => Promise<boolean>,
-): Promise<NodeStorage> {
+): Promise<{ readonly storage: NodeStorage; readonly membership: Membership }> {
   const directory = join(config.data, "db");
-  const raftId = config.member.raftId;
-  const expected = { clusterId: config.cluster.id, name: config.name, raftId };
   // Once it has joined it knows the others by itself, whatever the configuration says.
   if (config.cluster.join && config.cluster.members.length === 1 && !existsSync(directory))
     throw new NodeExitError(
@@ -53,7 +55,7 @@ export async function openNodeStorage(
       `configuration: cluster.join is true, and cluster.members names only ${config.name}: there is no member to join`,
       "add the current members to cluster.members, with name, raftId, grpc and http as `holdfast members` shows them",
     );
-  try {
+  const open = async ({ cluster, member }: Membership): Promise<NodeStorage> => {
     const store = storeOf(directory, config.store);
     if (store !== (config.store ?? store))
       runtime.log.warn(
@@ -61,9 +63,38 @@ export async function openNodeStorage(
         "the data directory keeps the store that it was created with",
       );
     const kv = await openStore(directory, { store, makeRoom });
-    const voters = config.cluster.members.map((member) => member.raftId);
-    return await claimStorage(kv, runtime, expected, config.cluster.join ? null : voters);
+    const expected = { clusterId: cluster.id, name: member.name, raftId: member.raftId };
+    return claimStorage(
+      kv,
+      runtime,
+      expected,
+      cluster.join ? null : cluster.members.map((each) => each.raftId),
+    );
+  };
+  try {
+    let storage = await open(config);
+    const stored = withOwnId(config, storage.identity?.raftId ?? config.member.raftId);
+    if (storage.applied.index > BOOTSTRAP_INDEX) return { storage, membership: stored };
+    const membership = correctedMembership(config, await askMembers(config)) ?? stored;
+    if (membership instanceof NodeExitError) {
+      await storage.close();
+      throw membership;
+    }
+    if (membership.member.raftId !== stored.member.raftId) {
+      await storage.close();
+      await discard(directory);
+      storage = await open(membership);
+    }
+    return { storage, membership };
   } catch (thrown) {
     throw storageExit(directory, thrown);
   }
+}
+
+/** Removes a database without state. A crash must not leave a part of it, which would pass for damage. */
+async function discard(directory: string): Promise<void> {
+  const aside = `${directory}.discarded`;
+  await rm(aside, { recursive: true, force: true });
+  await rename(directory, aside);
+  await rm(aside, { recursive: true });
 }

@@ -47,7 +47,7 @@ export function rejectedExit(name: string, directory: string, rejection: Holdfas
   return new NodeExitError(
     NODE_EXIT.dataDamaged,
     `${name} is rejected by its peers, data directory ${directory}: ${rejection.message}`,
-    (rejection.extras.next ?? "holdfast members remove NAME, and add another one").replace("NAME", name),
+    (rejection.extras.next ?? REBUILD_FROM_PEERS).replace("NAME", name),
     rejection,
   );
 }
@@ -90,7 +90,7 @@ function olderMajorityExit(name: string, directory: string, broken: InvariantErr
 export function replicaExit(reason: string, exitCode: number, next?: string): NodeExitError {
   const usual: Readonly<Record<number, string>> = {
     [NODE_EXIT.diskFailed]: "check the disk, then start the node again",
-    [NODE_EXIT.dataDamaged]: "move the data directory away, remove the member and add another one",
+    [NODE_EXIT.dataDamaged]: REBUILD_FROM_PEERS,
   };
   return new NodeExitError(exitCode, reason, next ?? usual[exitCode] ?? "see the log in the data directory");
 }

@@ -54,13 +54,19 @@ export class Survivor {
 
   /** The other members, which are excluded. */
   get others(): readonly v1.IMemberRecord[] {
-    const own = this.config.member.raftId;
-    return [...this.whole.machine.members()].filter(({ raftId }) => raftId !== own);
+    return [...this.whole.machine.members()].filter(({ raftId }) => raftId !== this.raftId);
+  }
+
+  /** After a replacement it is not the configuration's. */
+  private get raftId(): number {
+    return this.storage.identity?.raftId ?? this.config.member.raftId;
   }
 
   /** Makes it the only member of the recovered cluster, and closes it. */
   async begin(): Promise<void> {
-    const members = membersOf(this.config).filter(({ name }) => name === this.config.name);
+    const members = membersOf(this.config)
+      .filter(({ name }) => name === this.config.name)
+      .map((own) => ({ ...own, raftId: this.raftId }));
     const uid = Buffer.from(offline.random.bytes(16)).toString("hex");
     const whole = await abandonDestructive(this.whole, this.config.shares);
     const { changes, at } = renew(whole, { clusterId: this.config.cluster.id, uid, members });

@@ -67,6 +67,8 @@ export interface MemberChange {
   readonly action: "add-learner" | "promote" | "remove" | "demote";
   readonly member: v1.IMemberRecord;
   readonly ifConfIndex?: Index;
+  /** With `add-learner`: the id of the member whose place it takes. */
+  readonly replaces?: number;
 }
 
 /** For operators and health checks. */

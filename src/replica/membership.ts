@@ -33,8 +33,9 @@ export function others({ config, raftId: self, position, machine }: Member): Pee
     if (raftId === self || raftId === 0 || member === undefined) continue;
     const address = member.grpcAddress ?? "";
     const target = { raftId, address, name: member.name ?? String(raftId) };
-    const otherAddress = configured.get(raftId)?.grpcAddress;
-    const moved = configured.get(raftId)?.name === member.name && otherAddress && otherAddress !== address;
+    // By name: after a replacement the settings may still have the former id.
+    const otherAddress = config.initialMembers.find(({ name }) => name === member.name)?.grpcAddress;
+    const moved = otherAddress && otherAddress !== address;
     targets.push(moved ? { ...target, otherAddress } : target);
   }
   return targets;
@@ -63,7 +64,9 @@ export function rankAfter(leader: RaftId, self: RaftId, conf: ConfState): number
 function changeContext(change: MemberChange): v1.ISetMember {
   const removed = change.action === "remove";
   const learner = change.action === "add-learner" || change.action === "demote";
-  return { member: { ...change.member, learner }, removed };
+  const { awaitsVote, ...member } = change.member;
+  const stillAwaits = awaitsVote && change.replaces !== undefined;
+  return { member: { ...member, learner, ...(stillAwaits ? { awaitsVote } : {}) }, removed };
 }
 
 /** True when the member has a vote now, and would have none after the change. */
@@ -107,7 +110,8 @@ export function changeProblem(change: MemberChange, status: RaftStatus): v1.IErr
   switch (change.action) {
     case "add-learner":
       if (id < 1) return errorDetail(ErrorCode.INVALID_ARGUMENT, "a member needs an id of at least 1");
-      return voter || learner ? already(name, "a member") : null;
+      if (voter || learner) return already(name, "a member");
+      return change.replaces === undefined ? null : replacementProblem(change.replaces, name, status);
     case "promote":
       if (voter) return already(name, "a voter");
       if (!learner) return unknown(name);
@@ -119,6 +123,13 @@ export function changeProblem(change: MemberChange, status: RaftStatus): v1.IErr
       if (learner) return null;
       return voter ? quorumProblem(id, name, status) : unknown(name);
   }
+}
+
+/** Only a member that is silent, and that could be removed, gets a successor. */
+function replacementProblem(id: number, name: string, status: RaftStatus): v1.IErrorDetail | null {
+  if (id === status.id || status.progress.some((p) => p.id === id && p.answers))
+    return precondition(`${name} is alive, and has its data`, "holdfast members list");
+  return status.config.voters.includes(id) ? quorumProblem(id, name, status) : null;
 }
 
 /** A learner may become a voter when it lacks at most this many entries. */

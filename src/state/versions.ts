@@ -100,6 +100,8 @@ const FEATURES = {
   readOnlyExports: 11,
   /** A directory is not renamed if an open file below it would get a path beyond the limits. */
   openPathLimits: 11,
+  /** A member that replaces a voter awaits its vote. */
+  memberReplacement: 11,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

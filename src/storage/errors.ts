@@ -27,7 +27,7 @@ export function storageFailed(message: string, next: string, cause?: unknown): S
 
 /** What an operator does about a disk whose contents cannot be trusted any more. */
 export const REBUILD_FROM_PEERS =
-  "move the directory away, holdfast members remove NAME, then holdfast members add NAME --id NEW --grpc ADDRESS and start it with cluster.join: true; it is rebuilt from its peers";
+  "move the directory away, holdfast members replace NAME, then start it again; it is rebuilt from its peers";
 
 /**
  * Whether an error says that what is stored is not what was written: then the directory is of no use any more, and the node

@@ -19,8 +19,9 @@ export type AdmitPeer = (said: {
   readonly diskId: string;
 }) => string | null;
 
-const REMOVED_NEXT =
-  "mount its data disk and start it again; if that is lost: holdfast members remove NAME, then holdfast members add NAME --id NEW --grpc ADDRESS";
+/** What an operator does about a member that comes with an empty data directory. */
+export const LOST_DISK_NEXT =
+  "mount its data disk and start it again; if that is lost: holdfast members replace NAME, then start it again";
 const CERTIFICATE_NEXT = "give each member a certificate whose common name is its name (tls.cert)";
 const CONFIG_NEXT = "check the members and their addresses in the configuration";
 
@@ -87,7 +88,7 @@ export function rejectHello(
     return reject(
       ErrorCode.PRECONDITION_FAILED,
       `the peer looks for incarnation ${hello.toIncarnation} of member ${self.raftId}, this is ${self.incarnation}`,
-      REMOVED_NEXT,
+      LOST_DISK_NEXT,
     );
   const from = hello.from;
   if (!isMemberId(from) || from === self.raftId)
@@ -139,7 +140,7 @@ function rejectDisk(
   if (!Number.isSafeInteger(incarnation) || !incarnation || !diskId || diskId.length > 64)
     return reject(ErrorCode.INVALID_ARGUMENT, `member ${raftId} does not say which disk it has`, CONFIG_NEXT);
   const rejection = admit({ raftId, incarnation, diskId });
-  return rejection === null ? null : reject(code, rejection, REMOVED_NEXT);
+  return rejection === null ? null : reject(code, rejection, LOST_DISK_NEXT);
 }
 
 function reject(code: ErrorCode, message: string, next: string): HoldfastError {

@@ -45,7 +45,7 @@ describe("membership of real processes", function () {
     assert.equal(code, 66);
     assert.match(
       stderr,
-      /^holdfast: n3 is rejected by its peers.*wiped or replaced.*Next: .*members remove.*$/m,
+      /^holdfast: n3 is rejected by its peers.*wiped or replaced.*Next: .*members replace n3.*$/m,
     );
   });
 

@@ -24,7 +24,7 @@ describe("the end of a node by an exception that nobody caught", () => {
       exit.line,
       /^holdfast: \/var\/lib\/holdfast: the log ends at 226, .* up to 229: an older copy was restored/,
     );
-    assert.match(exit.line, /Next: move the directory away, holdfast members remove n2, then/);
+    assert.match(exit.line, /Next: move the directory away, holdfast members replace n2, then/);
   });
 
   it("is damage, too, where a majority has forgotten what was committed, and says what to do", () => {

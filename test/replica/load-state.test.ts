@@ -60,7 +60,7 @@ describe("loading the state of a member", () => {
       const exit = loadExit("/data/n1", thrown) as Error & { exitCode: number; next: string };
       assert.equal(exit.exitCode, 66);
       assert.match(exit.message, /^\/data\/n1: the state on disk contradicts itself: /);
-      assert.match(exit.next, /members remove NAME/);
+      assert.match(exit.next, /members replace NAME/);
     });
   }
 });

@@ -52,7 +52,7 @@ describe("what RocksDB and the system say about a data folder", () => {
       const told = openError(DIRECTORY, error);
       assert.equal(told.trouble, trouble);
       assert.match(told.message.replaceAll(DIRECTORY, "FOLDER"), says);
-      assert.equal(/members remove/.test(told.extras.next ?? ""), trouble === "damaged");
+      assert.equal(/members replace/.test(told.extras.next ?? ""), trouble === "damaged");
     });
 
   it("knows a full disk by the system's words, and a sync that found no space as an end", () => {

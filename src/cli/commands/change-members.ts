@@ -3,7 +3,7 @@ import { unknownName } from "../../wire/ambiguous.js";
 import { ErrorCode, HoldfastError } from "../../wire/errors.js";
 import type { v1 } from "../../wire/index.js";
 import { limits } from "../../wire/limits.js";
-import { askAny, askInTurn } from "../../admin/ask.js";
+import { askAny, askInTurn, askOne } from "../../admin/ask.js";
 import type { CliContext } from "../context.js";
 import { EXIT } from "../exit-codes.js";
 import { printResponse } from "../output.js";
@@ -79,6 +79,35 @@ export async function removeMember(context: CliContext, name: string): Promise<n
   return said(reached, name, "removed", "stop it; the cluster no longer needs its data directory");
 }
 
+/** `holdfast members replace`: a member that has lost its data gets a new id, which its node learns at its next start. */
+export async function replaceMember(context: CliContext, name: string): Promise<number> {
+  const reached = await reach(context);
+  const old = await byName(reached.context, name);
+  // The leader judges too, but it does not hear a member that is cut off from it.
+  const timeoutMs = Math.min(context.timeoutMs, ALIVE_WITHIN_MS);
+  const node = await askOne(old.grpcAddress ?? "", "GetStatus", {}, timeoutMs).catch(() => null);
+  const isRunning = node?.name === name && node.raftId === old.raftId;
+  if (isRunning && old.awaitsVote)
+    return said(
+      reached,
+      name,
+      `is member ${old.raftId} already, and gets its vote once it has caught up`,
+      "",
+    );
+  // A node without state does not know the cluster's random id.
+  if (isRunning && node.clusterUid !== "")
+    throw new HoldfastError(ErrorCode.PRECONDITION_FAILED, `${name} is alive, and has its data`, {
+      next: "holdfast members list",
+    });
+  await change(reached.context, "replace", { name });
+  const { raftId, learner, awaitsVote } = await byName(reached.context, name);
+  const then = awaitsVote || !learner ? "it gets its vote once it has caught up" : "it stays a learner";
+  const next = `start it with an empty data directory and the same configuration; ${then}`;
+  return said(reached, name, `is now member ${raftId}`, next);
+}
+
+const ALIVE_WITHIN_MS = 2_000;
+
 async function change(context: CliContext, action: string, member: v1.IMemberRecord): Promise<void> {
   for (let round = 1; ; round++) {
     try {
@@ -99,7 +128,7 @@ const ROUND_PAUSE_MS = 250;
 
 async function byName(context: CliContext, name: string): Promise<v1.IMemberRecord> {
   const { members } = await askAny(context, "ListMembers", {});
-  const found = members.find((member) => member.name === name);
+  const found = members.findLast((member) => member.name === name);
   if (found) return found;
   const known = members.map((member) => member.name);
   throw unknownName("member", name, known);

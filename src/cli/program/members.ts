@@ -60,4 +60,9 @@ export function addMembers(program: Command): void {
     examples: ["holdfast members remove n4"],
     globals: "cluster+output",
   }).action(action<[string]>(async (context, name) => (await changes()).removeMember(context, name)));
+  addCommand(group, "replace <name>", {
+    does: "Replace a member that has lost its data directory; rejected if it is alive",
+    examples: ["holdfast members replace n3"],
+    globals: "cluster+output",
+  }).action(action<[string]>(async (context, name) => (await changes()).replaceMember(context, name)));
 }
