@@ -18,6 +18,7 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { copyPackage, licenceOf, productionPackages, readJson } from "./dependencies.mjs";
+import { endOfLifeWarning } from "./end-of-life.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, "..", "..");
@@ -25,6 +26,10 @@ const manifest = readJson(root, "package.json");
 /** No version in it: the units that `holdfast install` writes name this directory, and outlast upgrades. */
 const PROGRAM = "usr/lib/holdfast";
 const DOCS = "usr/share/doc/holdfast";
+/** For dpkg, a version with ~ is older than the one without. */
+const VERSION = manifest.version.replace("-", "~");
+/** Debian requires an address. The project has none. */
+const MAINTAINER = "The Holdfast authors <holdfast@example.invalid>";
 const COMPLETIONS = {
   bash: "usr/share/bash-completion/completions/holdfast",
   zsh: "usr/share/zsh/vendor-completions/_holdfast",
@@ -49,11 +54,14 @@ function build(directory) {
     throw new Error(
       `${process.execPath} needs libnode, so it cannot be packed. Next: make deb NODE=PATH, with a build from nodejs.org`,
     );
+  const warning = endOfLifeWarning(process.versions.node, new Date());
+  if (warning !== null) console.error(warning);
   const packages = productionPackages(root);
   addCopyright(packages);
   addProgram(packages);
   addCommands();
   addManual();
+  addChangelog();
   const name = addControl();
   // Whatever the umask, and the modes in the checkout.
   run("chmod", "-R", "u=rwX,go=rX,a-s", tree);
@@ -113,19 +121,28 @@ function addManual() {
     symlinkSync(`../../../lib/holdfast/${name}`, join(tree, DOCS, name));
 }
 
+/** In Debian's format, which `apt changelog` reads. */
+function addChangelog() {
+  const date = new Date().toUTCString().replace("GMT", "+0000");
+  const parts = [
+    `${manifest.name} (${VERSION}) unstable; urgency=medium`,
+    `  * See /${DOCS}/CHANGELOG.md.`,
+    ` -- ${MAINTAINER}  ${date}\n`,
+  ];
+  write(`${DOCS}/changelog.gz`, gzipSync(parts.join("\n\n"), { level: 9 }));
+}
+
 /** Returns the name of the package's file. */
 function addControl() {
-  // For dpkg, a version with ~ is older than the one without.
-  const version = manifest.version.replace("-", "~");
   const architecture = run("dpkg", "--print-architecture").trim();
   const fields = {
     Package: manifest.name,
-    Version: version,
+    Version: VERSION,
     Architecture: architecture,
-    Maintainer: "the Holdfast authors",
+    Maintainer: MAINTAINER,
     "Installed-Size": Number.parseInt(run("du", "-sk", "--apparent-size", tree), 10),
-    // `holdfast install` runs useradd.
-    Depends: `${libraries()}, passwd`,
+    // `holdfast install` runs useradd, and its unit /bin/kill.
+    Depends: `${libraries()}, passwd, procps`,
     // keepalived does not start without a configuration.
     Recommends: "keepalived, curl",
     Suggests: "ceph-fuse, ceph-common, glusterfs-server, nftables, winbind, libgssapi-krb5-2",
@@ -144,7 +161,7 @@ function addControl() {
   write("DEBIAN/control", lines.join(""));
   for (const script of ["preinst", "prerm"])
     write(`DEBIAN/${script}`, readFileSync(join(here, "guard.sh")), 0o755);
-  return `${manifest.name}_${version}_${architecture}.deb`;
+  return `${manifest.name}_${VERSION}_${architecture}.deb`;
 }
 
 /** Debian's packages that the runtime and the native modules need, with the versions that their symbols ask for. */

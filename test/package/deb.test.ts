@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync }
 import { basename, join } from "node:path";
 import { version } from "../../src/runtime/version.js";
 import { isInstalled } from "../lab/processes.js";
-import { buildDeb } from "./deb.js";
+import { sharedDeb } from "./deb.js";
 import { freeBasePort, newDirectory, root, succeed, Up } from "./npm.js";
 
 describe("the Debian package", function () {
@@ -27,7 +27,7 @@ describe("the Debian package", function () {
       this.skip();
     }
     directory = newDirectory();
-    deb = await buildDeb(directory);
+    deb = await sharedDeb();
     await succeed(directory, "dpkg-deb", "--extract", deb, "tree");
     mkdirSync(join(directory, "bin"));
     for (const path of ["/bin/readlink", at("usr/bin/holdfast")])
@@ -40,6 +40,32 @@ describe("the Debian package", function () {
     const depends = await field("Depends");
     assert.match(depends, /libc6 \(>= [\d.]+\).*libstdc\+\+6 \(>= [\d.]+\)/);
     assert.doesNotMatch(depends, /node/);
+  });
+
+  it("has a maintainer's address and a changelog as Debian asks, and the kill of its unit", async () => {
+    assert.match(await field("Depends"), /\bprocps\b/);
+    const maintainer = await field("Maintainer");
+    assert.match(maintainer, /^[\w ]+ <\S+@\S+>$/);
+    const changelog = await succeed(
+      directory,
+      "dpkg-parsechangelog",
+      "-l",
+      at("usr/share/doc/holdfast/changelog.gz"),
+    );
+    for (const line of [`Version: ${await field("Version")}`, `Maintainer: ${maintainer}`])
+      assert.ok(changelog.split("\n").includes(line), changelog);
+  });
+
+  it("is built with a warning from the day after the end of life of its Node.js", async () => {
+    const { endOfLifeWarning } = (await import(join(root, "scripts/deb/end-of-life.mjs"))) as {
+      endOfLifeWarning: (version: string, now: Date) => string | null;
+    };
+    assert.equal(endOfLifeWarning("22.1.0", new Date("2027-04-30T23:59Z")), null);
+    assert.match(
+      endOfLifeWarning("22.1.0", new Date("2027-05-01")) ?? "",
+      /Node\.js 22\.1\.0.*make deb NODE=/,
+    );
+    assert.equal(endOfLifeWarning("99.0.0", new Date("2027-05-01")), null);
   });
 
   it("has only files below /usr, which belong to root and which all may read, and no node on the PATH", async () => {

@@ -1,7 +1,7 @@
-import { cpSync } from "node:fs";
+import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { LATEST_RELEASE, NoProgram, releaseProgram } from "../upgrade/release-program.js";
-import { root, succeed } from "./npm.js";
+import { newDirectory, root, succeed } from "./npm.js";
 
 /** What `make deb` needs, and its Debian package. */
 export const DEB_PROGRAMS = { "dpkg-shlibdeps": "dpkg-dev" };
@@ -9,6 +9,16 @@ export const DEB_PROGRAMS = { "dpkg-shlibdeps": "dpkg-dev" };
 /** Builds the Debian package of this checkout into a directory; returns its path. */
 export async function buildDeb(directory: string): Promise<string> {
   return (await succeed(root, process.execPath, "scripts/deb/main.mjs", directory)).trim();
+}
+
+let shared: Promise<string> | undefined;
+
+/** The same, once for all tests of this process. */
+export function sharedDeb(): Promise<string> {
+  if (shared !== undefined) return shared;
+  const directory = newDirectory();
+  process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
+  return (shared = buildDeb(directory));
 }
 
 /**
