@@ -19,6 +19,7 @@ import { Permissions } from "./acls.js";
 import type { Lookup } from "./files/case-index.js";
 import { findingExpected } from "./files/expected.js";
 import { type Find, findingExactly, type Followed, followLinks, parsePath } from "./files/lookup.js";
+import { blankDirectory, looksUpEachDirectory } from "./traversal.js";
 import { writeProtected } from "../vfs/previous-versions.js";
 import { limits } from "../wire/limits.js";
 import { isInSnapshot, isRoot, streamsDirectory } from "../wire/paths.js";
@@ -166,6 +167,13 @@ async function resolveFile(
     if (core.aclMode(share) === "off") return copyOf(found, { permissions: null, rights: most });
     const permissions = await permissionsOn(core, caller, found);
     try {
+      if (stat?.directory && isStat(wanted) && looksUpEachDirectory(caller.session)) {
+        const entry = { path, directory: true, stored: stat.descriptor };
+        const rights = await permissions.rightsTo(entry, wanted.access);
+        const shown =
+          rights & wanted.access ? stat : blankDirectory(stat, core.options.runtime.clock.wallMs());
+        return { ...found, stat: shown, permissions, rights };
+      }
       const rights = most & (await authorizeFile(permissions, path, stat, wanted));
       return copyOf(found, { permissions, rights });
     } catch (error) {
@@ -174,6 +182,10 @@ async function resolveFile(
       if (!isGone || tries >= core.limits.observationTriesMax) throw error;
     }
   }
+}
+
+function isStat(wanted: Wanted): boolean {
+  return wanted.access === access.readAttributes && wanted.use === "read" && !wanted.opens;
 }
 
 function findingExactlyFor(

@@ -50,9 +50,11 @@ describe("POSIX sessions on a share with ACLs and access-based enumeration", () 
       await anna.must({ setAttributes: { ...at(path), posix: { mode: 0o777, uid: 7, gid: 7 } } });
     assert.deepEqual(await readDescriptor(n1.vfs, "private/f"), before);
     await anna.must({ symlink: { ...at("private/l"), target: "f" } });
+    await anna.must({ makeDirectory: at("private/d") });
     await ben.openFile("own");
     for (const request of [
       { stat: at("private/f") },
+      { stat: at("private/d") },
       { stat: { ...at("private/l"), linkTarget: true } },
       { list: at("private") },
       { list: { ...at("private"), namesOnly: true } },
