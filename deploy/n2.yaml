@@ -22,7 +22,7 @@ data: /var/lib/holdfast
 shares:
   - { name: demo, path: /srv/holdfast/demo }
 
-# `holdfast certs` makes these files: docs/operating/setting-up.md. Only on a network that you trust, `insecure: true` may replace the section.
+# `holdfast certs` makes these files: docs/reference/installation.md. Only on a network that you trust, `insecure: true` may replace the section.
 tls:
   ca: /etc/holdfast/tls/ca.crt
   cert: /etc/holdfast/tls/node.crt

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { Prng } from "../../src/testing/sim/prng.js";
 
-/** What is done against writes of an owner that was taken for dead (docs/operating/setting-up.md, Fences). */
+/** What is done against writes of an owner that was taken for dead (docs/operating/fencing.md). */
 export type FenceKind = "copies" | "command" | "none";
 
 const DRAWN: readonly FenceKind[] = ["copies", "command"];

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { AdminEndpoint } from "../../src/admin/endpoint.js";
 import { connect, type Session } from "../../src/client/index.js";
 import { ErrorCode, type HoldfastError } from "../../src/wire/errors.js";
-import { firstProgram } from "../package/readme.js";
+import { firstProgram } from "../package/first-program.js";
 import { ended, TestCluster, until } from "./cluster.js";
 
 /** The checkout: above dist/test/integration. */
@@ -69,7 +69,7 @@ describe("client library on a real cluster", function () {
     assert.ok(Number.parseFloat(result.stdout) < 300, `${result.stdout.trim()} bytes a call have grown old`);
   });
 
-  it("runs the program of the README as it stands there", async () => {
+  it("runs the first program of the manual as it stands there", async () => {
     const program = firstProgram();
     const addresses = cluster.nodes.map((node) => JSON.stringify(node.grpc)).join(", ");
     const adapted = program.replace(/nodes: \[[^\]]*\]/, `nodes: [${addresses}]`);

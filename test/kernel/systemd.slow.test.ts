@@ -196,7 +196,7 @@ describe("the Debian package and its units under systemd", function () {
 
   it("are not removed under a running node, and leave data and shares when they are", async () => {
     const [dryRun = "", uninstall = "", remove = ""] = commandsOf(
-      "operating/setting-up",
+      "operating/operations",
       "Uninstalling",
     )[0].split("\n");
     await rejected(

@@ -80,7 +80,7 @@ describe("the manual", () => {
     const names: string[] = [];
     meter.describe = (name) => void names.push(name.replace(/_ms$/, "_seconds"));
     describeMetrics(meter);
-    const page = read("docs/operating/monitoring.md");
+    const page = read("docs/reference/metrics.md");
     assert.ok(names.includes("raft_term"));
     assert.deepEqual(
       names.filter((name) => !page.includes(`\`${name}\``) && !page.includes(`\`${name}_total\``)),

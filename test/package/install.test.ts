@@ -14,7 +14,7 @@ import {
 import { join } from "node:path";
 import { SOAK } from "../soak.js";
 import { freeBasePort, freshClone, needRegistry, newDirectory, root, runIn, succeed, Up } from "./npm.js";
-import { firstProgram } from "./readme.js";
+import { firstProgram } from "./first-program.js";
 
 /** What does not compile: each line would, were the types of messages `any`. */
 const WRONG = `import { connect, type v1 } from "holdfast/client";

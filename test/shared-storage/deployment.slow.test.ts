@@ -135,7 +135,7 @@ describe("the deployment page, from the Debian package on CephFS", function () {
     hosts.push(n4);
     await must(n4, `ceph fs authorize ${CEPH_FS} client.n4 / rw -o /etc/ceph/ceph.client.n4.keyring`);
     await prepare(n4);
-    const replacing = step("Adding or replacing")
+    const replacing = commandsOf("operating/operations", "Adding or replacing")[0]
       .replace("--replace n3", `--replace ${dead.name}`)
       .replace("1 2 4", hosts.map(({ name }) => name.slice(1)).join(" "));
     assert.doesNotMatch(await must(operator, replacing), /systemctl restart/);
@@ -151,7 +151,8 @@ describe("the deployment page, from the Debian package on CephFS", function () {
   });
 
   it("a share is added and another's users change, under the mount", async () => {
-    await must(operator, step("Shares").replace(ADDRESSES.n1, (hosts[0] as Host).address));
+    const [adding] = commandsOf("operating/shares", "Add a share");
+    await must(operator, adding.replace(ADDRESSES.n1, (hosts[0] as Host).address));
     const dav = `curl -sSf --cacert holdfast-cluster/certs/ca.crt -u 'anna:${PASSWORD}' -X PUT -d new https://${VIRTUAL_IP}/Plans/file`;
     await must(operator, dav);
     await guest.must(["sh", "-c", `mkdir /plans; ${step("5.").replace("/demo /mnt", "/plans /plans")}`], {
